@@ -78,7 +78,7 @@ test("comparing versions, and searching", async () => {
   await search.getByRole("combobox").fill("shop/");
   await search.getByText("kvs ls shop").waitFor();
   await page.keyboard.press("Escape");
-  await line.waitFor({ state: "detached" });
+  await expect.poll(() => line.count()).toBe(0);
   await close(page);
 });
 
