@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`layout`] (rows), [`Appender`] (writes entries in the batch of the change that they describe),
 //! [`NodeKey`] (signs tree heads) and [`verify_response`] (checks those of other nodes), [`archive`] (files with older
-//! entries), [`Log`] (reads both), [`mod@retire`] (ends the log of a replaced node).
+//! entries), [`LogReader`] (reads both), [`mod@retire`] (ends the log of a replaced node).
 
 mod appender;
 pub mod archive;

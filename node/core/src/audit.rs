@@ -1,4 +1,4 @@
-//! The tamper-evident log: one entry for every change and every denied attempt, as leaves of a
+//! The tamper-evident log: one entry for every change and for denied attempts, as leaves of a
 //! Merkle tree (RFC 6962) whose head the node signs.
 //!
 //! - [`Entry`]: what happened, in a canonical encoding. Each entry has the leaf hash of the
