@@ -90,6 +90,8 @@ pub struct LocalState {
     pub log_epochs: LogEpochs,
     /// Upper bound of all timestamps that were assigned before.
     pub clock_floor: Timestamp,
+    /// The timestamp of the last write that the node accepted.
+    pub last_accepted: Timestamp,
     /// The sequence of the next commit.
     pub next_sequence: u64,
     /// Up to which tombstones were purged.
@@ -202,11 +204,13 @@ fn read_or_create(
     let survived = last_sequence(store)?;
     let floor = read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits);
     let identity = read_or_create_identity(store, now, &mut batch)?;
-    save_accepted(store, identity.node, floor, &mut batch)?;
+    let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));
+    let seen = save_accepted(store, identity.node, clock_floor, &mut batch)?;
     let state = LocalState {
+        last_accepted: seen.last_of(identity.node).unwrap_or(Timestamp::MIN),
         identity,
         log_epochs: next_log_epochs(store, clean.is_some(), survived)?,
-        clock_floor: clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock)),
+        clock_floor,
         next_sequence: clean.as_ref().map_or(survived + 1, |clean| clean.next_sequence),
         purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN),
         format: read_format(store, newest)?,
@@ -266,7 +270,7 @@ fn save_accepted(
     node: NodeId,
     clock_floor: Timestamp,
     batch: &mut Batch,
-) -> Result<(), StoreError> {
+) -> Result<Seen, StoreError> {
     let accepted = match read_json::<LogEpochs>(store, local::LOG_EPOCHS)? {
         None => None,
         Some(LogEpochs { saves_accepted: true, .. }) => {
@@ -275,12 +279,13 @@ fn save_accepted(
         // The last run was of a release that saved nothing: all that it accepted is here.
         Some(_) => Some(Interval { after: Timestamp::MIN, up_to: clock_floor }),
     };
-    let Some(accepted) = accepted else { return Ok(()) };
     let mut seen: Seen = read_json(store, local::SEEN)?.unwrap_or_default();
-    seen.add(node, accepted);
-    put_json(batch, local::SEEN, &seen)?;
-    batch.delete(Column::Local, local::ACCEPTED);
-    Ok(())
+    if let Some(accepted) = accepted {
+        seen.add(node, accepted);
+        put_json(batch, local::SEEN, &seen)?;
+        batch.delete(Column::Local, local::ACCEPTED);
+    }
+    Ok(seen)
 }
 
 /// The last sequence in [`Column::Log`], 0 if it is empty. Later commits may have been purged.

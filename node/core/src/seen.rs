@@ -1,8 +1,11 @@
 //! What a node has seen: up to where it has applied what each node accepted from clients.
 //!
-//! A [`Interval`] says: every version that the node accepted with a timestamp in it was applied here, or a
+//! An [`Interval`] says: every version that the node accepted with a timestamp in it was applied here, or a
 //! later version of the same record. A node has one interval for each of its starts, since a start may
 //! follow the loss of its last writes: what lies between two intervals may be missing.
+//!
+//! Sessions and acknowledgements name only the last write of a node, and mean those before it too. So an interval is added
+//! only after all earlier writes that its node has: see [`LogInterval`].
 //!
 //! Laws, each tested: what is covered is exactly what was added; the order of adding does not matter.
 
@@ -45,6 +48,28 @@ impl Interval {
     }
 }
 
+/// The timestamps of consecutive writes in the log of a node, and which write came before them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogInterval {
+    /// The node's write before these, also if it has restarted since. [`Timestamp::MIN`] if there is none.
+    pub previous: Timestamp,
+    /// `None` without writes, as in a heartbeat.
+    pub writes: Option<Interval>,
+}
+
+impl LogInterval {
+    /// Both as one; nothing if writes or a restart lie between them.
+    #[must_use]
+    pub fn append(self, next: Self) -> Option<Self> {
+        let last = self.writes.map_or(self.previous, |writes| writes.up_to);
+        let writes = match (self.writes, next.writes) {
+            (Some(first), Some(second)) => Some(first.join(second)?),
+            (first, second) => first.or(second),
+        };
+        (next.previous == last).then_some(Self { writes, ..self })
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// Every version of any node up to here was applied. Stored under the name of the first release.
@@ -55,14 +80,12 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Adds an interval of `node`. Returns whether it continues one that was there.
-    pub fn add(&mut self, node: NodeId, interval: Interval) -> bool {
-        self.add_interval(NodeTag::of(node), interval)
+    pub fn add(&mut self, node: NodeId, interval: Interval) {
+        self.add_interval(NodeTag::of(node), interval);
     }
 
-    fn add_interval(&mut self, node: NodeTag, mut interval: Interval) -> bool {
+    fn add_interval(&mut self, node: NodeTag, mut interval: Interval) {
         let intervals = self.intervals.entry(node).or_default();
-        let before = intervals.len();
         intervals.retain(|other| match interval.join(*other) {
             Some(joined) => {
                 interval = joined;
@@ -70,11 +93,9 @@ impl Seen {
             }
             None => true,
         });
-        let continues = intervals.len() < before;
         let at = intervals.partition_point(|other| other.up_to < interval.up_to);
         intervals.insert(at, interval);
         intervals.drain(..intervals.len().saturating_sub(MAX_INTERVALS));
-        continues
     }
 
     /// Records that every version of any node up to `timestamp` was applied.
@@ -106,6 +127,11 @@ impl Seen {
     /// The interval of `node` that has this timestamp.
     pub fn interval_with(&self, node: NodeTag, timestamp: Timestamp) -> Option<Interval> {
         self.intervals.get(&node)?.iter().copied().find(|interval| interval.contains(timestamp))
+    }
+
+    /// The end of the last interval of `node`.
+    pub fn last_of(&self, node: NodeId) -> Option<Timestamp> {
+        Some(self.intervals.get(&NodeTag::of(node))?.last()?.up_to)
     }
 
     /// Whether [`Self::merge`] would add nothing.
@@ -244,16 +270,31 @@ mod tests {
 
     #[test]
     fn an_interval_that_begins_where_another_ended_continues_it() {
-        let mut seen = Seen::default();
-        assert!(!seen.add(NODE, interval(0, 5)));
-        assert!(seen.add(NODE, interval(5, 7)));
-        assert!(!seen.add(NODE, interval(8, 9)), "8 may be missing");
-        assert!(seen.add(NODE, interval(7, 8)));
-        assert_eq!(seen, {
-            let mut whole = Seen::default();
-            whole.add(NODE, interval(0, 9));
-            whole
-        });
+        assert_eq!(
+            seen(&[(0, 5), (5, 2), (8, 1)]).intervals[&TAG],
+            [interval(0, 7), interval(8, 9)]
+        );
+        assert_eq!(seen(&[(0, 5), (5, 2), (8, 1), (7, 1)]), seen(&[(0, 9)]));
+    }
+
+    #[test]
+    fn intervals_of_a_log_are_joined_unless_something_lies_between_them() {
+        let after =
+            |previous, writes| LogInterval { previous: Timestamp::from_bits(previous), writes };
+        let first = after(2, Some(interval(4, 6)));
+        assert_eq!(
+            first.append(after(6, Some(interval(6, 8)))),
+            Some(after(2, Some(interval(4, 8))))
+        );
+        assert_eq!(first.append(after(6, None)), Some(first));
+        assert_eq!(after(2, None).append(first), Some(first));
+        assert_eq!(after(1, None).append(first), None, "2 was left out");
+        assert_eq!(first.append(after(7, None)), None, "7 was left out");
+        assert_eq!(
+            first.append(after(6, Some(interval(8, 9)))),
+            None,
+            "7 may be lost in a restart"
+        );
     }
 
     #[test]

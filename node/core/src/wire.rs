@@ -31,7 +31,7 @@ use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MembershipSummary};
 use crate::reconciliation::{DigestRequest, DigestResponse, FetchList};
-use crate::seen::{Interval, Seen};
+use crate::seen::{LogInterval, Seen};
 use crate::watermarks::Watermarks;
 
 /// The newest version of this protocol that this build supports.
@@ -280,7 +280,7 @@ pub struct Frame {
     /// Nothing if some were left out, because they were replaced before they were sent. Sent only
     /// to peers that know it ([`StreamRequest::with_intervals`]).
     #[serde(skip)]
-    pub interval: Option<Interval>,
+    pub interval: Option<LogInterval>,
 }
 
 impl Frame {
@@ -290,7 +290,7 @@ impl Frame {
         let small = self.versions.len() + next.versions.len() <= MAX_JOINED;
         let follows = self.log_epoch == next.log_epoch && self.position <= next.position;
         let interval = match (self.interval, next.interval) {
-            (Some(interval), Some(next)) => interval.join(next).map(Some),
+            (Some(interval), Some(next)) => interval.append(next).map(Some),
             (interval, next) => Some(interval.or(next)),
         };
         let Some(interval) = interval.filter(|_| small && follows) else { return false };

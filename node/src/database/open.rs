@@ -67,7 +67,7 @@ impl Opened {
         clock: Arc<dyn Clock>,
     ) -> Result<(Arc<Database>, WriterThread), StartDatabaseError> {
         let Self { store, digest, state, newest } = self;
-        let tail = Arc::new(RecentWrites::after(state.next_sequence - 1));
+        let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.now())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         rebuild(&store, &digest, &state)?;

@@ -208,14 +208,22 @@ pub fn read_log(
     }
     // The log has one row for each record. A version that was overwritten is not in it; the one that
     // replaced it is, here or in the log of the node that accepted it. So no interval is complete.
-    let start = rows::log(position.saturating_add(1));
-    let mut log = read.scan(Column::Log, &start, &[0xff; 9]);
+    let end = tail.start();
+    let mut log = read.scan(Column::Log, &rows::log(position + 1), &rows::log(end + 1));
     let (mut versions, mut size, mut reached) = (Vec::new(), 0, position);
     for _ in 0..ROWS_PER_FRAME {
         if size >= bytes {
             break;
         }
-        let Some((row_key, record)) = log.next()? else { break };
+        let Some((row_key, record)) = log.next()? else {
+            let Some(mut rest) = read_tail(tail, end, bytes - size) else {
+                // The tail has moved on meanwhile.
+                reached = end;
+                break;
+            };
+            rest.versions.splice(..0, versions);
+            return Ok(rest);
+        };
         let sequence = rows::log_sequence(row_key).unwrap_or(reached);
         if let Some(version) = own_version(read, node, record)? {
             let one = EncodedVersion { record: Bytes::copy_from_slice(record), version };

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::Timestamp;
-use kvs_core::seen::Interval;
+use kvs_core::seen::{Interval, LogInterval};
 
 use super::{AcceptedVersion, Outcome};
 
@@ -29,8 +29,8 @@ struct Recent {
     end: u64,
     /// What this node has accepted since its start.
     interval: Option<Interval>,
-    /// The last timestamp before `versions`, unless they begin with the node's start.
-    before: Option<Timestamp>,
+    /// The timestamp of the last write before `versions`.
+    previous: Timestamp,
 }
 
 /// A part of a log.
@@ -40,19 +40,19 @@ pub struct LogPart<V> {
     /// The position that the versions reach.
     pub reached: u64,
     /// What the node accepted within this interval is complete with these versions.
-    pub interval: Option<Interval>,
+    pub interval: Option<LogInterval>,
 }
 
 impl RecentWrites {
-    /// An empty tail of a log that ends at `end`.
-    pub const fn after(end: u64) -> Self {
+    /// An empty tail of a log that ends at `end`, of a node whose last write has the timestamp `previous`.
+    pub const fn after(end: u64, previous: Timestamp) -> Self {
         let recent = Recent {
             versions: VecDeque::new(),
             bytes: 0,
             start: end,
             end,
             interval: None,
-            before: None,
+            previous,
         };
         Self { recent: Mutex::new(recent) }
     }
@@ -71,13 +71,18 @@ impl RecentWrites {
             && let Some((_, oldest)) = recent.versions.pop_front()
         {
             recent.start = oldest.sequence;
-            recent.before = oldest.timestamp.or(recent.before);
+            recent.previous = oldest.timestamp.unwrap_or(recent.previous);
         }
     }
 
     /// What this node has accepted since its start.
     pub fn interval(&self) -> Option<Interval> {
         self.lock().interval
+    }
+
+    /// The position after which the tail begins.
+    pub fn start(&self) -> u64 {
+        self.lock().start
     }
 
     /// Versions after `position`, up to about `bytes` of them. `None` if the tail begins later.
@@ -97,7 +102,7 @@ impl RecentWrites {
             taken += size(accepted);
             versions.push(accepted.clone());
         }
-        let interval = recent.interval_of(from, &versions);
+        let interval = Some(recent.interval_of(from, &versions));
         Some(LogPart { versions, reached, interval })
     }
 
@@ -121,12 +126,16 @@ impl Recent {
     }
 
     /// The interval that is complete with these versions, which begin at the index `from`.
-    fn interval_of(&self, from: usize, versions: &[AcceptedVersion]) -> Option<Interval> {
-        let up_to = versions.iter().rev().find_map(|accepted| accepted.timestamp)?;
+    fn interval_of(&self, from: usize, versions: &[AcceptedVersion]) -> LogInterval {
         let mut earlier = self.versions.range(..from).rev();
-        let before = earlier.find_map(|(_, accepted)| accepted.timestamp);
-        let start = self.interval.map_or(up_to.before(), |interval| interval.after);
-        Some(Interval { after: before.or(self.before).unwrap_or(start), up_to })
+        let previous =
+            earlier.find_map(|(_, accepted)| accepted.timestamp).unwrap_or(self.previous);
+        let last = versions.iter().rev().find_map(|accepted| accepted.timestamp);
+        let writes = self.interval.zip(last).map(|(run, up_to)| {
+            let after = if run.contains(previous) { previous } else { run.after };
+            Interval { after, up_to }
+        });
+        LogInterval { previous, writes }
     }
 
     fn kept(&self) -> u64 {
@@ -141,6 +150,9 @@ fn size(accepted: &AcceptedVersion) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The last write before a restart.
+    const EARLIER: Timestamp = Timestamp::from_bits(70);
 
     fn outcome(sequences: &[u64], size: usize) -> Outcome {
         let version = bytes::Bytes::from(vec![0; size]);
@@ -164,13 +176,14 @@ mod tests {
     /// The interval that is complete with the versions after `position`.
     fn interval(tail: &RecentWrites, position: u64, bytes: usize) -> Option<(u64, u64)> {
         tail.read(position, bytes)?
-            .interval
+            .interval?
+            .writes
             .map(|interval| (interval.after.bits(), interval.up_to.bits()))
     }
 
     #[test]
     fn parts_of_the_log_continue_one_run() {
-        let tail = RecentWrites::after(10);
+        let tail = RecentWrites::after(10, EARLIER);
         assert_eq!(interval(&tail, 10, 1 << 20), None);
         tail.extend(&mut outcome(&[11, 13, 14], 1), 15);
         assert_eq!(interval(&tail, 10, 1), Some((100, 110)));
@@ -186,19 +199,28 @@ mod tests {
     }
 
     #[test]
+    fn each_part_names_the_write_before_it() {
+        let tail = RecentWrites::after(10, EARLIER);
+        let previous = |position| tail.read(position, 1).unwrap().interval.unwrap().previous.bits();
+        assert_eq!(previous(10), 70);
+        tail.extend(&mut outcome(&[11, 13], 1), 15);
+        assert_eq!([10, 11, 15].map(previous), [70, 110, 130]);
+    }
+
+    #[test]
     fn versions_that_came_back_from_peers_are_in_no_run() {
-        let tail = RecentWrites::after(10);
+        let tail = RecentWrites::after(10, EARLIER);
         let mut written = outcome(&[11, 12, 13], 1);
         written.accepted[1].timestamp = None;
         tail.extend(&mut written, 13);
         assert_eq!(interval(&tail, 10, 1 << 20), Some((100, 130)));
         assert_eq!(interval(&tail, 12, 1 << 20), Some((110, 130)));
-        assert_eq!(tail.read(11, 1).unwrap().interval, None);
+        assert_eq!(interval(&tail, 11, 1), None);
     }
 
     #[test]
     fn a_reader_continues_at_its_position() {
-        let tail = RecentWrites::after(10);
+        let tail = RecentWrites::after(10, EARLIER);
         tail.extend(&mut outcome(&[11, 13], 1), 14);
         assert_eq!(read(&tail, 10, 1 << 20), Some((vec![11, 13], 14)));
         assert_eq!(read(&tail, 11, 1 << 20), Some((vec![13], 14)));
@@ -209,7 +231,7 @@ mod tests {
 
     #[test]
     fn old_versions_are_dropped_once_the_tail_is_full() {
-        let tail = RecentWrites::after(0);
+        let tail = RecentWrites::after(0, Timestamp::MIN);
         let half = usize::try_from(KEPT_BYTES / 2).unwrap();
         tail.extend(&mut outcome(&[1, 2, 3], half), 3);
         assert_eq!(read(&tail, 0, usize::MAX), None);
@@ -218,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_size_after_a_position_counts_the_versions_that_are_kept() {
-        let tail = RecentWrites::after(10);
+        let tail = RecentWrites::after(10, EARLIER);
         assert_eq!(tail.bytes_after(3), 0);
         tail.extend(&mut outcome(&[11, 13, 14], 100), 15);
         let one = 100 + size_of::<AcceptedVersion>() as u64;

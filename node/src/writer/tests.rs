@@ -72,7 +72,7 @@ fn start_on(
     let digest = Arc::new(Digest::open(Path::new("/nonexistent"), 2, 0));
     let applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
     let clock = Arc::new(ManualClock::at(1_000));
-    let tail = Arc::new(RecentWrites::after(0));
+    let tail = Arc::new(RecentWrites::after(0, Timestamp::MIN));
     let parts = WriterParts {
         store,
         digest,

@@ -164,7 +164,7 @@ impl Running {
         let digest = Arc::new(Digest::empty(DEPTH));
         digest.rebuild(&**disk, &state.identity.digest_key).unwrap();
         let history = RevisionLimits { count: 2, max_age: None };
-        let tail = Arc::new(RecentWrites::after(state.next_sequence - 1));
+        let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
         let wall = Rc::new(Cell::new(wall));
         let applier = Rc::new(RefCell::new(Applier::new(&state, history)));
         let commit = Inline {

@@ -42,8 +42,7 @@ impl World {
         if self.phase(at) != Some(Phase::Serving) {
             return Ok(());
         }
-        let key = format!("s/{}", self.rng.random_range(0..KEYS));
-        let record = RecordId::value(Key::client(&key).unwrap());
+        let record = record(&format!("s/{}", self.rng.random_range(0..KEYS)));
         if self.rng.random_bool(0.4) {
             return self.write_in_session(client, at, &record);
         }
@@ -194,12 +193,7 @@ fn clients_who_change_nodes_never_go_back() {
 #[test]
 fn without_faults_sessions_are_hardly_ever_waited_for() {
     each_seed("sessions-calm", 10, |seed| {
-        let mut world = World::new(seed, 3, TOMBSTONE_RETENTION);
-        for at in 0..3 {
-            world.start_within(at, Duration::from_millis(500));
-        }
-        world.heal(Duration::from_secs(20))?;
-        world.run(Duration::from_secs(3));
+        let mut world = calm_cluster(seed)?;
         let mut clients = clients();
         world.run_with_sessions(&mut clients, Duration::from_secs(20), false)?;
         let answered: u32 = clients.iter().map(|client| client.answered).sum();
@@ -209,5 +203,84 @@ fn without_faults_sessions_are_hardly_ever_waited_for() {
             return Err(format!("{delayed} reads had to wait, {answered} had not"));
         }
         Ok(format!("{answered} at once, {delayed} not"))
+    });
+}
+
+/// Three nodes that have synced with each other.
+fn calm_cluster(seed: u64) -> Result<World, String> {
+    let mut world = World::new(seed, 3, TOMBSTONE_RETENTION);
+    world.heal(Duration::from_secs(20))?;
+    world.run(Duration::from_secs(3));
+    Ok(world)
+}
+
+fn record(key: &str) -> RecordId {
+    RecordId::value(Key::client(key).unwrap())
+}
+
+impl World {
+    /// Tries a read every millisecond, until it is answered.
+    fn read_within(
+        &mut self,
+        client: &mut Client,
+        at: usize,
+        key: &str,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let (end, before) = (self.now + limit, client.answered);
+        while client.answered == before {
+            if self.now >= end {
+                return Err(format!(
+                    "{at} did not answer within {limit:?}\n{}",
+                    self.log.join("\n")
+                ));
+            }
+            self.run(Duration::from_millis(1));
+            self.read_in_session(client, at, &record(key))?;
+        }
+        Ok(())
+    }
+
+    fn restart(&mut self, at: usize) {
+        self.crash(at);
+        self.start_within(at, Duration::from_millis(100));
+        self.run(Duration::from_secs(5));
+    }
+}
+
+#[test]
+fn a_write_that_is_missing_in_a_log_is_not_taken_for_seen_with_the_next_one() {
+    each_seed("sessions-gap", 10, |seed| {
+        let (mut world, mut client) = (calm_cluster(seed)?, Client::default());
+        world.network.island = [2].into();
+        world.write_in_session(&mut client, 0, &record("replaced"))?;
+        world.run(Duration::from_secs(1));
+        world.write_in_session(&mut Client::default(), 1, &record("replaced"))?;
+        world.run(Duration::from_secs(5));
+        // From here on, its log is read from disk, where the client's write is replaced.
+        world.restart(0);
+        world.crash(1);
+        // More than a frame holds.
+        for number in 0..50 {
+            world.write_in_session(&mut client, 0, &record(&format!("later/{number}")))?;
+        }
+        world.network.island.clear();
+        world.read_within(&mut client, 2, "replaced", Duration::from_secs(5))?;
+        Ok(format!("answered after {} ms", client.delayed))
+    });
+}
+
+#[test]
+fn the_first_write_after_a_restart_is_read_elsewhere_without_a_sync() {
+    each_seed("sessions-restart", 10, |seed| {
+        let (mut world, mut client) = (calm_cluster(seed)?, Client::default());
+        for at in [0, 1, 2, 0] {
+            world.restart(at);
+            world.write_in_session(&mut client, at, &record("key"))?;
+            // Enough for one message.
+            let limit = world.network.max_delay + Duration::from_millis(2);
+            world.read_within(&mut client, (at + 1) % 3, "key", limit)?;
+        }
+        Ok(format!("waited for {} ms", client.delayed))
     });
 }

@@ -11,7 +11,7 @@ use crate::digest::TreePosition;
 use crate::id::{NodeId, NodeTag};
 use crate::members::{Member, MemberState};
 use crate::reconciliation::latest_at;
-use crate::seen::{Interval, Seen};
+use crate::seen::{LogInterval, Seen};
 
 /// Awaited versions that one step looks up at most.
 const LOOKUPS: usize = 256;
@@ -51,13 +51,14 @@ impl Engine {
         self.coverage.clone()
     }
 
-    /// Adds what a frame of a followed log completes.
-    pub(super) fn note_interval(&mut self, id: NodeId, interval: Interval) {
-        let continues = Arc::make_mut(&mut self.coverage.seen).add(id, interval);
-        if !continues && let Some(peer) = self.peers.get_mut(&id) {
-            // Something before it is missing, or the peer has started anew.
-            peer.wants_seen = true;
-        }
+    /// Adds what a frame of a followed log completes. After a gap, that waits for a sync session: a log that is read from
+    /// disk lacks the versions that other nodes have replaced.
+    pub(super) fn note_interval(&mut self, id: NodeId, interval: LogInterval) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let joined = peer.after_gap.and_then(|earlier| earlier.append(interval));
+        peer.after_gap = Some(joined.unwrap_or(interval));
+        self.coverage.close_gap(id, peer);
+        peer.wants_seen |= peer.after_gap.is_some() && !self.pending_seen.contains_key(&id);
     }
 
     /// Takes over what a peer had seen when a session with it began, which is now complete.
@@ -95,6 +96,9 @@ impl Engine {
             if let Some(pending) = self.pending_seen.remove(&id) {
                 Arc::make_mut(&mut self.coverage.seen).merge(&pending.seen);
             }
+        }
+        for (id, peer) in &mut self.peers {
+            self.coverage.close_gap(*id, peer);
         }
         self.next_seen_lookup_at = now.uptime + RETRY;
         Ok(())
@@ -175,6 +179,14 @@ fn replace(list: &mut Arc<[NodeId]>, new: impl Iterator<Item = NodeId> + Clone) 
 }
 
 impl Coverage {
+    /// Adds what has arrived of a peer's log, if the write before it is here.
+    fn close_gap(&mut self, id: NodeId, peer: &mut Peer) {
+        let next = peer.after_gap.take_if(|next| self.seen.covers(NodeTag::of(id), next.previous));
+        if let Some(writes) = next.and_then(|next| next.writes) {
+            Arc::make_mut(&mut self.seen).add(id, writes);
+        }
+    }
+
     /// Whether everything that `node` accepted up to `timestamp` and a client was shown is here.
     pub fn covers(&self, node: NodeTag, timestamp: Timestamp) -> bool {
         self.seen.covers(node, timestamp) || has_tag(&self.predating_seen, node)

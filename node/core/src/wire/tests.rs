@@ -10,6 +10,7 @@ use crate::id::{NodeId, VersionId};
 use crate::key::{Key, RecordId};
 use crate::members::{Member, MemberListId, MemberState, MembershipSummary};
 use crate::reconciliation::{self, IndexRow, Reconciler, Replica};
+use crate::seen::Interval;
 use crate::version::{Body, Origin, Version};
 use crate::version_vector::VersionVector;
 
@@ -306,13 +307,14 @@ proptest! {
     #[test]
     fn frames_and_stream_requests_decode_to_themselves(
         frame in frame(),
-        interval in prop::option::of(span()),
+        interval in prop::option::of((timestamp(), prop::option::of(span()))),
         with_intervals: bool,
     ) {
         let position = LogPosition { log_epoch: frame.log_epoch, position: frame.position };
         let request = StreamRequest { watermarks: frame.watermarks, position, with_intervals };
         prop_assert_eq!(StreamRequest::decode(&request.encode()), Ok(request));
         prop_assert_eq!(Frame::decode(&frame.encode()), Ok(frame.clone()));
+        let interval = interval.map(|(previous, writes)| LogInterval { previous, writes });
         let frame = Frame { interval, ..frame };
         prop_assert_eq!(Frame::decode_with_interval(&frame.encode_with_interval()), Ok(frame));
     }
@@ -320,13 +322,14 @@ proptest! {
     #[test]
     fn frames_are_joined_only_if_one_run_can_cover_both(first in frame(), spans: [Option<u8>; 2]) {
         let interval = |span: Option<u8>| span.map(|at| Interval::of(Timestamp::from_bits(u64::from(at) + 1)));
-        let [mut both, second] = spans.map(|span| Frame { interval: interval(span), ..first.clone() });
+        let of_log = |writes: Interval| LogInterval { previous: writes.after, writes: Some(writes) };
+        let [mut both, second] = spans.map(|span| Frame { interval: interval(span).map(of_log), ..first.clone() });
         let has_gap = matches!(spans, [Some(one), Some(other)] if one.abs_diff(other) > 1);
         let is_joined = both.append(&second);
         prop_assert!(!(is_joined && has_gap));
         if is_joined {
             for interval in spans.into_iter().filter_map(interval) {
-                prop_assert!(both.interval.is_some_and(|joined| joined.contains(interval.up_to)));
+                prop_assert!(both.interval.unwrap().writes.unwrap().contains(interval.up_to));
             }
         }
     }
