@@ -86,7 +86,8 @@ impl Peer {
 
     pub(super) fn is_hello_due(&self, now: Duration) -> bool {
         let due = self.reachable && self.hello_request.is_none() && self.next_hello_at <= now;
-        due && (self.needs_hello || self.hello.is_none())
+        // A refusal may be due to a hello that was delayed, with watermarks that have risen since.
+        due && (self.needs_hello || self.hello.is_none() || self.refusal.is_some())
     }
 
     /// Whether the handshake succeeded.

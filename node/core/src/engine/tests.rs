@@ -311,6 +311,21 @@ fn a_node_forgets_neither_itself_nor_an_unknown_node() {
 }
 
 #[test]
+fn a_peer_that_was_refused_for_a_delayed_hello_is_greeted_again() {
+    let (mut engine, mut host) = founder();
+    assert!(purges(&mut engine, &mut host, 60));
+    let present = Box::new(Hello { node: node(2), ..engine.own_hello(at(60), &host) });
+    let delayed = Box::new(Hello { watermarks: Watermarks::default(), ..*present.clone() });
+    for hello in [present, delayed] {
+        let request = PeerRequest::Hello(hello);
+        engine.step(Input::Request { peer: node(2), request }, at(60), 0, &mut host);
+    }
+    assert_eq!(engine.peers[&node(2)].refusal, Some(Refusal::RefusedNodeIsStale));
+    let effects = engine.step(Input::Reachable(node(2)), at(65), 0, &mut host);
+    assert!(matches!(effects[..], [Effect::SendRequest { request: PeerRequest::Hello(_), .. }]));
+}
+
+#[test]
 fn a_forgotten_member_is_reported_once() {
     let (mut engine, mut host) = founder();
     let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(1).wall));
