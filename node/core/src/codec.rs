@@ -106,7 +106,8 @@ pub fn encode(version: &Version, format: Format) -> Vec<u8> {
 
 /// The value of a row of `data`. At most [`MAX_REVISIONS`] revisions are written; the oldest are omitted.
 pub fn encode_row_value(local: &LocalFields, version: &Version, format: Format) -> Vec<u8> {
-    let mut out = Vec::with_capacity(128 + body_len(&version.body));
+    let mut out =
+        Vec::with_capacity(128 + REVISION * local.revisions.len() + body_len(&version.body));
     out.push(format.number());
     out.extend_from_slice(&local.sequence.to_le_bytes());
     let kept = local.revisions.len().min(MAX_REVISIONS);

@@ -116,9 +116,9 @@ impl RocksStore {
         family.ok_or_else(|| StoreError::Failed(format!("column {} is missing", column.name())))
     }
 
-    fn find(&self, column: Column, key: &[u8], tier: ReadTier) -> Result<Cached, StoreError> {
+    fn find_in_memory(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError> {
         let mut options = ReadOptions::default();
-        options.set_read_tier(tier);
+        options.set_read_tier(ReadTier::BlockCache);
         match self.db.get_cf_opt(self.family(column)?, key, &options) {
             Ok(value) => Ok(Cached::Known(value.map(Bytes::from))),
             Err(error) if error.kind() == ErrorKind::Incomplete => Ok(Cached::OnDisk),
@@ -276,9 +276,9 @@ impl Store for RocksStore {
 
     fn get_cached(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError> {
         if column == Column::Data {
-            self.row_cache.get(key, || self.find(column, key, ReadTier::BlockCache))
+            self.row_cache.get(key, || self.find_in_memory(column, key))
         } else {
-            self.find(column, key, ReadTier::BlockCache)
+            self.find_in_memory(column, key)
         }
     }
 
@@ -305,12 +305,14 @@ impl Store for RocksStore {
 }
 
 impl Read for RocksStore {
+    /// Adds nothing to the row cache: the writer is about to replace what it reads, and a sync reads each row once.
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let read = || self.find(column, key, ReadTier::All);
-        match if column == Column::Data { self.row_cache.get(key, read) } else { read() }? {
-            Cached::Known(value) => Ok(value.map(Vec::from)),
-            Cached::OnDisk => Err(StoreError::Failed("a read gave up before the disk".into())),
+        if column == Column::Data
+            && let Cached::Known(value) = self.row_cache.find(key)
+        {
+            return Ok(value.map(Vec::from));
         }
+        self.db.get_cf(self.family(column)?, key).map_err(read_error)
     }
 
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a> {

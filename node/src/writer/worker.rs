@@ -1,5 +1,5 @@
 //! The writer thread: takes requests from the queue and commits waiting writes in groups. Writes that arrive during a
-//! flush form the next group.
+//! sync to disk form the next group.
 
 use std::mem::{Discriminant, discriminant};
 use std::ops::ControlFlow;
@@ -23,7 +23,7 @@ use crate::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
 use crate::time::monotonic;
 
 /// A group with this many writes takes no more.
-const GROUP_WRITES: usize = 256;
+const GROUP_WRITES: usize = 1_024;
 /// A group of this size takes no more writes.
 const GROUP_BYTES: usize = 4 << 20;
 /// Records purged at once, so that purging never delays writes for long.

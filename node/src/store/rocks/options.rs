@@ -11,6 +11,12 @@ use crate::store::Column;
 /// Bits per key in Bloom filters: one lookup of an absent key in a hundred reads a block in vain.
 const FILTER_BITS: f64 = 10.0;
 
+/// The share of a memtable that its Bloom filter takes.
+const MEMTABLE_FILTER_SHARE: f64 = 0.02;
+
+/// The fastest regular level. At the default, 3, zstd is the largest single cost of a write.
+const ZSTD_LEVEL: i32 = 1;
+
 /// Twice RocksDB's default of 4 KiB, which halves the index.
 const BLOCK_SIZE: usize = 8 << 10;
 
@@ -71,14 +77,17 @@ impl RocksOptions {
         // Filters and indexes stay outside the cache, in half a percent of the data's size. Inside, every read would
         // search the cache twice more.
         table.set_data_block_index_type(DataBlockIndexType::BinaryAndHash);
+        let mut family = Options::default();
         if column.has_lookups() {
             table.set_bloom_filter(FILTER_BITS, false);
+            // Each write looks up the version that it replaces, which most memtables do not have.
+            family.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_SHARE);
+            family.set_memtable_whole_key_filtering(true);
         }
-        let mut family = Options::default();
         family.set_block_based_table_factory(&table);
         // Small memtables fit the processor's cache: with half of the limit for each column, an overwrite took half as
-        // long again. Index rows are short, so their memtables are an eighth as large, and eight go into one file.
-        let (parts, merged) = if column.is_index() { (64, 8) } else { (8, 1) };
+        // long again. Several go into one file. Index rows are short, so their memtables are the smallest.
+        let (parts, merged) = if column.is_index() { (64, 8) } else { (32, 4) };
         family.set_write_buffer_size(self.write_buffer / parts);
         family.set_min_write_buffer_number_to_merge(merged);
         family.set_max_write_buffer_number(2 * merged);
@@ -89,6 +98,8 @@ impl RocksOptions {
         family.set_max_bytes_for_level_base(part.clamp(SMALLEST_FILE, 4 * LARGEST_FILE));
         family.set_compression_type(DBCompressionType::Lz4);
         family.set_bottommost_compression_type(DBCompressionType::Zstd);
+        // The other numbers are RocksDB's defaults: zlib's window and strategy, and no dictionary.
+        family.set_bottommost_compression_options(-14, ZSTD_LEVEL, 0, 0, true);
         family.set_level_compaction_dynamic_level_bytes(true);
         family
     }

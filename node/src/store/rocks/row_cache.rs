@@ -38,6 +38,10 @@ impl RowCache {
         Self(Cache::with_weighter(bytes / TYPICAL_ROW, bytes as u64, BySize))
     }
 
+    pub(super) fn find(&self, key: &[u8]) -> Cached {
+        self.0.get(key).map_or(Cached::OnDisk, Cached::Known)
+    }
+
     /// Returns a cached row, or calls `read` and caches its result.
     ///
     /// The first reader reserves the entry, and a write takes that reservation away, so that a stale row is never

@@ -29,13 +29,16 @@ impl Applier {
         version: &Version,
         replaced: Option<(Current, Superseded)>,
     ) -> Current {
+        let head = version.head();
+        let item = self.digest_item(key, &head);
         let mut revisions = Vec::new();
         if let Some((old, reason)) = replaced {
             rows::delete_index(&mut group.batch, key, &old.head, old.local_fields.sequence);
-            group.outcome.removed.push(self.digest_item(key, &old.head));
+            let hash = self.digest_key.item_hash(key, &VersionRef::from(&old.head));
+            group.outcome.removed.push(DigestItem { hash, ..item });
             group.outcome.superseded.push(reason);
             if group.space.allows_writes() {
-                revisions.clone_from(&old.local_fields.revisions);
+                revisions = old.local_fields.revisions;
                 let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
                 self.add_revision(group, record, &mut revisions, id, reason, || {
                     codec::version_in_row_value(&old.value)
@@ -48,9 +51,7 @@ impl Applier {
         group.outcome.list_permission_change(record, version);
         let local_fields = LocalFields { sequence: self.next_sequence, revisions };
         self.next_sequence += 1;
-        let head = version.head();
         rows::put_index(&mut group.batch, key, &head, local_fields.sequence);
-        let item = self.digest_item(key, &head);
         let entry = VersionRef::from(&head).to_bytes();
         group.batch.put(Column::DigestIndex, &rows::digest_index(item.position, key), &entry);
         group.outcome.added.push(item);
