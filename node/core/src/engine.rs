@@ -52,7 +52,6 @@ pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
-use coverage::PendingSeen;
 use initiator::SyncSession;
 use peer::{Peer, ReportedIssue, SyncPriority};
 
@@ -90,9 +89,6 @@ pub struct Engine {
     session: Option<SyncSession>,
     next_sync_at: Duration,
     coverage: Coverage,
-    pending_seen: BTreeMap<NodeId, PendingSeen>,
-    /// When to look again for awaited versions.
-    next_seen_lookup_at: Duration,
     /// When the only member next advances its watermark by its own clock. Separate from `next_sync_at`,
     /// which a search for a peer to sync with moves on even if there is none.
     next_single_member_advance_at: Duration,
@@ -142,8 +138,6 @@ impl Engine {
             session: None,
             next_sync_at: Duration::ZERO,
             coverage,
-            pending_seen: BTreeMap::new(),
-            next_seen_lookup_at: Duration::ZERO,
             next_single_member_advance_at: Duration::ZERO,
             clock_monitor,
             leaving: left.then(LeaveState::unfinished),
@@ -193,7 +187,6 @@ impl Engine {
         let all = peers
             .chain(phase)
             .chain(self.leave_retry_at())
-            .chain(self.seen_retry_at())
             .chain([self.next_sync_at, self.next_single_member_advance_at]);
         all.filter(|at| *at > self.last_step_at).min().unwrap_or(Duration::MAX)
     }
@@ -260,7 +253,6 @@ impl Engine {
         self.send_hellos(now, host);
         if self.has_data() {
             self.follow_logs(now);
-            self.advance_seen(now, host)?;
             self.start_sync(now, random, host);
             self.restore_own_record(now, host)?;
             self.advance_single_member(now, host)?;

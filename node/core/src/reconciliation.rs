@@ -41,7 +41,7 @@ pub use message::{
     DigestRequest, DigestResponse, Explore, Explored, FetchList, MessageError, Root,
 };
 pub use reconciler::{NextStep, ReconcileError, Reconciler, RepairCounts, Round};
-pub use respond::{ReplicaResponse, RespondError, latest_at, records_at, resolve, respond};
+pub use respond::{ReplicaResponse, RespondError, records_at, resolve, respond};
 pub use tree_node::TreeNode;
 
 /// How long before the start of a session a version may have been written and still be in flight.

@@ -134,21 +134,6 @@ impl Seen {
         Some(self.intervals.get(&NodeTag::of(node))?.last()?.up_to)
     }
 
-    /// Whether [`Self::merge`] would add nothing.
-    pub fn includes(&self, other: &Self) -> bool {
-        let has = |node: &NodeTag, interval: &Interval| {
-            let within =
-                |mine: &Interval| mine.after <= interval.after && interval.up_to <= mine.up_to;
-            interval.up_to <= self.complete_up_to
-                || self.intervals.get(node).is_some_and(|intervals| intervals.iter().any(within))
-        };
-        other.complete_up_to <= self.complete_up_to
-            && other
-                .intervals
-                .iter()
-                .all(|(node, intervals)| intervals.iter().all(|interval| has(node, interval)))
-    }
-
     /// The part of it up to `end`.
     #[must_use]
     pub fn up_to(&self, end: Timestamp) -> Self {
@@ -253,8 +238,7 @@ mod tests {
             first.merge(&other);
             second.merge(&one);
             prop_assert_eq!(&first, &second);
-            prop_assert!(first.includes(&one) && first.includes(&other));
-            prop_assert_eq!(one.includes(&other), first == one);
+            prop_assert_eq!(first, seen(&[intervals, others].concat()));
         }
     }
 
@@ -263,7 +247,9 @@ mod tests {
         let mut seen = seen(&[(0, 5), (10, 5)]);
         seen.raise_complete_up_to(Timestamp::from_bits(7));
         let decoded = Seen::decode(&seen.encode()).unwrap();
-        assert!(decoded.includes(&seen) && seen.includes(&decoded));
+        for timestamp in (1..20).map(Timestamp::from_bits) {
+            assert_eq!(decoded.covers(TAG, timestamp), seen.covers(TAG, timestamp));
+        }
         assert!(seen.encode().len() < 40);
         assert_eq!(Seen::decode(&[1, 2, 3]), None);
     }

@@ -161,6 +161,9 @@ impl LogSender {
                 return Ok(Some((message, self)));
             }
             self.follower.record_sent(reached);
+            if reached < *self.committed.borrow() {
+                continue;
+            }
             tokio::select! {
                 () = self.database.ending_tasks().cancelled() => return Ok(None),
                 () = tokio::time::sleep_until(self.heartbeat_at) => {}

@@ -8,7 +8,8 @@ use kvs_core::seen::{Interval, LogInterval};
 
 use super::{AcceptedVersion, Outcome};
 
-/// Size of the versions that are kept. Nodes further behind read [`Column::Log`](crate::store::Column::Log).
+/// Size of the versions that are kept beside the last commit. Nodes further behind read
+/// [`Column::Log`](crate::store::Column::Log).
 const KEPT_BYTES: u64 = 8 << 20;
 
 /// The end of this node's own log, in commit order and without gaps.
@@ -60,6 +61,13 @@ impl RecentWrites {
     /// Adds the versions of a commit, which reaches up to position `last`.
     pub fn extend(&self, outcome: &mut Outcome, last: u64) {
         let mut recent = self.lock();
+        // Before the new ones are added: followers get a commit of any size from here, with its interval.
+        while recent.kept() > KEPT_BYTES
+            && let Some((_, oldest)) = recent.versions.pop_front()
+        {
+            recent.start = oldest.sequence;
+            recent.previous = oldest.timestamp.unwrap_or(recent.previous);
+        }
         for accepted in outcome.accepted.drain(..) {
             let before = recent.bytes;
             recent.bytes += size(&accepted) as u64;
@@ -67,12 +75,6 @@ impl RecentWrites {
         }
         recent.end = last;
         recent.interval = outcome.accepted_interval;
-        while recent.kept() > KEPT_BYTES
-            && let Some((_, oldest)) = recent.versions.pop_front()
-        {
-            recent.start = oldest.sequence;
-            recent.previous = oldest.timestamp.unwrap_or(recent.previous);
-        }
     }
 
     /// What this node has accepted since its start.
@@ -191,6 +193,7 @@ mod tests {
         assert_eq!(interval(&tail, 14, 1 << 20), None);
         let half = usize::try_from(KEPT_BYTES / 2).unwrap();
         tail.extend(&mut outcome(&[16, 17], half), 17);
+        tail.extend(&mut outcome(&[18], 1), 18);
         assert_eq!(
             interval(&tail, 16, 1 << 20),
             Some((160, 170)),
@@ -234,8 +237,10 @@ mod tests {
         let tail = RecentWrites::after(0, Timestamp::MIN);
         let half = usize::try_from(KEPT_BYTES / 2).unwrap();
         tail.extend(&mut outcome(&[1, 2, 3], half), 3);
+        assert_eq!(read(&tail, 0, usize::MAX), Some((vec![1, 2, 3], 3)), "the last commit is kept");
+        tail.extend(&mut outcome(&[4], 1), 4);
         assert_eq!(read(&tail, 0, usize::MAX), None);
-        assert_eq!(read(&tail, 2, usize::MAX), Some((vec![3], 3)));
+        assert_eq!(read(&tail, 2, usize::MAX), Some((vec![3, 4], 4)));
     }
 
     #[test]
@@ -247,6 +252,7 @@ mod tests {
         let waiting = [0, 10, 11, 12, 13, 14, 15].map(|position| tail.bytes_after(position));
         assert_eq!(waiting, [3 * one, 3 * one, 2 * one, 2 * one, one, 0, 0]);
         tail.extend(&mut outcome(&[16], usize::try_from(KEPT_BYTES).unwrap()), 16);
-        assert_eq!(tail.bytes_after(0), 0, "the tail begins later");
+        tail.extend(&mut outcome(&[17], 100), 17);
+        assert_eq!(tail.bytes_after(0), one, "the tail begins later");
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::peer::PeerSyncState;
 use super::{
-    BootstrapProgress, Config, Coverage, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now,
-    PEER_WAIT, Peer, Phase, RETRY, Report, choose,
+    BootstrapProgress, Config, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer,
+    Phase, RETRY, Report, choose,
 };
 use crate::clock::Timestamp;
 use crate::digest::TreePosition;
@@ -348,7 +348,6 @@ impl Engine {
         self.tracker.start_from_admission(&members, admission);
         self.members = members;
         self.log_positions.clone_from(&admission.log_positions);
-        self.coverage = Coverage::default();
         let members = self.members.joined().map(|member| member.node).collect();
         self.bootstrap = BootstrapProgress { members, ..BootstrapProgress::default() };
         let mut updates: Vec<LocalStateUpdate<'_>> = self

@@ -3,30 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::{Engine, Host, LocalStateUpdate, Now, Peer};
+use super::{Engine, Host, LocalStateUpdate, Peer};
 use crate::clock::Timestamp;
-use crate::digest::TreePosition;
 use crate::id::{NodeId, NodeTag};
 use crate::members::{Member, MemberState};
-use crate::reconciliation::latest_at;
 use crate::seen::{LogInterval, Seen};
-
-/// Awaited versions that one step looks up at most.
-const LOOKUPS: usize = 256;
-/// When to look again for versions that have not arrived.
-const RETRY: Duration = Duration::from_millis(50);
-
-/// What a peer had seen when a session with it began. It is taken over as a whole, once the versions
-/// arrive that the session left to the streams: one of them may have replaced the very version that
-/// another node's interval promises.
-#[derive(Debug)]
-pub(super) struct PendingSeen {
-    pub(super) seen: Box<Seen>,
-    /// The versions by position, with their timestamps.
-    pub(super) awaited: Vec<(TreePosition, Timestamp)>,
-}
 
 /// What requests are checked against that must not be answered with old data.
 #[derive(Clone, Debug, Default)]
@@ -58,55 +40,17 @@ impl Engine {
         let joined = peer.after_gap.and_then(|earlier| earlier.append(interval));
         peer.after_gap = Some(joined.unwrap_or(interval));
         self.coverage.close_gap(id, peer);
-        peer.wants_seen |= peer.after_gap.is_some() && !self.pending_seen.contains_key(&id);
+        peer.wants_seen |= peer.after_gap.is_some();
     }
 
-    /// Takes over what a peer had seen when a session with it began, which is now complete.
-    pub(super) fn note_seen(&mut self, id: NodeId, pending: PendingSeen) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.wants_seen = false;
-        }
-        if !self.coverage.seen.includes(&pending.seen) {
-            self.pending_seen.insert(id, pending);
-        }
-    }
-
-    /// Takes over what peers have seen as soon as all awaited versions have arrived.
-    pub(super) fn advance_seen<H: Host>(&mut self, now: Now, host: &H) -> Result<(), H::Error> {
-        let horizon = self.tracker.purge_horizon();
-        let mut lookups = LOOKUPS;
-        let mut complete = Vec::new();
-        for (id, pending) in &mut self.pending_seen {
-            while let Some((position, timestamp)) = pending.awaited.last().copied()
-                && lookups > 0
-            {
-                lookups -= 1;
-                let has_arrived = timestamp <= horizon
-                    || latest_at(position, host)?.is_some_and(|latest| latest >= timestamp);
-                if !has_arrived {
-                    break;
-                }
-                pending.awaited.pop();
-            }
-            if pending.awaited.is_empty() {
-                complete.push(*id);
-            }
-        }
-        for id in complete {
-            if let Some(pending) = self.pending_seen.remove(&id) {
-                Arc::make_mut(&mut self.coverage.seen).merge(&pending.seen);
-            }
-        }
+    /// Takes over what a peer had seen when a session began that has fetched everything. It is all or nothing: a version
+    /// that is left to the streams may have replaced the very one that another node's interval promises.
+    pub(super) fn note_seen(&mut self, from: NodeId, seen: &Seen) {
+        Arc::make_mut(&mut self.coverage.seen).merge(seen);
         for (id, peer) in &mut self.peers {
+            peer.wants_seen &= *id != from;
             self.coverage.close_gap(*id, peer);
         }
-        self.next_seen_lookup_at = now.uptime + RETRY;
-        Ok(())
-    }
-
-    /// When to look again for awaited versions.
-    pub(super) fn seen_retry_at(&self) -> Option<Duration> {
-        (!self.pending_seen.is_empty()).then_some(self.next_seen_lookup_at)
     }
 
     /// What this node has seen, with what it has accepted itself.

@@ -20,8 +20,8 @@ use std::mem;
 
 use super::peer::{PeerSyncState, SyncPriority};
 use super::{
-    Engine, Host, MESSAGE_BYTES, Now, Peer, PendingSeen, RETRY, Report, RequestId, check_timestamp,
-    choose, contains_members, decode_versions,
+    Engine, Host, MESSAGE_BYTES, Now, Peer, RETRY, Report, RequestId, check_timestamp, choose,
+    contains_members, decode_versions,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -114,7 +114,7 @@ impl<E> From<Refusal> for SessionError<E> {
 
 impl SyncSession {
     /// Starts at the roots. Without `streamed`, versions in flight are fetched too, since this node
-    /// does not receive every log.
+    /// does not receive every log, or needs what the peer has seen.
     fn start_reconciling<H: Host>(
         &mut self,
         clock: Timestamp,
@@ -190,7 +190,7 @@ impl Engine {
         let ready: Vec<(NodeId, &Peer)> = ready.map(|(id, peer)| (*id, peer)).collect();
         let urgent = ready.iter().filter(|(id, peer)| {
             peer.sync_priority > SyncPriority::Periodic
-                || peer.wants_seen && peer.supports_seen()
+                || peer.is_seen_due()
                 || self.must_sync_before_leaving(*id)
         });
         let urgent: Vec<NodeId> = urgent.map(|(id, _)| *id).collect();
@@ -303,25 +303,20 @@ impl Engine {
     /// Both nodes have every version that either had.
     fn complete_session<H: Host>(
         &mut self,
-        session: &mut SyncSession,
+        session: &SyncSession,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
+        let has_all = session.reconciler.as_ref().is_some_and(Reconciler::fetches_everything);
+        if let Some(seen) = session.seen.as_ref().filter(|_| has_all) {
+            self.note_seen(session.peer, seen);
+        }
         self.tracker.record_sync(&self.members, session.peer, sync_point(session.clock));
         self.save_sync(host)?;
         if let Some(peer) = self.peers.get_mut(&session.peer) {
             peer.mark_synced();
         }
         let counts = session.reconciler.as_ref().map(Reconciler::counts).unwrap_or_default();
-        let awaited = session.reconciler.take().and_then(Reconciler::into_awaited);
-        match (session.seen.take(), awaited) {
-            (Some(seen), Some(awaited)) => {
-                self.note_seen(session.peer, PendingSeen { seen, awaited });
-            }
-            // The next session can tell, once the versions are no longer in flight.
-            (Some(_), None) => self.defer_sync_with(session.peer, now),
-            (None, _) => {}
-        }
         if counts.differing > 0 {
             self.next_sync_at = now.uptime + self.config.catchup_interval;
         }
@@ -438,7 +433,9 @@ impl Engine {
             // The comparison begins; or everything was pushed or fetched, and it begins once more, for what
             // is left.
             None => {
-                compare(session.start_reconciling(session.clock, self.receives_every_log(), host))
+                let needs_all = self.peers.get(&session.peer).is_some_and(Peer::is_seen_due);
+                let streamed = self.receives_every_log() && !needs_all;
+                compare(session.start_reconciling(session.clock, streamed, host))
             }
         })
     }

@@ -100,6 +100,11 @@ impl Peer {
         self.protocol.is_some_and(|newest| newest >= SEEN_PROTOCOL)
     }
 
+    /// Whether this node needs what the peer has seen, and can get it.
+    pub(super) fn is_seen_due(&self) -> bool {
+        self.wants_seen && self.supports_seen()
+    }
+
     /// Whether the peer is known to run an earlier release, which does not report what it has seen.
     pub(super) fn predates_seen(&self) -> bool {
         self.protocol.is_some() && !self.supports_seen()

@@ -128,7 +128,7 @@ impl Engine {
         let streamed = self.receives_every_log();
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.mark_synced();
-            if !streamed || peer.wants_seen {
+            if !streamed || peer.is_seen_due() {
                 // This node needs a session that it starts itself, and the peer may start the next one before that.
                 peer.next_sync_at = now.uptime;
             }

@@ -18,8 +18,10 @@ pub(super) struct Difference {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Transfer {
-    /// Nothing is sent: the difference may be in flight.
-    InFlight,
+    /// Nothing is sent: this node's version is the later one, and may be in flight.
+    InFlightFromHere,
+    /// Nothing is sent: the other node's version may win, and be in flight.
+    InFlightToHere,
     /// This node fetches a version that is in flight to other nodes, but may never arrive here.
     FetchInFlight,
     /// These records are pushed, and those of the other node fetched if `fetch`.
@@ -27,24 +29,14 @@ pub(super) enum Transfer {
 }
 
 impl Difference {
-    /// What is to arrive if the difference is left alone.
-    pub(super) fn awaited(&self) -> Awaited {
-        let mine = self.mine.iter().map(|(_, timestamp)| *timestamp).max();
-        match self.theirs.iter().copied().max() {
-            Some(theirs) if Some(theirs) > mine => Awaited::Later(theirs),
-            Some(theirs) if Some(theirs) == mine => Awaited::Tie,
-            _ => Awaited::Nothing,
-        }
-    }
-
     /// Decides which versions to send. Those written after `settled_up_to` may be in flight.
     ///
     /// A version in flight is sent all the same if the other node has one up to `settled_up_to`. Between
     /// the two there may have been a third, such as a delete, which was replaced before this node
     /// could see it. The other node must not count as having it.
     ///
-    /// `streamed` is whether this node receives every log. If not, a version newer than its own may
-    /// never arrive by a stream, and is fetched. What the other node lacks is left alone: only that
+    /// `streamed` is whether this node relies on the log streams. If not, a version that may win against
+    /// its own is fetched. What the other node lacks is left alone: only that
     /// node knows which logs it receives, and it fetches likewise.
     pub(super) fn transfer(self, settled_up_to: Timestamp, streamed: bool) -> Transfer {
         // Two records at one position cannot be told apart here: all are sent.
@@ -55,24 +47,16 @@ impl Difference {
             timestamp.is_some_and(|timestamp| timestamp <= settled_up_to)
         };
         if !crowded && !settled(mine) && !settled(theirs) {
-            let missed = !streamed && theirs > mine;
-            return if missed { Transfer::FetchInFlight } else { Transfer::InFlight };
+            return match (theirs >= mine, streamed) {
+                (false, _) => Transfer::InFlightFromHere,
+                (true, true) => Transfer::InFlightToHere,
+                (true, false) => Transfer::FetchInFlight,
+            };
         }
         let push = if crowded || mine >= theirs { self.mine } else { Vec::new() };
         let fetch = theirs.is_some() && (crowded || theirs >= mine);
         Transfer::Exchange { push: push.into_iter().map(|(record, _)| record).collect(), fetch }
     }
-}
-
-/// A version in flight that only the other node has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Awaited {
-    /// This node has a later one.
-    Nothing,
-    /// Replaces this node's version, or is of a record that this node lacks.
-    Later(Timestamp),
-    /// Has the same timestamp as this node's version: which of them wins cannot be seen here.
-    Tie,
 }
 
 /// The positions at which the nodes differ, as far as the other node has searched.
@@ -124,10 +108,10 @@ mod tests {
     #[test]
     fn versions_in_flight_are_left_alone_unless_they_may_hide_an_older_one() {
         assert_eq!(transfer(&[10], &[]), exchange(1, false));
-        assert_eq!(transfer(&[11], &[]), Transfer::InFlight);
-        assert_eq!(transfer(&[], &[11]), Transfer::InFlight);
-        assert_eq!(transfer(&[12], &[11]), Transfer::InFlight);
-        assert_eq!(transfer(&[11], &[11]), Transfer::InFlight);
+        assert_eq!(transfer(&[11], &[]), Transfer::InFlightFromHere);
+        assert_eq!(transfer(&[], &[11]), Transfer::InFlightToHere);
+        assert_eq!(transfer(&[12], &[11]), Transfer::InFlightFromHere);
+        assert_eq!(transfer(&[11], &[11]), Transfer::InFlightToHere);
         assert_eq!(transfer(&[10], &[11]), exchange(0, true));
         assert_eq!(transfer(&[11], &[10]), exchange(1, false));
     }
@@ -137,9 +121,9 @@ mod tests {
         let transfer = |mine: &[u64], theirs: &[u64]| transfer_where(false, mine, theirs);
         assert_eq!(transfer(&[], &[11]), Transfer::FetchInFlight);
         assert_eq!(transfer(&[11], &[12]), Transfer::FetchInFlight);
-        assert_eq!(transfer(&[12], &[11]), Transfer::InFlight);
-        assert_eq!(transfer(&[11], &[11]), Transfer::InFlight);
-        assert_eq!(transfer(&[11], &[]), Transfer::InFlight);
+        assert_eq!(transfer(&[12], &[11]), Transfer::InFlightFromHere);
+        assert_eq!(transfer(&[11], &[11]), Transfer::FetchInFlight);
+        assert_eq!(transfer(&[11], &[]), Transfer::InFlightFromHere);
         assert_eq!(transfer(&[10], &[11]), exchange(0, true));
     }
 

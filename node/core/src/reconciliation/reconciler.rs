@@ -5,7 +5,7 @@ use std::mem;
 use thiserror::Error;
 
 use super::batch::{Batch, HashWidth, ListedRange, Work};
-use super::difference::{Awaited, Transfer, differences};
+use super::difference::{Transfer, differences};
 use super::message::{Explored, NodeDigest, RangeDiff, Root};
 use super::tree_node::TreeNode;
 use super::{
@@ -26,8 +26,7 @@ pub struct Reconciler {
     pending: Pending,
     work: Vec<Work>,
     counts: RepairCounts,
-    awaited: Vec<(TreePosition, Timestamp)>,
-    has_tie: bool,
+    awaits_streams: bool,
 }
 
 #[derive(Debug)]
@@ -51,8 +50,7 @@ impl Reconciler {
             pending,
             work: Vec::new(),
             counts: RepairCounts::default(),
-            awaited: Vec::new(),
-            has_tie: false,
+            awaits_streams: false,
         };
         (reconciler, DigestRequest::Root(root))
     }
@@ -88,11 +86,9 @@ impl Reconciler {
         self.counts
     }
 
-    /// The versions that were left alone because they are in flight, and are later than this node's.
-    /// Once they have arrived, this node has everything that the peer had. Nothing if that cannot be
-    /// told, since one of them has the same timestamp as this node's version.
-    pub fn into_awaited(self) -> Option<Vec<(TreePosition, Timestamp)>> {
-        (!self.has_tie).then_some(self.awaited)
+    /// Whether this node gets everything that the peer has: no version was left to the log streams.
+    pub const fn fetches_everything(&self) -> bool {
+        !self.awaits_streams
     }
 
     fn compare_roots<R: Replica>(
@@ -174,27 +170,16 @@ impl Reconciler {
         let rest =
             diff.cut.map(|cut| Work::List(range.span.after(TreePosition(cut)), HashWidth::Short));
         for (position, difference) in differences(range, diff) {
-            let awaited = difference.awaited();
             let transfer = difference.transfer(self.settled_up_to, self.streamed);
-            if transfer == Transfer::InFlight {
-                self.await_version(position, awaited);
-            }
             self.plan_transfer(position, transfer, round);
         }
         rest
     }
 
-    fn await_version(&mut self, position: TreePosition, awaited: Awaited) {
-        match awaited {
-            Awaited::Nothing => {}
-            Awaited::Later(timestamp) => self.awaited.push((position, timestamp)),
-            Awaited::Tie => self.has_tie = true,
-        }
-    }
-
     fn plan_transfer(&mut self, position: TreePosition, transfer: Transfer, round: &mut Round) {
         let fetch = match transfer {
-            Transfer::InFlight | Transfer::FetchInFlight => {
+            Transfer::InFlightFromHere | Transfer::InFlightToHere | Transfer::FetchInFlight => {
+                self.awaits_streams |= transfer == Transfer::InFlightToHere;
                 self.counts.in_flight += 1;
                 transfer == Transfer::FetchInFlight
             }

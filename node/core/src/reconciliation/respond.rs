@@ -8,7 +8,6 @@ use super::message::{
 };
 use super::tree_node::{TreeNode, sum, suspect, without};
 use super::{DigestRequest, DigestResponse, FetchList, IndexRow, MAX_SEARCHED, Replica};
-use crate::clock::Timestamp;
 use crate::digest::TreePosition;
 
 /// No more records than this share a position: there are 2^64 positions.
@@ -65,16 +64,6 @@ pub fn records_at<R: Replica>(
     let next = position.0.checked_add(1).map(TreePosition);
     let found = replica.list(position, next, AT_ONE_POSITION)?;
     Ok(found.into_iter().map(|row| row.record).collect())
-}
-
-/// The latest timestamp of a record at a position; nothing if there is none.
-pub fn latest_at<R: Replica>(
-    position: TreePosition,
-    replica: &R,
-) -> Result<Option<Timestamp>, R::Error> {
-    let next = position.0.checked_add(1).map(TreePosition);
-    let found = replica.list(position, next, AT_ONE_POSITION)?;
-    Ok(found.into_iter().map(|row| row.version.timestamp).max())
 }
 
 fn search<R: Replica>(

@@ -131,6 +131,14 @@ proptest! {
     }
 
     #[test]
+    fn everything_is_fetched_unless_a_version_in_flight_may_win((pairs, mut mine, mut theirs) in stores()) {
+        let time = |rank: Option<Rank>| rank.map(|rank| rank.timestamp);
+        let may_win = |(mine, theirs): Pair| mine != theirs && time(theirs) >= time(mine);
+        let transcript = reconcile(CLOCK, &mut mine, &mut theirs);
+        prop_assert_eq!(transcript.fetched_everything, !pairs.into_iter().map(expected).any(may_win));
+    }
+
+    #[test]
     fn exactly_the_differences_are_found((pairs, mut mine, mut theirs) in stores()) {
         let transcript = reconcile(CLOCK, &mut mine, &mut theirs);
         prop_assert_eq!(transcript.counts.differing, differing(&pairs) as u64);

@@ -163,6 +163,7 @@ pub(super) struct Transcript {
     pub(super) end: NextStep,
     /// The most records that one round pushed and fetched.
     pub(super) named: usize,
+    pub(super) fetched_everything: bool,
 }
 
 /// Reconciles `mine` with `theirs`. What is sent is merged at once.
@@ -180,8 +181,16 @@ pub(super) fn reconcile_while(
     let (mut reconciler, mut request) = Reconciler::start(clock, mine);
     let (counts, end) = (RepairCounts::default(), NextStep::InSync(clock));
     let (suspects, sent) = (Default::default(), Vec::new());
-    let mut transcript =
-        Transcript { requests: 0, bytes: 0, sent, suspects, counts, end, named: 0 };
+    let mut transcript = Transcript {
+        requests: 0,
+        bytes: 0,
+        sent,
+        suspects,
+        counts,
+        end,
+        named: 0,
+        fetched_everything: false,
+    };
     loop {
         write(mine, theirs);
         let response = transcript.ask(&request, theirs);
@@ -193,6 +202,7 @@ pub(super) fn reconcile_while(
         let pushed = transcript.send(true, &round.push, mine);
         mine.merge_all(fetched);
         theirs.merge_all(pushed);
+        transcript.fetched_everything = reconciler.fetches_everything();
         match round.next {
             NextStep::Send(next) => request = next,
             end => return Transcript { counts: reconciler.counts(), end, ..transcript },
