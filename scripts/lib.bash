@@ -7,6 +7,9 @@ cache=${KVS_CACHE:-$HOME/.cache/kvs}
 say() { printf '%s\n' "$*" >&2; }
 die() { say "$(basename "$0"): $*"; exit 1; }
 
+# expect CLAIM COMMAND…: ends the script unless the command succeeds.
+expect() { local what=$1; shift; "$@" || die "failed: $what"; say "ok: $what"; }
+
 # Folder for programs and images.
 dist=${DIST:-$root/dist}
 
