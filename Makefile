@@ -91,7 +91,7 @@ walkthrough: ## run the commands in the docs and compare their output
 bench: ## benchmark KVS, etcd, Redis and NATS, and write docs/contributing/benchmarks.md
 	@scripts/setup bench
 	@bench/peers/install.sh
-	@scripts/bench
+	@scripts/bench run --baseline "$$(scripts/released-program)"
 
 prove: ## measure one bar and write evidence/BAR.json: make prove BAR=crash
 	@scripts/setup test

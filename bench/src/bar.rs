@@ -185,7 +185,8 @@ impl Condition {
     }
 }
 
-fn verb(operation: Operation) -> &'static str {
+/// Name of an operation in the report.
+pub fn verb(operation: Operation) -> &'static str {
     match operation {
         Operation::Get => "GET",
         Operation::Put => "durable PUT",

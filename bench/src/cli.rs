@@ -79,6 +79,9 @@ pub struct Programs {
     /// Path of `kvs` (default: that of `make build`, else the last release build)
     #[arg(long)]
     pub kvs: Option<PathBuf>,
+    /// Path of another build of `kvs`, for the scenario `baseline` (default: ~/.cache/kvs/peers/kvs)
+    #[arg(long)]
+    pub baseline: Option<PathBuf>,
     /// Folder of the other servers (default: ~/.cache/kvs/peers)
     #[arg(long, env = "KVS_PEERS")]
     pub peers: Option<PathBuf>,

@@ -158,6 +158,7 @@ fn settings(programs: &Programs, effort: Effort) -> io::Result<Settings> {
         keys: effort.keys,
         programs: server::Programs {
             kvs: programs.kvs.clone().unwrap_or_else(built_kvs),
+            baseline: programs.baseline.clone().unwrap_or_else(|| cache("peers/kvs")),
             peers: programs.peers.clone().unwrap_or_else(|| cache("peers")),
             bench: std::env::current_exe()?,
         },

@@ -50,6 +50,8 @@ pub enum Scenario {
     Get,
     /// Batches of 100 durable puts.
     Batch,
+    /// Reads, puts and batches beside another build of KVS.
+    Baseline,
     /// Throughput and latency by number of connections.
     Connections,
     /// Throughput and latency by number of keys.
@@ -141,6 +143,7 @@ pub async fn run(scenario: Scenario, settings: &Settings) -> Result<Section, Sce
         Scenario::PutTmpfs => comparison::put_in_memory(settings).await,
         Scenario::Get => comparison::get(settings).await,
         Scenario::Batch => comparison::batch(settings).await,
+        Scenario::Baseline => comparison::baseline(settings).await,
         Scenario::Connections => curve::over_connections(settings).await,
         Scenario::Keys => curve::over_keys(settings).await,
         Scenario::Growth => growth::measure_growth(settings).await,

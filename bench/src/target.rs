@@ -23,14 +23,16 @@ use gateway::GatewaySession;
 use grpc::GrpcSession;
 use nats::NatsSession;
 use redis::RedisSession;
+
 /// A server and its protocol.
-/// A way to talk to a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Protocol {
     /// KVS over HTTP/1.1.
     Kvs,
     /// KVS over HTTP/1.1 with a token, on a node with authentication and the tamper-evident log.
     KvsGuarded,
+    /// Another build of KVS over HTTP/1.1.
+    KvsBaseline,
     /// The bare axum handler over HTTP/1.1.
     Bare,
     /// etcd over gRPC.
@@ -49,6 +51,7 @@ impl Protocol {
         match self {
             Self::Kvs => "KVS",
             Self::KvsGuarded => "KVS, guarded",
+            Self::KvsBaseline => "KVS, baseline",
             Self::Bare => "bare axum handler",
             Self::EtcdGrpc => "etcd, gRPC",
             Self::EtcdGateway => "etcd, JSON gateway",
@@ -74,7 +77,7 @@ impl Endpoint {
     pub async fn connect(self) -> Result<AnySession, TargetError> {
         let address = self.address;
         Ok(match self.protocol {
-            Protocol::Kvs | Protocol::KvsGuarded | Protocol::Bare => {
+            Protocol::Kvs | Protocol::KvsGuarded | Protocol::KvsBaseline | Protocol::Bare => {
                 let session = KvsSession::connect(address).await?;
                 AnySession::Kvs(session.with_token(self.token).with_acks(self.acks))
             }
@@ -90,7 +93,7 @@ impl Endpoint {
     /// Fails unless the server is ready; creates what the benchmark requires there.
     pub async fn prepare(self) -> Result<(), TargetError> {
         match self.protocol {
-            Protocol::Kvs | Protocol::KvsGuarded | Protocol::Bare => {
+            Protocol::Kvs | Protocol::KvsGuarded | Protocol::KvsBaseline | Protocol::Bare => {
                 KvsSession::connect(self.address).await?.ready().await
             }
             Protocol::Nats => NatsSession::create_bucket(self.address).await,

@@ -25,6 +25,6 @@ fn the_error_for_an_invalid_url_lists_the_protocols() {
 
 #[test]
 fn without_a_choice_all_scenarios_are_run() {
-    assert_eq!(chosen(&[]).len(), 14);
+    assert_eq!(chosen(&[]).len(), 15);
     assert_eq!(chosen(&[Only(vec![Scenario::Get])]), [Scenario::Get]);
 }

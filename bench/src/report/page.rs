@@ -65,7 +65,10 @@ fn chapter(scenario: Scenario, section: &Section, plots: &[Plot]) -> String {
         | Scenario::ClusterClients
         | Scenario::ClusterRepair
         | Scenario::ClusterBootstrap => readings(section),
-        _ => comparison(section),
+        Scenario::Baseline => comparison(section, |one| {
+            format!("{}: {}", one.protocol.name(), crate::bar::verb(one.operation))
+        }),
+        _ => comparison(section, |one| one.protocol.name().to_owned()),
     };
     text += &remarks(section);
     text
@@ -77,6 +80,7 @@ fn title(scenario: Scenario) -> &'static str {
         Scenario::PutTmpfs => "Durable PUT in memory (tmpfs)",
         Scenario::Get => "GET",
         Scenario::Batch => "Batches of durable puts",
+        Scenario::Baseline => "Beside an earlier build",
         Scenario::Connections => "Over the number of connections",
         Scenario::Keys => "Over the number of keys",
         Scenario::Growth => "Growth",
@@ -90,12 +94,12 @@ fn title(scenario: Scenario) -> &'static str {
     }
 }
 
-fn comparison(section: &Section) -> String {
+fn comparison(section: &Section, name: fn(&Measurement) -> String) -> String {
     let mut table =
         Table::of_figures(["server", "keys/s", "(min – max)", "p50", "p99", "KVS ÷ it", "failed"]);
     for one in &section.measurements {
         table.row([
-            one.protocol.name().to_owned(),
+            name(one),
             median(one.throughput(), grouped),
             range(one.throughput(), grouped),
             median(one.p50(), latency),

@@ -39,6 +39,8 @@ const READERS: [Protocol; 6] = [
 
 const GUARDED: [Protocol; 2] = [Protocol::Kvs, Protocol::KvsGuarded];
 
+const BUILDS: [Protocol; 2] = [Protocol::Kvs, Protocol::KvsBaseline];
+
 /// NATS has no batches.
 const BATCHERS: [Protocol; 3] = [Protocol::Kvs, Protocol::Redis, Protocol::EtcdGrpc];
 
@@ -118,6 +120,27 @@ pub(super) async fn guarded(settings: &Settings) -> Result<Section, ScenarioErro
     let mut all = cases(&endpoints, Operation::Put, CONNECTIONS, load(0));
     all.extend(cases(&endpoints, Operation::Get, CONNECTIONS, load(100)));
     interleave(settings, &all, Some(place), &mut section).await?;
+    fleet.stop().await;
+    Ok(section)
+}
+
+/// Two builds of KVS. Reads come first: compactions after writes would slow them down.
+pub(super) async fn baseline(settings: &Settings) -> Result<Section, ScenarioError> {
+    let place = &settings.disk;
+    let fleet = Fleet::start(&BUILDS, &settings.programs, place).await;
+    let endpoints = fleet.endpoints(&BUILDS);
+    fill_all(&endpoints, &workload(KEYS, 0, 1)).await?;
+    let asked = "reads, durable puts and batches as above, beside the program of `--baseline`";
+    let mut section = settings.section(asked.to_owned(), place, &fleet);
+    for (operation, workload, connections) in [
+        (Operation::Get, workload(KEYS, 100, 1), CONNECTIONS),
+        (Operation::Put, workload(KEYS, 0, 1), CONNECTIONS),
+        (Operation::Batch, workload(BATCH_KEYS, 0, BATCH), BATCH_CONNECTIONS),
+    ] {
+        let load = |endpoint| settings.load(endpoint, workload.clone(), connections);
+        let cases = cases(&endpoints, operation, connections, load);
+        interleave(settings, &cases, None, &mut section).await?;
+    }
     fleet.stop().await;
     Ok(section)
 }

@@ -18,6 +18,8 @@ pub enum Product {
     Kvs,
     /// KVS with its defaults: with authentication, modes, rate limits and the tamper-evident log.
     KvsGuarded,
+    /// Another build of KVS, with the settings of [`Self::Kvs`].
+    KvsBaseline,
     /// The bare axum handler, which is part of this program.
     Bare,
     /// etcd, one member.
@@ -40,6 +42,8 @@ pub(super) struct Ports {
 pub struct Programs {
     /// Path of `kvs`.
     pub kvs: PathBuf,
+    /// Path of the `kvs` to compare it with.
+    pub baseline: PathBuf,
     /// The folder that `peers/install.sh` fills.
     pub peers: PathBuf,
     /// Path of this program, which contains the bare handler.
@@ -52,6 +56,7 @@ impl Product {
         match self {
             Self::Kvs => "KVS",
             Self::KvsGuarded => "KVS, guarded",
+            Self::KvsBaseline => "KVS, baseline",
             Self::Bare => "bare axum handler",
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
@@ -64,6 +69,7 @@ impl Product {
         match protocol {
             Protocol::Kvs => Self::Kvs,
             Protocol::KvsGuarded => Self::KvsGuarded,
+            Protocol::KvsBaseline => Self::KvsBaseline,
             Protocol::Bare => Self::Bare,
             Protocol::EtcdGrpc | Protocol::EtcdGateway => Self::Etcd,
             Protocol::Redis => Self::Redis,
@@ -76,6 +82,7 @@ impl Product {
         match self {
             Self::Kvs => Protocol::Kvs,
             Self::KvsGuarded => Protocol::KvsGuarded,
+            Self::KvsBaseline => Protocol::KvsBaseline,
             Self::Bare => Protocol::Bare,
             Self::Etcd => Protocol::EtcdGrpc,
             Self::Redis => Protocol::Redis,
@@ -86,7 +93,7 @@ impl Product {
     /// Settings, as described in the report.
     pub fn settings(self) -> &'static str {
         match self {
-            Self::Kvs => {
+            Self::Kvs | Self::KvsBaseline => {
                 "`durability: sync`, `auth_enabled: false`, `rate_limiting_enabled: false`, \
                  `tamper_logging_enabled: false`, else defaults"
             }
@@ -108,7 +115,9 @@ impl Product {
     pub(super) fn arguments(self, folder: &Path, ports: Ports) -> io::Result<Vec<String>> {
         let data = folder.join("data").display().to_string();
         Ok(match self {
-            Self::Kvs => vec!["run".to_owned(), kvs_config(folder, &data, ports, OPEN)?],
+            Self::Kvs | Self::KvsBaseline => {
+                vec!["run".to_owned(), kvs_config(folder, &data, ports, OPEN)?]
+            }
             Self::KvsGuarded => vec!["run".to_owned(), kvs_config(folder, &data, ports, "")?],
             Self::Bare => bare_arguments(folder, ports),
             Self::Etcd => etcd_arguments(&data, ports),
@@ -122,6 +131,7 @@ impl Programs {
     pub fn path(&self, product: Product) -> PathBuf {
         match product {
             Product::Kvs | Product::KvsGuarded => self.kvs.clone(),
+            Product::KvsBaseline => self.baseline.clone(),
             Product::Bare => self.bench.clone(),
             Product::Etcd => self.peers.join("etcd"),
             Product::Redis => self.peers.join("redis-server"),
@@ -154,6 +164,9 @@ impl Product {
     fn advice(self) -> &'static str {
         match self {
             Self::Kvs | Self::KvsGuarded => "build it with `make build` or name it with --kvs",
+            Self::KvsBaseline => {
+                "name it with --baseline; scripts/released-program builds the last release"
+            }
             _ => "install it with bench/peers/install.sh",
         }
     }

@@ -1,7 +1,12 @@
 use super::*;
 
 fn programs(kvs: &str) -> Programs {
-    Programs { kvs: kvs.into(), peers: "/nowhere".into(), bench: "/nowhere/kvs-bench".into() }
+    Programs {
+        kvs: kvs.into(),
+        baseline: kvs.into(),
+        peers: "/nowhere".into(),
+        bench: "/nowhere/kvs-bench".into(),
+    }
 }
 
 async fn start(kvs: &str) -> Result<Server, ServerError> {
