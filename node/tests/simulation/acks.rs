@@ -16,7 +16,7 @@ use crate::world::World;
 const TOMBSTONE_RETENTION: Duration = Duration::from_hours(100);
 
 /// A write of a key that nobody else writes.
-pub(crate) struct OwnWrite {
+struct OwnWrite {
     at: usize,
     row: Vec<u8>,
     head: Head,
@@ -50,7 +50,7 @@ impl World {
 
     /// Runs with clients, and with faults if `faults`. Returns the writes that a majority
     /// confirmed.
-    pub(crate) fn run_with_acks(
+    fn run_with_acks(
         &mut self,
         time: Duration,
         written: &mut usize,
@@ -76,6 +76,20 @@ impl World {
             }
         }
         confirmed
+    }
+
+    /// Without faults, every write is confirmed. `first` is the number of the first key.
+    pub(crate) fn check_confirmations(&mut self, first: usize) -> Result<usize, String> {
+        let mut next = first;
+        let confirmed = self.run_with_acks(Duration::from_secs(3), &mut next, false).len();
+        // The last ones are on their way.
+        if confirmed + 5 < next - first {
+            return Err(format!(
+                "without faults, {confirmed} of {} writes were confirmed",
+                next - first
+            ));
+        }
+        Ok(confirmed)
     }
 }
 
@@ -106,9 +120,11 @@ fn what_a_majority_confirmed_outlives_the_loss_of_any_one_disk() {
             world.forget_lost_members();
             world.run(Duration::from_secs(5));
         }
-        if count * 5 < written {
+        // Faults can keep most writes from being confirmed, but without any the trial shows nothing.
+        if count * 20 < written {
             return Err(format!("only {count} of {written} writes were confirmed"));
         }
+        world.check_confirmations(written)?;
         Ok(format!("{count} of {written} writes confirmed"))
     });
 }

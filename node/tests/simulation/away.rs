@@ -40,12 +40,7 @@ fn a_node_that_is_away_for_three_days_delays_nobody() {
         if watcher.restarts != 1 {
             return Err("a watch started over on another node".to_owned());
         }
-        let mut written = 0;
-        let confirmed = world.run_with_acks(Duration::from_secs(10), &mut written, false).len();
-        // The last ones are on their way.
-        if confirmed + 5 < written {
-            return Err(format!("only {confirmed} of {written} writes were confirmed"));
-        }
+        let confirmed = world.check_confirmations(0)?;
         Ok(format!("{answered} reads at once, {delayed} not; {confirmed} writes confirmed"))
     });
 }
