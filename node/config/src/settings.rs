@@ -209,7 +209,7 @@ settings! {
         clustering_enabled: bool = true;
 
         /// Address at which other nodes reach this one. Default: `bind_address`, or if that is 0.0.0.0 or ::,
-        /// the address of this machine on the route to the first seed.
+        /// the address of this machine on the route to the first seed that is another node.
         advertise_address: Option<IpAddr> = None;
 
         /// Other members of the cluster to join, as host:port with the port for clients, or as

@@ -35,8 +35,8 @@ fn peer_port(settings: &Settings) -> Result<u16, ClusterError> {
     }
 }
 
-/// The address that this node introduces itself with.
-pub(super) fn advertised(settings: &Settings, seeds: &[Seed]) -> IpAddr {
+/// The address that this node, whose peer port is `port`, introduces itself with.
+pub(super) fn advertised(settings: &Settings, seeds: &[Seed], port: u16) -> IpAddr {
     let bound = settings.bind_address;
     if let Some(address) = settings.advertise_address {
         return address;
@@ -44,7 +44,13 @@ pub(super) fn advertised(settings: &Settings, seeds: &[Seed]) -> IpAddr {
     if !bound.is_unspecified() {
         return bound;
     }
-    let to_seed = seeds.iter().find_map(|seed| route(bound, (seed.host(), seed.port())));
+    let to_seed = seeds.iter().find_map(|seed| {
+        let from = route(bound, (seed.host(), seed.port()))?;
+        // Machines that share one list of seeds are on it themselves, and Debian resolves a machine's own name to
+        // 127.0.1.1.
+        let is_this_node = from.to_canonical().is_loopback() && seed.port() == port;
+        (!is_this_node).then_some(from)
+    });
     // Without a seed: the address of the default route. Nothing is sent to these addresses, which are
     // reserved for documentation.
     let default = || ["192.0.2.1", "2001:db8::1"].iter().find_map(|to| route(bound, (to, 9)));
@@ -100,7 +106,7 @@ mod tests {
 
     #[test]
     fn the_advertised_address_is_reachable_by_others() {
-        let advertised = |settings: &Settings| super::advertised(settings, &[]);
+        let advertised = |settings: &Settings| super::advertised(settings, &[], 9080);
         let bound = |address: &str| Settings {
             bind_address: address.parse().unwrap(),
             ..Settings::default()
@@ -111,5 +117,14 @@ mod tests {
         let configured =
             Settings { advertise_address: "10.9.9.9".parse().ok(), ..bound("0.0.0.0") };
         assert_eq!(advertised(&configured).to_string(), "10.9.9.9");
+    }
+
+    #[test]
+    fn a_node_among_its_own_seeds_does_not_advertise_loopback_for_that() {
+        let everywhere =
+            Settings { bind_address: Ipv4Addr::UNSPECIFIED.into(), ..Settings::default() };
+        let with_seed = |seed: &str| advertised(&everywhere, &[seed.parse().unwrap()], 9080);
+        assert_eq!(with_seed("127.0.1.1:8080"), advertised(&everywhere, &[], 9080));
+        assert!(with_seed("127.0.0.1:8081").is_loopback());
     }
 }

@@ -240,7 +240,7 @@ fn node_info(
     client: SocketAddr,
 ) -> Result<NodeInfo, ClusterError> {
     let starts = local::cluster::count_start(&*database.shared_store())?;
-    let address = address::advertised(database.settings(), seeds);
+    let address = address::advertised(database.settings(), seeds, peer.port());
     Ok(NodeInfo {
         node: database.identity().node,
         name: database.name(),
