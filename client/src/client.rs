@@ -148,7 +148,31 @@ impl Client {
     async fn send_any(&self, request: RequestBuilder) -> Result<Response, ClientError> {
         let base = || self.base.clone();
         let mut request = request.build().map_err(|error| ClientError::transport(base(), error))?;
-        let waits_for_acks = self.add_acks(&mut request);
+        self.add_acks(&mut request);
+        let response = self.execute_in_session(request).await?;
+        // The key's metadata can ask for acknowledgements, too.
+        if response.status() == StatusCode::ACCEPTED
+            && let Some(count) = response.headers().get("kvs-acks")
+        {
+            let count = count.to_str().unwrap_or("some");
+            let detail = format!("the write stands, but only {count} nodes have it so far");
+            return Err(ClientError::unexpected(response.url().clone(), 202, detail));
+        }
+        Ok(response)
+    }
+
+    /// Asks for acknowledgements if the request writes keys or their metadata.
+    fn add_acks(&self, request: &mut reqwest::Request) {
+        if !request.method().is_safe() && request.url().path().contains("/kv/") {
+            add_parameter(request.url_mut(), "acks", self.acks.as_deref());
+        }
+    }
+
+    /// Sends a request with the session, and keeps that of the response.
+    async fn execute_in_session(
+        &self,
+        mut request: reqwest::Request,
+    ) -> Result<Response, ClientError> {
         let anew = if self.sessions.is_empty() { None } else { request.try_clone() };
         self.sessions.add_to(&mut request);
         let sent = session::sent(&request);
@@ -166,25 +190,7 @@ impl Client {
             return Ok(response);
         }
         self.sessions.update(&sent, response.headers());
-        if waits_for_acks && response.status() == StatusCode::ACCEPTED {
-            let count = response.headers().get("kvs-acks").and_then(|count| count.to_str().ok());
-            let detail = format!(
-                "the write stands, but only {} nodes have it so far",
-                count.unwrap_or("some")
-            );
-            return Err(ClientError::unexpected(response.url().clone(), 202, detail));
-        }
         Ok(response)
-    }
-
-    /// Asks for acknowledgements if the request writes keys.
-    fn add_acks(&self, request: &mut reqwest::Request) -> bool {
-        let path = request.url().path();
-        let is_write =
-            !request.method().is_safe() && path.contains("/kv/") && !path.ends_with("/_metadata");
-        let Some(acks) = self.acks.as_deref().filter(|_| is_write) else { return false };
-        add_parameter(request.url_mut(), "acks", Some(acks));
-        true
     }
 
     async fn execute(&self, request: reqwest::Request) -> Result<Response, ClientError> {

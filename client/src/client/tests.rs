@@ -609,7 +609,11 @@ async fn a_session_of_another_cluster_is_forgotten() {
 async fn a_write_on_too_few_nodes_is_an_error() {
     let (server, client) = server().await;
     let accepted = ResponseTemplate::new(202).append_header("kvs-acks", "1");
-    Mock::given(query_param("acks", "majority")).respond_with(accepted).mount(&server).await;
+    Mock::given(query_param("acks", "majority"))
+        .respond_with(accepted.clone())
+        .mount(&server)
+        .await;
+    Mock::given(path("/kv/billing/a")).respond_with(accepted).mount(&server).await;
     Mock::given(query_param_is_missing("acks"))
         .respond_with(ResponseTemplate::new(204))
         .mount(&server)
@@ -618,18 +622,26 @@ async fn a_write_on_too_few_nodes_is_an_error() {
     let error = client.with_acks("majority").delete("a").await.expect_err("one node is too few");
     assert_eq!(error.status(), Some(202));
     assert!(error.to_string().contains("only 1 nodes have it"), "{error}");
+    let error = client.delete("billing/a").await.expect_err("its prefix asks for more");
+    assert_eq!(error.status(), Some(202));
 }
 
 #[tokio::test]
 async fn a_watch_skips_what_is_older_than_what_it_has_shown() {
     let (server, client) = server().await;
-    let event = |key: &str, order: &str| {
-        let change = json!({ "op": "put", "key": key, "uuid": UUID, "timestamp": 1, "origin": UUID,
+    let event = |(op, key, order): (&str, &str, &str)| {
+        let change = json!({ "op": op, "key": key, "uuid": UUID, "timestamp": 1, "origin": UUID,
             "expires": null, "cursor": order, "order": order });
-        format!("event: put\nid: {order}\ndata: {change}\n\n")
+        format!("event: {op}\nid: {order}\ndata: {change}\n\n")
     };
-    let text =
-        [("a", "2"), ("a", "1"), ("b", "1"), ("a", "3")].map(|(key, order)| event(key, order));
+    let text = [
+        ("put", "a", "2"),
+        ("put", "a", "1"),
+        ("put", "b", "1"),
+        ("metadata", "a", "4"),
+        ("put", "a", "3"),
+    ]
+    .map(event);
     Mock::given(path("/kv/_changes"))
         .respond_with(ResponseTemplate::new(200).set_body_raw(text.concat(), "text/event-stream"))
         .mount(&server)
@@ -641,6 +653,6 @@ async fn a_watch_skips_what_is_older_than_what_it_has_shown() {
             seen.push((change.key, change.cursor));
         }
     }
-    let expected = [("a", "2"), ("b", "1"), ("a", "3")];
+    let expected = [("a", "2"), ("b", "1"), ("a", "4"), ("a", "3")];
     assert_eq!(seen, expected.map(|(key, cursor)| (key.to_owned(), cursor.to_owned())));
 }

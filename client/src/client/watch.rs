@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{Client, content_type};
 use crate::{
-    Change, ClientError, Reset,
+    Change, ChangeOp, ClientError, Reset,
     sse::{Event, Parser},
 };
 
@@ -44,8 +44,9 @@ pub struct Watch {
     cursor: Option<String>,
     parser: Parser,
     chunks: BoxStream<'static, reqwest::Result<Bytes>>,
-    /// The greatest `order` that was returned for each key. After a change of nodes, older changes may follow.
-    shown: HashMap<String, String>,
+    /// The greatest `order` that was returned for each key, and whether of its metadata, which has versions of its own.
+    /// After a change of nodes, older changes may follow.
+    shown: HashMap<(String, bool), String>,
 }
 
 impl fmt::Debug for Watch {
@@ -147,16 +148,17 @@ impl Watch {
 
     /// Whether the event is not older than one that was returned for its key.
     fn is_new(&mut self, event: &WatchEvent, data: &str) -> bool {
-        let WatchEvent::Change(Change { key, .. }) = event else { return true };
+        let WatchEvent::Change(Change { key, op, .. }) = event else { return true };
         // Nodes of the first release send no order.
         let Ok(Ordered { order }) = serde_json::from_str(data) else { return true };
-        if self.shown.get(key).is_some_and(|shown| order < *shown) {
+        let record = (key.clone(), *op == ChangeOp::Metadata);
+        if self.shown.get(&record).is_some_and(|shown| order < *shown) {
             return false;
         }
         if self.shown.len() >= MOST_SHOWN {
             self.shown.clear();
         }
-        self.shown.insert(key.clone(), order);
+        self.shown.insert(record, order);
         true
     }
 

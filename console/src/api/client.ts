@@ -115,6 +115,10 @@ export class Api {
       // It includes what was sent, but not what parallel requests have got meanwhile.
       this.#sessions = [...this.#sessions.filter((known) => !sent.includes(known)), session];
     }
+    if (response.status === 202 && response.headers.has("kvs-acks")) {
+      const detail = "It is on fewer nodes than the key's metadata asks for. The others get it once they can be reached.";
+      throw new ApiError(202, { title: "The change is made, but not safe yet", detail }, response.headers);
+    }
     if (response.ok || response.status === 304) return response;
     const error = new ApiError(response.status, await problemOf(response), response.headers);
     if (response.status === 401) this.#onSignedOut(error);
