@@ -11,10 +11,10 @@ mod blocked;
 mod disks;
 mod disruption;
 mod leave;
+mod replicas;
 mod restore;
 mod rollout;
 mod rotation;
-mod stateful_set;
 mod step;
 
 #[cfg(test)]
@@ -100,12 +100,12 @@ const STAGES: &[fn(&ClusterView<'_>) -> StageResult] = &[
     disks::annotate_claims,
     disks::set_claim_owners,
     restore::finish,
-    stateful_set::initialize,
+    replicas::initialize,
     leave::restart_departed,
     leave::undrain,
     leave::record_rejected_requests,
     leave::forget_requested,
-    stateful_set::blocked,
+    replicas::blocked,
     disruption::fence_next,
     leave::scale_down,
     disks::replace_disk,
@@ -113,7 +113,7 @@ const STAGES: &[fn(&ClusterView<'_>) -> StageResult] = &[
     rotation::rotate,
     disks::delete_unused,
     disks::resize_disks,
-    stateful_set::rejected_pod,
+    replicas::rejected_pod,
 ];
 
 /// A change is finished once every pod is ready.
@@ -142,7 +142,7 @@ impl<'a> ClusterView<'a> {
         let plan = self.next_step();
         Plan {
             fenced: disruption::fenced_nodes(self, &plan),
-            cluster_exists: stateful_set::cluster_exists(self),
+            cluster_exists: replicas::cluster_exists(self),
             ..plan
         }
     }
@@ -151,7 +151,7 @@ impl<'a> ClusterView<'a> {
         if let Some(plan) = restore::restore_first_disk(self) {
             return plan;
         }
-        let (wanted, kind) = match stateful_set::desired(self) {
+        let (wanted, kind) = match replicas::desired(self) {
             Ok(found) => found,
             Err(reason) => {
                 return Plan::blocked(OperationKind::Start, "apply the StatefulSet", reason);

@@ -1,4 +1,4 @@
-//! Renders the `StatefulSet` that `plan/stateful_set.rs` decides on.
+//! Renders the `StatefulSet` that `plan/replicas.rs` decides on.
 
 use serde_json::{Value, json};
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::step::{OperationKind, Step};
-use super::{BlockedReason, ClusterView, StageResult, stateful_set};
+use super::{BlockedReason, ClusterView, StageResult, replicas};
 use crate::crd::Mode;
 use crate::desired::DiskReplacement;
 use crate::observed::{
@@ -178,8 +178,7 @@ pub(super) fn scale_down(view: &ClusterView<'_>) -> StageResult {
         return StageResult::Done;
     };
     // Members that are about to start must confirm, too.
-    let sleeps =
-        view.desired.mode == Mode::Hibernated || view.pods < stateful_set::required_pods(view);
+    let sleeps = view.desired.mode == Mode::Hibernated || view.pods < replicas::required_pods(view);
     if sleeps && !is_in_progress(view) {
         return StageResult::Done;
     }
