@@ -63,7 +63,8 @@ pub struct InstanceRecord {
     /// Unix milliseconds.
     pub started: u64,
     /// The longest time that requests have to finish when the node stops, in milliseconds.
-    pub drain_timeout: u64,
+    #[serde(rename = "drain_timeout")]
+    pub longest_drain: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -46,10 +46,11 @@ fn used(code: &str) -> Vec<String> {
     found
 }
 
-fn check(path: &Path, at: usize, modules: &[&str], wrong: &mut Vec<String>) {
+/// `depth` is the number of `super::` that lead from `path` to the crate.
+fn check(path: &Path, depth: usize, at: usize, modules: &[&str], wrong: &mut Vec<String>) {
     if path.is_dir() {
         for entry in fs::read_dir(path).unwrap() {
-            check(&entry.unwrap().path(), at, modules, wrong);
+            check(&entry.unwrap().path(), depth + 1, at, modules, wrong);
         }
         return;
     }
@@ -58,7 +59,8 @@ fn check(path: &Path, at: usize, modules: &[&str], wrong: &mut Vec<String>) {
     if is_test {
         return;
     }
-    for name in used(&code(&fs::read_to_string(path).unwrap())) {
+    let text = fs::read_to_string(path).unwrap().replace(&"super::".repeat(depth), "crate::");
+    for name in used(&code(&text)) {
         if modules.iter().position(|module| *module == name).is_some_and(|used| used > at) {
             wrong.push(format!("{} uses {name}", path.display()));
         }
@@ -72,7 +74,7 @@ fn no_module_uses_a_later_one() {
     for (at, module) in modules.iter().enumerate() {
         for path in [source.join(format!("{module}.rs")), source.join(module)] {
             if path.exists() {
-                check(&path, at, &modules, &mut wrong);
+                check(&path, 1, at, &modules, &mut wrong);
             }
         }
     }

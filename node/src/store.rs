@@ -8,6 +8,7 @@ mod batch;
 #[cfg(test)]
 mod contract;
 mod data_dir;
+mod disk_space;
 #[cfg(test)]
 mod faulty;
 mod memory;
@@ -24,8 +25,10 @@ use thiserror::Error;
 
 pub(crate) use batch::delete_range;
 pub use batch::{Batch, Change};
-pub use data_dir::{DataLock, DiskSpace, LockError};
-pub(crate) use data_dir::{free_space, is_in_use};
+pub(crate) use data_dir::is_in_use;
+pub use data_dir::{DataLock, LockError};
+pub use disk_space::DiskSpace;
+pub(crate) use disk_space::free_space;
 #[cfg(test)]
 pub(crate) use faulty::FaultyStore;
 pub use memory::{MemoryStore, Replaced};

@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | format | 1 | [`Format::number`] |
 //! | *only in a row of `data`:* sequence | 8 | local commit sequence |
-//! | revisions | 1 + 24 each | how many older versions are kept; timestamp and uuid of each, newest first |
+//! | *only in a row of `data`:* revisions | 1 + 24 each | how many older versions are kept; timestamp and uuid of each, newest first |
 //! | flags | 1 | bits 0–1 body, then which optional parts follow |
 //! | timestamp, origin, its first start, uuid | 8, 16, 8, 16 | |
 //! | expires, owner, created | 8, 16, 8 | each only if its flag is set; created is the timestamp's otherwise |

@@ -63,9 +63,9 @@ impl AccountAdmin<'_> {
         new: NewToken,
         replicated: Timestamp,
     ) -> Result<(CreatedToken, Write), AccountError> {
-        let (accounts, now) = (self.node.authenticator(), self.node.now());
-        let cluster_keys = accounts.cluster_keys().ok_or(AccountError::NoKey)?;
-        let directory = accounts.directory();
+        let (authenticator, now) = (self.node.authenticator(), self.node.now());
+        let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
+        let directory = authenticator.directory();
         let user = self.token_user(&directory, new.user.as_ref(), now)?;
         let holds = directory.scopes_of(user);
         if self.user != Some(user.id) {
@@ -74,7 +74,7 @@ impl AccountAdmin<'_> {
         }
         let scopes = new.scopes.unwrap_or_else(|| holds.intersection(&self.scopes));
         may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
-        let (iat, exp) = Lifetimes::period(now, accounts.lifetimes().choose(new.ttl)?);
+        let (iat, exp) = Lifetimes::period(now, authenticator.lifetimes().choose(new.ttl)?);
         let can_sign = |key: &SigningKey| cluster_keys.can_sign_with(key);
         let key = directory.signs(replicated, now, can_sign).ok_or(AccountError::NoKey)?;
         let record = Token {
@@ -115,8 +115,8 @@ impl AccountAdmin<'_> {
     pub async fn revoke_token(&self, id: TokenId) -> Result<(), AccountError> {
         let now = self.node.now();
         let writes = {
-            let accounts = self.node.authenticator();
-            let directory = accounts.directory();
+            let authenticator = self.node.authenticator();
+            let directory = authenticator.directory();
             let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
             if self.user != Some(token.user) {
                 let holds =
@@ -124,7 +124,7 @@ impl AccountAdmin<'_> {
                 let permits = token.scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
                 may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
             }
-            let revocation = Revocation::token(id, token.expires_at, accounts.drift());
+            let revocation = Revocation::token(id, token.expires_at, authenticator.drift());
             vec![
                 put(&AccountRecord::Revocation(revocation), Condition::Always, now)?,
                 delete(&AccountPath::Token(id))?,
@@ -144,15 +144,15 @@ impl AccountAdmin<'_> {
             return Err(MissingScope(Scope::everything()).into());
         }
         let now = self.node.now();
-        let (accounts, seed) = (self.node.authenticator(), rand::random::<[u8; 32]>());
-        let cluster_keys = accounts.cluster_keys().ok_or(AccountError::NoKey)?;
+        let (authenticator, seed) = (self.node.authenticator(), rand::random::<[u8; 32]>());
+        let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
         let kid: KeyId =
             Uuid::new_v4().simple().to_string().parse().map_err(|_name| AccountError::NoKey)?;
         let key = cluster_keys.seal(kid.clone(), &seed, now).ok_or(AccountError::NoKey)?;
         let mut writes = vec![put(&AccountRecord::SigningKey(key), Condition::Absent, now)?];
         let mut revoked = Vec::new();
         if revoke_old {
-            let directory = accounts.directory();
+            let directory = authenticator.directory();
             revoked.extend(directory.signing_keys(now).map(|(_, key)| key.kid.clone()));
             for old in &revoked {
                 let revocation = AccountRecord::Revocation(Revocation::key(old.clone()));

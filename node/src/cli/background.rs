@@ -209,8 +209,8 @@ fn stop(
     record: Option<&InstanceRecord>,
 ) -> CommandResult {
     registry.signal(name, pid, Signal::TERM)?;
-    let drain_timeout = record.map_or(0, |record| record.drain_timeout);
-    let timeout = Duration::from_millis(drain_timeout) + CLOSE_TIMEOUT;
+    let longest_drain = record.map_or(0, |record| record.longest_drain);
+    let timeout = Duration::from_millis(longest_drain) + CLOSE_TIMEOUT;
     let deadline = monotonic() + timeout;
     while matches!(registry.state(name)?, State::Running { pid: now, .. } if now == pid) {
         if monotonic() > deadline {

@@ -95,7 +95,7 @@ struct Leave {
 
 /// Upgrade the data format of the cluster, if all members support it.
 ///
-/// A release supports two formats, and a cluster keeps its format until you run this command. Until then, every node can
+/// Each run switches to the next format. A cluster keeps its format until then, and every node can
 /// return to the previous release. If a member is unreachable or does not support the next format, the command names it
 /// and changes nothing. Without authentication, this works only on the node's own machine.
 #[derive(Debug, Args)]
@@ -162,7 +162,7 @@ impl Leave {
             return output::json(&status);
         }
         output::line(format_args!(
-            "{name} has left, and the other members have all of its data; stop it now"
+            "{name} has left, and every reachable member has all of its data; stop it now"
         ))
     }
 }

@@ -25,7 +25,7 @@ pub enum LaunchError {
 
 /// Runs `program run CONFIG --instance NAME` and returns what it prints when it is ready.
 ///
-/// The instance then closes its standard output and standard error, so reading both to the end is all the waiting.
+/// The instance then closes its standard output and standard error, so the end of its output ends the wait.
 /// Since it sees only pipes, `on_terminal` tells it whether a person reads its output, which may then contain a token.
 pub fn launch(
     program: &Path,

@@ -53,7 +53,7 @@ fn a_released_lock_leaves_no_files() {
         data_dir: "/a/data".into(),
         url: "http://127.0.0.1:1".into(),
         started: 7,
-        drain_timeout: 10_000,
+        longest_drain: 10_000,
     };
     lock.publish(&record).unwrap();
     lock.release().unwrap();

@@ -1,4 +1,5 @@
-//! Problems: all errors of the API, with their status codes and problem documents (RFC 9457).
+//! Problems: all errors of the API, with their status codes and problem documents (RFC 9457). Clients of
+//! Consul get them in their own form: `consul/error.rs`.
 
 mod conversions;
 

@@ -1,4 +1,4 @@
-//! The data directory: locked by one process, closed to other users, with some space kept free.
+//! The data directory: locked by one process, and closed to other users.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -10,7 +10,6 @@ use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 use thiserror::Error;
 
-use super::StoreError;
 use crate::config::CLUSTER_FILE;
 
 /// The lock file. It contains the process id of the owner.
@@ -45,11 +44,13 @@ impl DataLock {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = options.open(data_dir.join(LOCK_FILE)).map_err(failed)?;
-        if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
+        if locked == Err(Errno::WOULDBLOCK) {
             let mut pid = String::new();
             file.read_to_string(&mut pid).map_err(failed)?;
             return Err(LockError::InUse { path: data_dir.to_owned(), pid: pid.trim().to_owned() });
         }
+        locked.map_err(|error| failed(error.into()))?;
         write_pid(&mut file).map_err(failed)?;
         Ok(Self { _file: file })
     }
@@ -107,47 +108,6 @@ fn write_pid(file: &mut File) -> io::Result<()> {
     writeln!(file, "{}", std::process::id())
 }
 
-/// Free space on the disk of a store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSpace {
-    /// Free bytes.
-    pub free: u64,
-    /// Bytes that writes leave free: `disk_reserve`.
-    pub reserve: u64,
-}
-
-impl DiskSpace {
-    /// For stores without a disk.
-    pub const UNLIMITED: Self = Self { free: u64::MAX, reserve: 0 };
-
-    /// The free space on the disk of an existing directory.
-    pub fn of(directory: &Path, reserve: u64) -> io::Result<Self> {
-        Ok(Self { free: free_space(directory)?, reserve })
-    }
-
-    /// Whether all writes are allowed.
-    pub const fn allows_writes(self) -> bool {
-        self.free >= self.reserve
-    }
-
-    /// Whether deletes are allowed. They may use half of the reserve, since each takes a little space before its purge
-    /// frees more. The other half is for flushes and compactions, without which nothing is freed.
-    pub const fn allows_deletes(self) -> bool {
-        self.free >= self.reserve / 2
-    }
-
-    /// The error for a write that is not allowed.
-    pub const fn error(self) -> StoreError {
-        StoreError::Full { free: self.free, reserve: self.reserve }
-    }
-}
-
-/// Bytes on the disk of an existing directory that a process without privileges can use.
-pub(crate) fn free_space(directory: &Path) -> io::Result<u64> {
-    let stat = rustix::fs::statvfs(directory)?;
-    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -199,16 +159,5 @@ mod tests {
         fs::write(dir.path().join(LOCK_FILE), format!("{}\n", ended.id())).unwrap();
         ended.wait().unwrap();
         assert!(!is_in_use(dir.path()));
-    }
-
-    #[test]
-    fn deletes_may_use_half_of_the_reserve() {
-        let allowed = |free| {
-            let space = DiskSpace { free, reserve: 100 };
-            (space.allows_writes(), space.allows_deletes())
-        };
-        assert_eq!(allowed(100), (true, true));
-        assert_eq!((allowed(99), allowed(50)), ((false, true), (false, true)));
-        assert_eq!(allowed(49), (false, false));
     }
 }

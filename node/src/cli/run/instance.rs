@@ -101,7 +101,7 @@ impl Instance {
             data_dir: settings.data_dir.clone(),
             url: greeting.url.clone(),
             started: node.started().0,
-            drain_timeout: settings.drain_delay.as_millis() + settings.drain_timeout.as_millis(),
+            longest_drain: settings.drain_delay.as_millis() + settings.drain_timeout.as_millis(),
         };
         let (Some(background), Some(lock)) = (&self.background, &self.lock) else {
             return self.announce_foreground(greeting, &record);

@@ -108,7 +108,7 @@ pub(super) struct Reload {
     loaded: Vec<FileState>,
     /// The cluster file and the certificates between nodes.
     peer_credentials: Vec<FileState>,
-    /// The TLS files of the client port, which are also checked elsewhere.
+    /// The TLS files of the client port. `server/tls.rs` watches them for changes.
     tls: Option<Tls>,
 }
 

@@ -1,0 +1,62 @@
+//! Free space on the disk of a store, and which writes it allows.
+
+use std::io;
+use std::path::Path;
+
+use super::StoreError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Free bytes.
+    pub free: u64,
+    /// Bytes that writes leave free: `disk_reserve`.
+    pub reserve: u64,
+}
+
+impl DiskSpace {
+    /// For stores without a disk.
+    pub const UNLIMITED: Self = Self { free: u64::MAX, reserve: 0 };
+
+    /// The free space on the disk of an existing directory.
+    pub fn of(directory: &Path, reserve: u64) -> io::Result<Self> {
+        Ok(Self { free: free_space(directory)?, reserve })
+    }
+
+    /// Whether all writes are allowed.
+    pub const fn allows_writes(self) -> bool {
+        self.free >= self.reserve
+    }
+
+    /// Whether deletes are allowed. They may use half of the reserve, since each takes a little space before its purge
+    /// frees more. The other half is for flushes and compactions, without which nothing is freed.
+    pub const fn allows_deletes(self) -> bool {
+        self.free >= self.reserve / 2
+    }
+
+    /// The error for a write that is not allowed.
+    pub const fn error(self) -> StoreError {
+        StoreError::Full { free: self.free, reserve: self.reserve }
+    }
+}
+
+/// Bytes on the disk of an existing directory that a process without privileges can use.
+pub(crate) fn free_space(directory: &Path) -> io::Result<u64> {
+    let stat = rustix::fs::statvfs(directory)?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deletes_may_use_half_of_the_reserve() {
+        let allowed = |free| {
+            let space = DiskSpace { free, reserve: 100 };
+            (space.allows_writes(), space.allows_deletes())
+        };
+        assert_eq!(allowed(100), (true, true));
+        assert_eq!((allowed(99), allowed(50)), ((false, true), (false, true)));
+        assert_eq!(allowed(49), (false, false));
+    }
+}
