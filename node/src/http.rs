@@ -19,7 +19,7 @@ mod conflicts;
 mod console;
 mod consul;
 mod csrf;
-mod cursors;
+mod cursor_cipher;
 mod denial;
 mod dispatch;
 mod docs;

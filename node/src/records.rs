@@ -2,10 +2,10 @@
 
 mod acl;
 mod changes;
+mod changes_cursor;
 mod conflicts;
 mod listing;
 mod page;
-mod read_position;
 mod search;
 mod text_prefix;
 
@@ -20,11 +20,11 @@ use kvs_core::{
 };
 
 pub use acl::{AclContext, MetaKeys};
-pub use changes::{Change, ChangePosition, Operation, TimePosition, TimeRange};
+pub use changes::{Change, LocalPosition, Operation, TimePosition, TimeRange};
+pub use changes_cursor::{ChangesCursor, Present, Scan, encode_seen};
 pub use conflicts::ConflictPosition;
 pub use listing::{Child, Entry, ListPosition, Summary, TreeBounds};
 pub use page::{BadCursor, Cursor, Page};
-pub use read_position::{Present, ReadPosition, Scan, encode_seen};
 pub use search::SearchPosition;
 
 use self::changes::within;
@@ -92,7 +92,11 @@ impl View<'_> {
 
     /// The metadata of exactly this key, with its version, without a check of permissions.
     pub fn own_metadata(&self, key: &Key) -> Result<Option<(Version, Meta)>, StoreError> {
-        let current = live(self.row(&RecordId::meta(key.clone()))?, self.now);
+        let newest = self.row(&RecordId::meta(key.clone()))?;
+        if let Some((_, version)) = &newest {
+            self.note(&version.head());
+        }
+        let current = live(newest, self.now);
         Ok(current.ok().and_then(|version| match &version.body {
             Body::Meta(meta) => Some((version.clone(), meta.clone())),
             _ => None,

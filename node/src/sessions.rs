@@ -16,7 +16,7 @@ use thiserror::Error;
 
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::records::{Present, ReadPosition, encode_seen};
+use crate::records::{ChangesCursor, Present, encode_seen};
 use crate::replication::EngineSnapshot;
 use crate::store::StoreError;
 use crate::writer::SubmitError;
@@ -200,24 +200,28 @@ impl Node {
     }
 
     /// The position of a reader of changes that has seen none.
-    pub fn beginning(&self) -> ReadPosition {
+    pub fn beginning(&self) -> ChangesCursor {
         let present = self.present();
-        present.map_or_else(|| self.first_position().into(), ReadPosition::beginning)
+        present.map_or_else(|| self.first_position().into(), ChangesCursor::beginning)
     }
 
     /// Where a reader of changes continues, who may come from another node. `None` if it may have missed changes.
-    pub fn resume(&self, reader: ReadPosition) -> Result<Option<ReadPosition>, StoreError> {
+    pub fn resume(&self, reader: ChangesCursor) -> Result<Option<ChangesCursor>, StoreError> {
         let own = self.own_position(reader.position)?;
         Ok(reader.resume(own, self.purge_horizon(), || self.present()))
     }
 
     /// Waits until `needed` nodes have everything that this node has accepted so far on disk. Returns how many have.
     pub async fn wait_for_acks(&self, needed: usize, limit: Duration) -> usize {
-        let (Some(cluster), Some(interval)) = (self.cluster(), self.recent_writes().interval())
-        else {
-            return 1;
+        let needed = needed.saturating_sub(1);
+        let others = async {
+            let Some(cluster) = self.cluster() else { return 0 };
+            // A request that changed nothing may be the first one.
+            let Some(accepted) = self.recent_writes().interval() else { return needed };
+            cluster.acks.wait(&self.database, accepted.up_to, needed, limit).await
         };
-        cluster.acks.wait(&self.database, interval.up_to, needed, limit).await
+        let (is_here, others) = tokio::join!(self.writer().make_durable(), others);
+        usize::from(is_here) + others
     }
 
     /// Whether all members have what a client was shown, by their last reports.

@@ -164,6 +164,16 @@ impl Writer {
         Ok(response.await.map_err(|_stopped| SubmitError::Stopping)??)
     }
 
+    /// Puts the clients' writes so far on disk, which they are already with `durability: sync`. Returns whether they
+    /// are there. Callers that wait at the same time share one flush.
+    pub async fn make_durable(&self) -> bool {
+        if self.flush == Flush::Synced {
+            return true;
+        }
+        let (reply, response) = oneshot::channel();
+        self.send(Request::Sync(reply)).is_ok() && response.await.unwrap_or(false)
+    }
+
     /// Merges versions of other nodes, in one batch with rows of [`Column::Local`](crate::store::Column::Local).
     /// Blocks.
     pub fn merge_blocking(

@@ -51,12 +51,17 @@ impl IdPrefix {
         if let Some(uuid) = self.uuid() {
             return Ok(uuid);
         }
-        let revisions = history::revisions(client, key).await?;
-        let revisions = revisions.iter().map(|revision| revision.uuid);
+        let revisions = history::revisions(client, key).await;
         let lost: Vec<Conflict> =
             client.conflicts_all(key, PageOptions::default()).try_collect().await?;
         let lost = lost.iter().filter(|conflict| conflict.key == key);
-        let mut ids: Vec<Uuid> = revisions.chain(lost.map(|conflict| conflict.lost.uuid)).collect();
+        let mut ids: Vec<Uuid> = lost.map(|conflict| conflict.lost.uuid).collect();
+        match revisions {
+            Ok(revisions) => ids.extend(revisions.iter().map(|revision| revision.uuid)),
+            // Nodes without a history list conflicts, too.
+            Err(error) if error.status() == Some(404) && !ids.is_empty() => {}
+            Err(error) => return Err(error.into()),
+        }
         ids.sort();
         ids.dedup();
         self.find(ids).map_err(|reason| {

@@ -17,7 +17,7 @@ use tokio::task::JoinError;
 use super::Database;
 use crate::caller::Caller;
 use crate::local;
-use crate::records::{AclContext, ChangePosition, View};
+use crate::records::{AclContext, LocalPosition, View};
 use crate::store::{Cached, Column, StoreError, rows};
 
 #[derive(Debug, Error)]
@@ -158,8 +158,8 @@ impl Database {
     }
 
     /// The position of a reader that has seen all changes.
-    pub fn present_position(&self) -> ChangePosition {
-        ChangePosition {
+    pub fn present_position(&self) -> LocalPosition {
+        LocalPosition {
             log_epoch: self.log_epochs.current,
             sequence: *self.writer.committed().borrow(),
             expired: Timestamp::at(UnixMillis(self.now().0 + 1)),
@@ -167,9 +167,9 @@ impl Database {
     }
 
     /// The position of a reader that has seen no change.
-    pub const fn first_position(&self) -> ChangePosition {
+    pub const fn first_position(&self) -> LocalPosition {
         let log_epoch = self.log_epochs.current;
-        ChangePosition { log_epoch, sequence: 0, expired: Timestamp::MIN }
+        LocalPosition { log_epoch, sequence: 0, expired: Timestamp::MIN }
     }
 
     /// The same position in the present log. `None` if it is of another node.
@@ -177,15 +177,15 @@ impl Database {
     /// A position after the last commit belongs to another copy of this store, which went on after the copy was made.
     pub fn own_position(
         &self,
-        position: ChangePosition,
-    ) -> Result<Option<ChangePosition>, StoreError> {
+        position: LocalPosition,
+    ) -> Result<Option<LocalPosition>, StoreError> {
         let resumed = self.log_epochs.resume(position.log_epoch, position.sequence);
         let Some(sequence) = resumed else { return Ok(None) };
         // Readers see a commit shortly before the writer announces it.
         let is_known = sequence <= *self.writer.committed().borrow()
             || sequence <= local::last_sequence(&*self.store)?;
         let log_epoch = self.log_epochs.current;
-        Ok(is_known.then_some(ChangePosition { log_epoch, sequence, ..position }))
+        Ok(is_known.then_some(LocalPosition { log_epoch, sequence, ..position }))
     }
 
     /// Tombstones up to this timestamp may have been purged.

@@ -77,8 +77,19 @@ fn members(node: &Node) -> (usize, usize) {
 
 /// Describes the parameter and the responses of a write.
 pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
-    let acks = "Respond once so many nodes have the write on disk: a number, `majority` or `all`. With too few \
-                reachable nodes, nothing is written (503). Default: `acks` of the key's metadata, else only the node that receives it.";
+    describe_with(operation, "`acks` of the key's metadata, else only the node that receives it")
+}
+
+/// The same for a write to which the metadata of its key does not apply.
+pub(super) fn describe_without_default(operation: OperationBuilder) -> OperationBuilder {
+    describe_with(operation, "only the node that receives it")
+}
+
+fn describe_with(operation: OperationBuilder, default: &str) -> OperationBuilder {
+    let acks = &format!(
+        "Respond once so many nodes have the write on disk: a number, `majority` or `all`. With too few \
+         reachable nodes, nothing is written (503). Default: {default}."
+    );
     let accepted = "The write is on this node, but in the time of `session_wait` on fewer others than `acks` asks \
                     for. `Kvs-Acks` has their number, with this node.";
     operation

@@ -34,7 +34,7 @@ pub(super) async fn execute(mut call: Call) -> HandlerResult {
     let writes = items.iter().filter(|item| matches!(item, Item::Pending(..))).count();
     let rate_limit = rate_limit::take_batch(&call, items.len() - writes, writes)?;
     let keys = items.iter().filter_map(Item::pending_key);
-    let acks = Acks::check(&call, acks, keys).await?;
+    let acks = Acks::check(&call, acks.filter(|_| writes > 0), keys).await?;
     let mut attempts = kv::ATTEMPTS;
     loop {
         match write_round(&call, &mut items).await? {
@@ -131,6 +131,10 @@ async fn write_round(call: &Call, items: &mut [Item]) -> Result<Round, Problem> 
             has_conflict = true;
             continue;
         }
+        if let (Err(WriteError::Rejected(_)), Some(key)) = (&result, items[at].pending_key()) {
+            // A rejection tells the client about the key as a read does.
+            kv::newest(call, key).await?;
+        }
         items[at] = Item::Finished(if is_delete {
             Finished::Deleted(result)
         } else {
@@ -176,7 +180,7 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
                  its batch, including later items. An item that does not fit into the response \
                  has status 413 and can be read with a single request. A body that is not a list \
                  of items, or exceeds a limit, is refused as a whole. With a status other than \
-                 200 and 500, nothing was written.";
+                 200, 202 and 500, nothing was written.";
     acks::describe(operation)
         .summary(Some("Executes many reads, writes and deletes in one request"))
         .description(Some(about))

@@ -6,14 +6,14 @@ use kvs_core::{Head, Prefix, Rank, UnixMillis};
 use serde::Serialize;
 use utoipa::openapi::path::OperationBuilder;
 
-use super::cursors::CursorTexts;
+use super::cursor_cipher::CursorCipher;
 use super::listing::{DEFAULT_ITEMS, MAX_ITEMS};
 use super::openapi::describe::{Describe as _, count, reference, response_with, text};
 use super::query::Query;
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, Problem, sse};
 use crate::node::Node;
-use crate::records::{Change, Cursor, Operation, Page, ReadPosition, TimePosition, TimeRange};
+use crate::records::{Change, ChangesCursor, Cursor, Operation, Page, TimePosition, TimeRange};
 
 /// Lists changes, or streams them if the client accepts server-sent events.
 pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
@@ -76,7 +76,7 @@ async fn list_by_time(
     after: Option<&str>,
     limit: usize,
 ) -> HandlerResult {
-    let cursors = CursorTexts::of(&call);
+    let cursors = CursorCipher::of(&call);
     let after: Option<TimePosition> = after.map(|text| cursors.read(text)).transpose()?;
     let answer_size = call.node.settings().limits.answer_size.as_len();
     let body = call.view(move |view| {
@@ -116,8 +116,8 @@ async fn list_by_commit(
 }
 
 /// Parses a cursor; `None` if its position is no longer in the store.
-pub(super) fn parse_position(node: &Node, text: &str) -> Result<Option<ReadPosition>, Problem> {
-    Ok(node.resume(ReadPosition::from_text(text)?)?)
+pub(super) fn parse_position(node: &Node, text: &str) -> Result<Option<ChangesCursor>, Problem> {
+    Ok(node.resume(ChangesCursor::from_text(text)?)?)
 }
 
 /// Writes changes. Returns the last one's position if not all of them fit.

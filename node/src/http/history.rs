@@ -89,14 +89,17 @@ pub(super) fn describe_restore(operation: OperationBuilder) -> OperationBuilder 
 /// A retained version of a key, which may be a tombstone.
 pub(super) async fn revision(call: &Call, key: Key, uuid: VersionId) -> Result<Version, Problem> {
     let has_id = |revision: &Revision| revision.version.uuid == uuid;
-    if let Some(found) = revisions(call, key.clone()).await?.into_iter().find(has_id) {
+    if call.node.settings().revision_history_enabled
+        && let Some(found) = revisions(call, key.clone()).await?.into_iter().find(has_id)
+    {
         return Ok(found.version);
     }
-    // It may have lost a conflict on another node.
+    // It may have lost a conflict, which every node lists, also without a history.
     let of_key = key.clone();
     if let Some(lost) = call.view(move |view| view.lost_version(&of_key, uuid)).await? {
         return Ok(lost);
     }
+    check_enabled(call)?;
     if !call.caller.is_unrestricted()
         && revisions_for(&Caller::local_admin(), call, key.clone()).await?.iter().any(has_id)
     {
@@ -110,10 +113,13 @@ async fn revisions(call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
     revisions_for(&call.caller, call, key).await
 }
 
+fn check_enabled(call: &Call) -> Result<(), Problem> {
+    let is_enabled = call.node.settings().revision_history_enabled;
+    is_enabled.then_some(()).ok_or(Problem::SwitchedOff { switch: "revision_history_enabled" })
+}
+
 async fn revisions_for(caller: &Caller, call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
-    if !call.node.settings().revision_history_enabled {
-        return Err(Problem::SwitchedOff { switch: "revision_history_enabled" });
-    }
+    check_enabled(call)?;
     let oldest = call.node.oldest_revision();
     let (history, shown) =
         call.node.view_and_note(caller, move |view| view.history(&key, oldest)).await?;

@@ -8,7 +8,7 @@ use kvs_client::{ItemMetadata, JSON_CONTENT_TYPE, ListItem, Page as PageView};
 use kvs_core::{Key, Prefix};
 use utoipa::openapi::path::OperationBuilder;
 
-use super::cursors::CursorTexts;
+use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, count, switch, text};
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, Problem};
@@ -26,7 +26,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let metadata = call.query.take_switch("metadata")?;
     let part = call.query.take("match").unwrap_or_default();
     let answer_size = call.node.settings().limits.answer_size.as_len();
-    let cursors = CursorTexts::of(&call);
+    let cursors = CursorCipher::of(&call);
     let known = ["limit", "after", "metadata", "match", "recurse"];
     let body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
@@ -77,7 +77,7 @@ fn take_position<P: Cursor>(
     is_possible: impl FnOnce(&P) -> bool,
 ) -> Result<Option<P>, Problem> {
     let Some(text) = call.query.take("after") else { return Ok(None) };
-    let position = CursorTexts::of(call).read(&text)?;
+    let position = CursorCipher::of(call).read(&text)?;
     if is_possible(&position) { Ok(Some(position)) } else { Err(BadCursor.into()) }
 }
 
@@ -87,7 +87,7 @@ fn write<P: Cursor>(
     past: impl Fn(&Key) -> P,
     metadata: bool,
     answer_size: usize,
-    cursors: &CursorTexts,
+    cursors: &CursorCipher,
 ) -> Vec<u8> {
     let mut body = ListBody::new(answer_size);
     let mut last = None;

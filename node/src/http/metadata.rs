@@ -1,6 +1,7 @@
 //! Owner, group, mode and default time to live of a key or prefix.
 
 use std::convert::Infallible;
+use std::iter;
 
 use http::header::ETAG;
 use kvs_client::{
@@ -15,6 +16,7 @@ use kvs_core::{
 };
 use utoipa::openapi::path::OperationBuilder;
 
+use super::acks::{self, Acks};
 use super::kv::{self, ATTEMPTS, condition, ttl};
 use super::openapi::describe::{Describe as _, JSON, reference, response_with, with_header};
 use super::response::json;
@@ -60,14 +62,14 @@ pub(super) async fn patch(call: Call, key: Key) -> HandlerResult {
         "application/json or application/merge-patch+json",
     )?;
     let change = Change::of(&call)?;
-    set(&call, key, |meta| change.apply(meta)).await
+    set(call, key, |meta| change.apply(meta)).await
 }
 
 pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
     let what = "Fields to set; `null` clears a field, except `mode`.";
     let bodies = ["application/json", "application/merge-patch+json"];
     let bodies = bodies.map(|content_type| (content_type, reference::<FullMetadataPatch>()));
-    with_response(kv::conditional(operation).takes(&bodies, what))
+    with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
         .summary(Some("Sets or clears metadata fields of a key or prefix"))
         .refuses(&[409, 412, 422])
 }
@@ -76,13 +78,13 @@ pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
 pub(super) async fn replace(call: Call, key: Key) -> HandlerResult {
     json_body::expect_json(&call, &[], "application/json")?;
     let change = Change::of(&call)?;
-    set(&call, key, |_meta| change.apply(&Meta::default())).await
+    set(call, key, |_meta| change.apply(&Meta::default())).await
 }
 
 pub(super) fn describe_replace(operation: OperationBuilder) -> OperationBuilder {
     let what = "All fields to set. Without any, the key has no metadata of its own.";
     let bodies = [(JSON, reference::<FullMetadataPatch>())];
-    with_response(kv::conditional(operation).takes(&bodies, what))
+    with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
         .summary(Some("Replaces the metadata of a key or prefix; omitted fields are cleared"))
         .refuses(&[409, 412, 422])
 }
@@ -165,8 +167,12 @@ fn changed<T: Copy>(before: Option<T>, field: &Field<T>) -> Option<T> {
 }
 
 /// Applies `change` to a key's own metadata, as an atomic step on this node. Returns what governs the key then.
-async fn set(call: &Call, key: Key, change: impl Fn(&Meta) -> Meta) -> HandlerResult {
-    call.query.finish(&[])?;
+async fn set(mut call: Call, key: Key, change: impl Fn(&Meta) -> Meta) -> HandlerResult {
+    let asked = acks::parameter(&mut call)?;
+    call.query.finish(&["acks"])?;
+    let call = &call;
+    // Without the default of the key: it could not be lowered while it refuses all writes.
+    let acks = Acks::check(call, asked, iter::empty()).await?;
     let condition = condition::of_request(call)?;
     for _ in 0..ATTEMPTS {
         let own = metadata(call, key.clone()).await?.own;
@@ -180,7 +186,8 @@ async fn set(call: &Call, key: Key, change: impl Fn(&Meta) -> Meta) -> HandlerRe
         match store(call, RecordId::meta(key.clone()), meta, unchanged).await? {
             // Read as the owner: the change may have made the key unreadable for the caller.
             Ok(()) => {
-                return response(call, &metadata_for(call, &Caller::local_admin(), key).await?);
+                let metadata = metadata_for(call, &Caller::local_admin(), key).await?;
+                return Ok(acks.wait(call, response(call, &metadata)?).await);
             }
             Err(_conflict) => {}
         }
@@ -251,9 +258,6 @@ fn read_metadata(view: &View<'_>, key: &Key) -> Result<KeyMetadata, StoreError> 
         return Ok(KeyMetadata { value, own: None, governing: None });
     }
     let own = view.own_metadata(key)?.map(|(version, _)| version);
-    if let Some(own) = &own {
-        view.note(&own.head());
-    }
     Ok(KeyMetadata { value, own, governing: view.governing_metadata(key)? })
 }
 

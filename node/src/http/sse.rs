@@ -18,7 +18,7 @@ use self::feed::Feed;
 use super::changes::{parse_position, refuse_list_parameters};
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem};
-use crate::records::{Cursor as _, ReadPosition};
+use crate::records::{ChangesCursor, Cursor as _};
 
 /// The media type of server-sent events.
 pub(super) const CONTENT_TYPE: &str = "text/event-stream";
@@ -45,7 +45,7 @@ pub(super) fn open(mut call: Call, prefix: Prefix) -> HandlerResult {
         (None, Some(text)) => parse_position(&call.node, &text)?,
         (None, None) => {
             let seen = call.node.seen();
-            Some(ReadPosition { seen, ..call.node.present_position().into() })
+            Some(ChangesCursor { seen, ..call.node.present_position().into() })
         }
     };
     let (position, first_event) = start(&call, position);
@@ -58,7 +58,7 @@ pub(super) fn open(mut call: Call, prefix: Prefix) -> HandlerResult {
 
 /// The position at which a stream starts, and its first event. For an unknown position, the stream starts
 /// from the beginning with a `reset`.
-fn start(call: &Call, position: Option<ReadPosition>) -> (ReadPosition, String) {
+fn start(call: &Call, position: Option<ChangesCursor>) -> (ChangesCursor, String) {
     if let Some(position) = position {
         let event = id_event(&position);
         return (position, event);
@@ -97,12 +97,12 @@ fn disable_buffering(headers: &mut HeaderMap) {
 }
 
 /// Only an ID, which tells the client up to where the node has read.
-fn id_event(position: &ReadPosition) -> String {
+fn id_event(position: &ChangesCursor) -> String {
     format!("id: {}\n\n", position.to_text())
 }
 
 /// An event with JSON data, which has no line breaks.
-fn event(name: &str, position: &ReadPosition, data: &impl Serialize) -> String {
+fn event(name: &str, position: &ChangesCursor, data: &impl Serialize) -> String {
     // Plain structs, whose serialization cannot fail.
     let data = serde_json::to_string(data).unwrap_or_default();
     format!("event: {name}\nid: {}\ndata: {data}\n\n", position.to_text())

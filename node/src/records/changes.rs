@@ -61,9 +61,10 @@ impl<P> Change<P> {
     }
 }
 
-/// A position in commit order. Valid as long as the store remembers its epoch of the log.
+/// A position in the commit order of one node, the first part of a [`ChangesCursor`](super::ChangesCursor).
+/// Valid as long as the store remembers its epoch of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangePosition {
+pub struct LocalPosition {
     /// See [`LogEpochs`](crate::local::LogEpochs).
     pub log_epoch: u64,
     /// The last commit that the reader has seen.
@@ -72,7 +73,7 @@ pub struct ChangePosition {
     pub expired: Timestamp,
 }
 
-impl Cursor for ChangePosition {
+impl Cursor for LocalPosition {
     const TAG: u8 = b'c';
 
     fn parts(&self) -> Vec<Vec<u8>> {
@@ -125,9 +126,9 @@ impl View<'_> {
     pub fn changes_after(
         &self,
         prefix: &Prefix,
-        from: ChangePosition,
+        from: LocalPosition,
         limit: usize,
-    ) -> Result<(Page<Change<ChangePosition>, ChangePosition>, bool), StoreError> {
+    ) -> Result<(Page<Change<LocalPosition>, LocalPosition>, bool), StoreError> {
         let mut at = from;
         let mut items = Vec::new();
         let start = rows::log(at.sequence.saturating_add(1));
@@ -147,7 +148,7 @@ impl View<'_> {
     }
 
     /// When the next record expires after `position`, as far as is known now.
-    pub fn next_expiry(&self, position: ChangePosition) -> Result<Option<UnixMillis>, StoreError> {
+    pub fn next_expiry(&self, position: LocalPosition) -> Result<Option<UnixMillis>, StoreError> {
         let start = position.expired.bits().to_be_bytes();
         let mut expiries = self.read.scan(Column::ByAbsenceTime, &start, &[0xff; 9]);
         let Some((row_key, _)) = expiries.next()? else { return Ok(None) };
@@ -159,10 +160,10 @@ impl View<'_> {
     fn expiries_after(
         &self,
         prefix: &Prefix,
-        at: &mut ChangePosition,
+        at: &mut LocalPosition,
         limit: usize,
         budget: usize,
-        items: &mut Vec<Change<ChangePosition>>,
+        items: &mut Vec<Change<LocalPosition>>,
     ) -> Result<bool, StoreError> {
         let now = Timestamp::at(UnixMillis(self.now.0 + 1));
         let (start, end) = (at.expired.bits().to_be_bytes(), now.bits().to_be_bytes());
@@ -178,7 +179,7 @@ impl View<'_> {
             }
             at.expired = timestamp;
             seen += 1;
-            let position = ChangePosition { expired: timestamp.next(), ..*at };
+            let position = LocalPosition { expired: timestamp.next(), ..*at };
             items.extend(self.change(prefix, &record.encode(), position, Some(timestamp))?);
         }
         at.expired = at.expired.max(now);
@@ -231,15 +232,9 @@ impl View<'_> {
             return Ok(None);
         }
         let Some(value) = self.read.get(Column::Data, row_key)? else { return Ok(None) };
-        let conflict = self.conflict(row_key, value)?;
-        let Some(conflict) = conflict.filter(|conflict| within(prefix, &conflict.key)) else {
-            return Ok(None);
-        };
-        let head = conflict.lost.head();
-        if !self.may_read(&conflict.key, Some(&head))? {
-            return Ok(None);
-        }
-        let (operation, key) = (Operation::Conflict, conflict.key.clone());
+        let Some(conflict) = self.conflict(prefix, row_key, value)? else { return Ok(None) };
+        let (operation, key, head) =
+            (Operation::Conflict, conflict.key.clone(), conflict.lost.head());
         Ok(Some(Change { operation, key, head, conflict: Some(Box::new(conflict)), position }))
     }
 

@@ -42,11 +42,7 @@ impl View<'_> {
                 return Ok(Page { items, next: None });
             };
             let next = ConflictPosition([row_key, &[0]].concat());
-            let conflict = self.conflict(row_key, value.to_vec())?;
-            let shown = conflict.filter(|conflict| within(prefix, &conflict.key));
-            if let Some(conflict) = shown
-                && self.may_read(&conflict.key, Some(&conflict.lost.head()))?
-            {
+            if let Some(conflict) = self.conflict(prefix, row_key, value.to_vec())? {
                 items.push(conflict);
                 if items.len() >= limit {
                     return Ok(Page { items, next: Some(next) });
@@ -57,9 +53,10 @@ impl View<'_> {
         Ok(Page { items, next })
     }
 
-    /// Reads a row of the list; nothing if it has expired.
+    /// Reads a row of the list; nothing if it has expired, is not below `prefix`, or the caller may not read it.
     pub(super) fn conflict(
         &self,
+        prefix: &Prefix,
         row_key: &[u8],
         value: Vec<u8>,
     ) -> Result<Option<Conflict>, StoreError> {
@@ -68,7 +65,15 @@ impl View<'_> {
         let named = |_error| {
             rows::damaged(Column::Data, row_key, kvs_core::codec::DecodeError::Field("the value"))
         };
-        Ok(Conflict::parse(&value.bytes().map_err(named)?))
+        let conflict = Conflict::parse(&value.bytes().map_err(named)?);
+        let Some(conflict) = conflict.filter(|conflict| within(prefix, &conflict.key)) else {
+            return Ok(None);
+        };
+        if !self.may_read(&conflict.key, Some(&conflict.lost.head()))? {
+            return Ok(None);
+        }
+        self.note(&version.head());
+        Ok(Some(conflict))
     }
 
     /// The version that lost a conflict of this key.

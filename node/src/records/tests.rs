@@ -95,7 +95,7 @@ impl Fixture {
     fn changes(
         &self,
         prefix: &Prefix,
-        mut at: ChangePosition,
+        mut at: LocalPosition,
         limit: usize,
     ) -> Vec<(&'static str, String)> {
         let mut all = Vec::new();
@@ -104,7 +104,7 @@ impl Fixture {
             all.extend(
                 page.items.iter().map(|change| (change.operation.name(), change.key.to_string())),
             );
-            at = ChangePosition::from_text(&page.next.unwrap().to_text()).unwrap();
+            at = LocalPosition::from_text(&page.next.unwrap().to_text()).unwrap();
             if !more {
                 return all;
             }
@@ -160,8 +160,8 @@ fn under(key: &str) -> Prefix {
     if key.is_empty() { Prefix::Root } else { Prefix::Under(Key::client(key).unwrap()) }
 }
 
-fn first() -> ChangePosition {
-    ChangePosition { log_epoch: 1, sequence: 0, expired: kvs_core::Timestamp::MIN }
+fn first() -> LocalPosition {
+    LocalPosition { log_epoch: 1, sequence: 0, expired: kvs_core::Timestamp::MIN }
 }
 
 const MINUTE: std::time::Duration = std::time::Duration::from_mins(1);
@@ -393,7 +393,7 @@ fn a_cursor_of_another_list_is_refused() {
     let position = first().to_text();
     assert_eq!(ListPosition::from_text(&position), Err(BadCursor));
     for text in ["", "!", "AAAA", &position[1..]] {
-        assert_eq!(ChangePosition::from_text(text), Err(BadCursor), "{text}");
+        assert_eq!(LocalPosition::from_text(text), Err(BadCursor), "{text}");
     }
 }
 

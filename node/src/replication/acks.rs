@@ -45,8 +45,8 @@ impl Acks {
         Self { engine, connections, peers: Mutex::default(), confirmed: watch::Sender::default() }
     }
 
-    /// Waits until `needed` members have everything that this node accepted up to `up_to` on disk, for at most
-    /// `limit`. Returns how many have it then. This node has, and counts.
+    /// Waits until `needed` other members have everything that this node accepted up to `up_to` on disk, for at most
+    /// `limit`. Returns how many have it then.
     pub async fn wait(
         self: &Arc<Self>,
         database: &Database,
@@ -58,7 +58,7 @@ impl Acks {
         let mut confirmed = self.confirmed.subscribe();
         loop {
             confirmed.mark_unchanged();
-            let count = 1 + self.count(up_to);
+            let count = self.count(up_to);
             if count >= needed || Instant::now() >= deadline {
                 return count;
             }

@@ -7,7 +7,7 @@ use super::*;
 use crate::caller::Caller;
 use crate::digest;
 use crate::node::HealthMode;
-use crate::records::ChangePosition;
+use crate::records::LocalPosition;
 use crate::store::{Batch, Column, Flush, rows};
 use crate::time::ManualClock;
 use crate::writer::Write;
@@ -135,11 +135,11 @@ async fn a_position_is_known_as_soon_as_its_commit_can_be_read() {
     let node = &running.node;
     put(node, "a").await;
     // Like the writer, before it publishes the commit.
-    let ChangePosition { sequence, .. } = node.present_position();
+    let LocalPosition { sequence, .. } = node.present_position();
     let mut batch = Batch::default();
     batch.put(Column::Log, &rows::log(sequence + 1), &record("b").encode());
     node.store().write(&batch, Flush::Later).unwrap();
-    let at = |sequence| ChangePosition { sequence, ..node.present_position() };
+    let at = |sequence| LocalPosition { sequence, ..node.present_position() };
     assert_eq!(node.resume(at(sequence + 1).into()).unwrap(), Some(at(sequence + 1).into()));
     assert_eq!(node.resume(at(sequence + 2).into()).unwrap(), None);
 }
@@ -150,7 +150,7 @@ async fn a_follower_beyond_the_end_of_the_log_resumes_at_its_end() {
     let running = start(dir.path());
     let node = &running.node;
     put(node, "a").await;
-    let ChangePosition { log_epoch, sequence, .. } = node.present_position();
+    let LocalPosition { log_epoch, sequence, .. } = node.present_position();
     let at = |position| node.log_position(engine::LogPosition { log_epoch, position });
     assert_eq!(
         (at(sequence - 1), at(sequence), at(sequence + 9)),

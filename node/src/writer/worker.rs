@@ -57,6 +57,8 @@ pub(super) enum Request {
         flush: Flush,
         reply: oneshot::Sender<Result<(), StoreError>>,
     },
+    /// Flushes the writes so far. The reply is whether they are on disk.
+    Sync(oneshot::Sender<bool>),
     Stop,
 }
 
@@ -195,6 +197,10 @@ impl Worker {
             }
             Request::WriteBatch { batch, flush, reply } => {
                 let _ = reply.send(self.parts.store.write(&batch, flush));
+            }
+            Request::Sync(reply) => {
+                self.sync();
+                let _ = reply.send(self.next_sync_at.is_none());
             }
             Request::Stop => {
                 self.write_queued();

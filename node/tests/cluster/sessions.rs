@@ -3,7 +3,10 @@
 
 use std::time::Duration;
 
-use kvs_client::{ChangesOptions, Client, ClientError, PageOptions, Value, WatchEvent};
+use kvs_client::{
+    BatchItem, ChangesOptions, Client, ClientError, Condition, Field, MetadataPatch, PageOptions,
+    PutOptions, Value, WatchEvent,
+};
 use kvs_node::time::monotonic;
 use tokio::task::JoinSet;
 
@@ -61,6 +64,34 @@ async fn a_node_that_lacks_a_write_says_so_and_answers_once_it_has_it() {
     all_converged(&nodes.each_ref()).await;
     let read = continue_at(first, &elsewhere).get("a").await.unwrap();
     assert_eq!(read.value.as_bytes(), b"2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_writes_and_inherited_metadata_are_a_part_of_the_session() {
+    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
+    let nodes = site.start();
+    let [first, second, third] = &nodes;
+    all_connected(&nodes.each_ref()).await;
+    second.put("deleted", "0").await;
+    all_converged(&nodes.each_ref()).await;
+    site.network.isolate(3);
+    second.delete("deleted").await;
+    let ttl = MetadataPatch { ttl: Field::Set("1h".to_owned()), ..MetadataPatch::default() };
+    second.client().patch_metadata("folder", &ttl).await.unwrap();
+    second.put("taken", "0").await;
+    first.wait_for_value("taken", "0").await;
+
+    let clients = [(); 4].map(|()| first.client());
+    assert_eq!(clients[0].delete("deleted").await.unwrap_err().status(), Some(404));
+    let if_absent = PutOptions { condition: Condition::Absent, ..PutOptions::default() };
+    let taken = clients[1].put_with("taken", Value::json(&1).unwrap(), &if_absent).await;
+    assert_eq!(taken.unwrap_err().status(), Some(412));
+    clients[2].batch(vec![BatchItem::delete("deleted")]).await.unwrap();
+    assert_eq!(clients[3].metadata("folder/a").await.unwrap().ttl.as_deref(), Some("1h"));
+    for client in &clients {
+        let read = continue_at(third, client).get("deleted").await;
+        assert_eq!(problem(read), Some((503, "session-behind".to_owned())));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -223,6 +254,8 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
     let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
     let [first, second, third] = site.start();
     all_connected(&[&first, &second, &third]).await;
+    let nothing = MetadataPatch::default();
+    second.client().with_acks("all").patch_metadata("a", &nothing).await.unwrap();
     for acks in ["1", "2", "majority", "all"] {
         let client = first.client().with_acks(acks);
         client.put("a", Value::json(&acks).unwrap()).await.unwrap();
@@ -250,7 +283,7 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_lost_a_conflict_is_listed_on_every_node_and_can_be_put_back() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let Some(site) = PartitionedSite::new("revision_history_enabled: false\n") else { return };
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -269,7 +302,8 @@ async fn what_lost_a_conflict_is_listed_on_every_node_and_can_be_put_back() {
         assert_eq!(values.each_ref().map(Value::as_bytes), [&b"\"first\""[..], b"\"third\""]);
         assert_eq!(conflict.key, "home/lamp");
     }
-    let lost = third.client().conflicts("", &PageOptions::default()).await.unwrap().items.remove(0);
-    third.client().restore("home/lamp", lost.lost.uuid).await.unwrap();
+    let client = third.client();
+    let lost = client.conflicts("", &PageOptions::default()).await.unwrap().items.remove(0);
+    client.restore("home/lamp", lost.lost.uuid).await.unwrap();
     first.wait_for_value("home/lamp", "\"first\"").await;
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use crate::process::{Home, SMALL_FILES};
+use kvs_client::Value;
+use serde_json::value::RawValue;
+
+use crate::process::{Home, Process, SMALL_FILES};
 use crate::seed;
 use crate::simulated_power::Power;
 use crate::trial::Trial;
@@ -28,4 +31,19 @@ async fn async_loses_nothing_older_than_flush_interval() {
     let Some(power) = Power::of(&home) else { return };
     let trial = Trial::new(home, Some(power), FLUSH_INTERVAL);
     trial.run(seed::rounds(6)).await.publish("async");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_with_acks_is_on_disk_with_async_too() {
+    let home = Home::new("durability: async\nflush_interval: 10s\n");
+    let Some(power) = Power::of(&home) else { return };
+    let mut command = home.command();
+    power.connect(&mut command);
+    let process = Process::start(command);
+    let value = Value::Json(RawValue::from_string("1".to_owned()).unwrap());
+    let written = process.client().with_acks("1").put("a", value).await.unwrap();
+    process.kill();
+    power.cut(None);
+    let process = home.start();
+    assert_eq!(process.client().get("a").await.unwrap().uuid, written.uuid);
 }

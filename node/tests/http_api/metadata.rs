@@ -148,6 +148,11 @@ async fn a_prefix_says_on_how_many_nodes_its_writes_must_be() {
     node.put("/kv/c", "1").await.expect(201);
     assert_eq!(node.put("/kv/a/b?acks=1", "1").await.expect(201).header("kvs-acks"), "1");
     node.call("DELETE /kv/a/b", &[], "").await.assert_problem(503, "too-few-nodes", "1");
+    let reads = json!({"items": [{"op": "get", "key": "a/b"}]});
+    node.call("POST /kv/_batch?acks=2", &[], reads.to_string()).await.expect(200);
+    let json = [("content-type", "application/json")];
+    let refused = node.call("PATCH /kv/a/_metadata?acks=2", &json, "{}").await;
+    refused.assert_problem(503, "too-few-nodes", "1");
     patch(&node, "a", json!({"acks": "majority"})).await.expect(200);
     assert_eq!(node.put("/kv/a/b", "2").await.expect(200).header("kvs-acks"), "1");
     patch(&node, "a", json!({"acks": null})).await.expect(200);

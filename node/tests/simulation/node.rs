@@ -18,7 +18,7 @@ use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
 use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
 use kvs_node::digest::{self, Digest};
 use kvs_node::local::{self, Identity, InitialState, LogEpochs, cluster};
-use kvs_node::records::{ChangePosition, Present, ReadPosition, encode_seen};
+use kvs_node::records::{ChangesCursor, LocalPosition, Present, encode_seen};
 use kvs_node::replication::log_stream::read_log;
 use kvs_node::replication::{Commit, NodeHost};
 use kvs_node::store::{Batch, Column, Flush, OwnedRow, Read as _, Store, rows};
@@ -281,7 +281,7 @@ impl Running {
     /// Where a new reader of changes starts.
     pub(crate) fn present(&self, now: UnixMillis) -> Present {
         let (log_epoch, sequence) = (self.log_epoch(), self.log_end());
-        let position = ChangePosition { log_epoch, sequence, expired: Timestamp::at(now) };
+        let position = LocalPosition { log_epoch, sequence, expired: Timestamp::at(now) };
         let members = self.engine.coverage().known;
         Present { node: self.id, seen: encode_seen(self.id, &self.seen()), position, members }
     }
@@ -289,13 +289,13 @@ impl Running {
     /// Where a reader of changes goes on, as a real node decides it.
     pub(crate) fn resume_reader(
         &self,
-        reader: ReadPosition,
+        reader: ChangesCursor,
         now: UnixMillis,
-    ) -> Option<ReadPosition> {
+    ) -> Option<ChangesCursor> {
         let (log_epoch, end) = (self.log_epoch(), self.log_end());
-        let ChangePosition { log_epoch: epoch, sequence, expired } = reader.position;
+        let LocalPosition { log_epoch: epoch, sequence, expired } = reader.position;
         let sequence = self.log_epochs.resume(epoch, sequence).filter(|known| *known <= end);
-        let own = sequence.map(|sequence| ChangePosition { log_epoch, sequence, expired });
+        let own = sequence.map(|sequence| LocalPosition { log_epoch, sequence, expired });
         let purged = self.peer_check().watermarks.purge_horizon;
         reader.resume(own, purged, || Some(self.present(now)))
     }

@@ -2,13 +2,13 @@
 //! tombstones were purged that they had not seen.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use kvs_core::engine::Phase;
-use kvs_core::{Head, Prefix};
+use kvs_core::{Head, Prefix, VersionId};
 use kvs_node::caller::Caller;
-use kvs_node::records::{Cursor as _, MetaKeys, ReadPosition, View};
+use kvs_node::records::{ChangesCursor, Cursor as _, MetaKeys, View};
 use rand::RngExt as _;
 
 use crate::ledger;
@@ -18,9 +18,11 @@ use crate::world::World;
 
 #[derive(Default)]
 pub(crate) struct Watcher {
-    position: Option<ReadPosition>,
+    position: Option<ChangesCursor>,
     /// The last version of each key, by the order in which versions win.
     known: BTreeMap<String, Head>,
+    /// The versions that lost a conflict.
+    lost: HashSet<VersionId>,
     events: u32,
     repeated: u32,
     pub(crate) restarts: u32,
@@ -47,12 +49,12 @@ impl World {
         let node = self.machines[at].node.as_ref().unwrap();
         let resumed = watcher.position.take().and_then(|position| {
             // As a client gets and returns it.
-            let position = ReadPosition::from_text(&position.to_text()).unwrap();
+            let position = ChangesCursor::from_text(&position.to_text()).unwrap();
             node.resume_reader(position, now)
         });
         let from = resumed.unwrap_or_else(|| {
             watcher.restarts += 1;
-            ReadPosition::beginning(node.present(now))
+            ChangesCursor::beginning(node.present(now))
         });
         let seen = node.present(now).seen;
         let (caller, metadata, shown) =
@@ -66,8 +68,12 @@ impl World {
             shown: &shown,
         };
         let (page, more) = view.changes_since(&Prefix::Root, &from, 5).unwrap();
-        for change in page.items.into_iter().filter(|change| change.conflict.is_none()) {
-            watcher.note(change.key.to_string(), change.head);
+        for change in page.items {
+            if change.conflict.is_some() {
+                watcher.lost.insert(change.head.uuid);
+            } else {
+                watcher.note(change.key.to_string(), change.head);
+            }
         }
         let mut next = page.next.unwrap();
         if !more {
@@ -121,6 +127,13 @@ fn watchers_who_change_nodes_miss_nothing() {
                     return Err(format!("{key}: {head:?}, and a watcher knows {known:?}\n{log}"));
                 }
             }
+        }
+        let mut latecomer = Watcher::default();
+        while !world.watch(&mut latecomer, 0) {}
+        if let Some(missed) =
+            watchers.iter().find_map(|one| latecomer.lost.difference(&one.lost).next())
+        {
+            return Err(format!("a watcher missed that {missed} lost a conflict"));
         }
         let sum = |of: fn(&Watcher) -> u32| watchers.iter().map(of).sum::<u32>();
         let [events, repeated, restarts] =

@@ -9,7 +9,7 @@ use utoipa::openapi::schema::{OneOfBuilder, Schema};
 use super::nested::TreeWriter;
 use super::rendered::{RenderedValue, item};
 use super::{AFTER, take_after};
-use crate::http::cursors::CursorTexts;
+use crate::http::cursor_cipher::CursorCipher;
 use crate::http::openapi::describe::{
     Describe as _, count, one_of, reference, response_with, switch, text,
 };
@@ -47,7 +47,7 @@ pub(in crate::http) async fn read(mut call: Call, prefix: Prefix) -> HandlerResu
     call.query.finish(&["limit", "after", "depth", "self", "format"])?;
     let bytes = call.node.settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
-    let cursors = CursorTexts::of(&call);
+    let cursors = CursorCipher::of(&call);
     let body = call.view(move |view| {
         let page = view.tree(&prefix, after.as_ref(), bounds)?;
         write(&prefix, &page, format, bytes, &cursors)
@@ -109,7 +109,7 @@ fn write(
     page: &Page<Entry, ListPosition>,
     format: Format,
     answer_size: usize,
-    cursors: &CursorTexts,
+    cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
     // `cut` is the last entry that the response has room for, if that is not the last one.
     let next = |cut: Option<&Entry>| match cut {

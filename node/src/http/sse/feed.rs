@@ -16,7 +16,7 @@ use crate::database::ReadError;
 use crate::http::streams::StreamPermit;
 use crate::http::{Call, changes, conflicts};
 use crate::node::Node;
-use crate::records::{Change, Cursor as _, ReadPosition, View};
+use crate::records::{Change, ChangesCursor, Cursor as _, View};
 use crate::store::StoreError;
 
 /// How often an idle stream sends a comment. Clients and proxies often time out after a minute.
@@ -36,7 +36,7 @@ pub(super) struct Feed {
     node: Arc<Node>,
     caller: Caller,
     prefix: Prefix,
-    position: ReadPosition,
+    position: ChangesCursor,
     first_event: Option<String>,
     committed: watch::Receiver<u64>,
     /// Changes of accounts, which may change what the caller can read.
@@ -56,7 +56,7 @@ pub(super) struct Feed {
 struct Chunk {
     text: String,
     /// The position behind the chunk.
-    position: ReadPosition,
+    position: ChangesCursor,
     progress: Progress,
     expiry: Option<UnixMillis>,
 }
@@ -96,7 +96,7 @@ impl Feed {
     pub(super) fn new(
         call: Call,
         prefix: Prefix,
-        position: ReadPosition,
+        position: ChangesCursor,
         first_event: String,
         permit: StreamPermit,
     ) -> Self {
@@ -251,7 +251,7 @@ fn stream_error(error: &ReadError) -> io::Error {
 fn read_chunk(
     view: &View<'_>,
     prefix: &Prefix,
-    position: ReadPosition,
+    position: ChangesCursor,
     live: bool,
     backlog: usize,
 ) -> Result<Chunk, StoreError> {
@@ -274,7 +274,7 @@ fn read_chunk(
 }
 
 /// The event of a change.
-fn render(view: &View<'_>, change: &Change<ReadPosition>) -> Result<String, StoreError> {
+fn render(view: &View<'_>, change: &Change<ChangesCursor>) -> Result<String, StoreError> {
     let name = change.operation.name();
     Ok(match &change.conflict {
         Some(conflict) => event(name, &change.position, &conflicts::item(view, conflict)?),
@@ -286,14 +286,14 @@ fn render(view: &View<'_>, change: &Change<ReadPosition>) -> Result<String, Stor
 struct ChunkWriter {
     text: String,
     /// The position of the last event.
-    position: ReadPosition,
+    position: ChangesCursor,
     backlog: usize,
 }
 
 impl ChunkWriter {
     /// Adds a change if it fits. Values that expire at the same instant share a position, so they stay together:
     /// a client could not resume between them.
-    fn add(&mut self, change: &Change<ReadPosition>, event: &str) -> bool {
+    fn add(&mut self, change: &Change<ChangesCursor>, event: &str) -> bool {
         let full = !self.text.is_empty() && self.text.len() + event.len() > self.backlog;
         if full && change.position != self.position {
             return false;

@@ -9,12 +9,12 @@ use uuid::Uuid;
 
 use super::*;
 use crate::local;
-use crate::records::{ChangePosition, MetaKeys};
+use crate::records::{LocalPosition, MetaKeys};
 use crate::store::{Flush, MemoryStore};
 use crate::writer::{Applier, RevisionLimits, Write};
 
 const NOW: u64 = 1_000_000;
-const START: ChangePosition = ChangePosition { log_epoch: 7, sequence: 0, expired: Timestamp::MIN };
+const START: LocalPosition = LocalPosition { log_epoch: 7, sequence: 0, expired: Timestamp::MIN };
 
 /// A store into which `keys` were put, those with a TTL at the same instant.
 fn store(keys: &[(&str, Option<u64>)]) -> MemoryStore {
@@ -39,7 +39,7 @@ fn store(keys: &[(&str, Option<u64>)]) -> MemoryStore {
 
 fn look(
     store: &MemoryStore,
-    at: impl Into<ReadPosition>,
+    at: impl Into<ChangesCursor>,
     live: bool,
     backlog: usize,
     scan_keys: usize,
@@ -79,7 +79,7 @@ fn a_stream_that_reads_history_never_ends_early_and_misses_nothing() {
     let keys: Vec<_> = (0..9).map(|at| format!("key{at}")).collect();
     let keys: Vec<_> = keys.iter().map(|key| (key.as_str(), None)).collect();
     let store = store(&keys);
-    let (mut at, mut seen) = (ReadPosition::from(START), 0);
+    let (mut at, mut seen) = (ChangesCursor::from(START), 0);
     loop {
         let found = look(&store, at, false, 1, 10_000);
         seen += events(&found);
@@ -110,8 +110,8 @@ fn values_that_expire_at_the_same_instant_are_sent_together() {
     assert_eq!(written.expiry, Some(UnixMillis(NOW + 900)));
 
     // Only the expiries: their positions lie behind the log.
-    let behind = ChangePosition { sequence: 3, ..START };
-    let (mut at, mut seen) = (ReadPosition::from(behind), 0);
+    let behind = LocalPosition { sequence: 3, ..START };
+    let (mut at, mut seen) = (ChangesCursor::from(behind), 0);
     loop {
         let found = look(&store, at, false, 1, 10_000);
         seen += events(&found);

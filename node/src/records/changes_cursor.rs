@@ -1,4 +1,4 @@
-//! Positions of readers of changes that every node of the cluster understands.
+//! The cursor of `_changes`, which every node of the cluster understands.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use kvs_core::seen::Seen;
 use kvs_core::{NodeId, Prefix, Timestamp};
 
 use super::page::number;
-use super::{Change, ChangePosition, Cursor, Page, View};
+use super::{Change, Cursor, LocalPosition, Page, View};
 use crate::store::{Column, StoreError, rows};
 
 /// The position in one node's log, and what the reader has seen. Another node sends what is not among that, then goes
 /// on from its own position. So nothing is missed, and nothing sent twice but what was on its way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadPosition {
-    pub position: ChangePosition,
+pub struct ChangesCursor {
+    pub position: LocalPosition,
     /// See [`encode_seen`]. Nothing before format 3: nodes of earlier releases would refuse it.
     pub seen: Option<Arc<[u8]>>,
     /// Set until the reader has caught up, if it came from another node or began with nothing.
@@ -37,7 +37,7 @@ pub struct Scan {
 pub struct Present {
     pub node: NodeId,
     pub seen: Arc<[u8]>,
-    pub position: ChangePosition,
+    pub position: LocalPosition,
     /// Every member of the cluster there ever was.
     pub members: Arc<[NodeId]>,
 }
@@ -53,14 +53,14 @@ fn decode_seen(bytes: &[u8]) -> Option<(NodeTag, Seen)> {
     Some((NodeTag(*node), Seen::decode(seen)?))
 }
 
-impl From<ChangePosition> for ReadPosition {
-    fn from(position: ChangePosition) -> Self {
+impl From<LocalPosition> for ChangesCursor {
+    fn from(position: LocalPosition) -> Self {
         Self { position, seen: None, scan: None }
     }
 }
 
-impl Cursor for ReadPosition {
-    const TAG: u8 = ChangePosition::TAG;
+impl Cursor for ChangesCursor {
+    const TAG: u8 = LocalPosition::TAG;
 
     fn parts(&self) -> Vec<Vec<u8>> {
         let mut parts = self.position.parts();
@@ -74,7 +74,7 @@ impl Cursor for ReadPosition {
 
     fn from_parts(parts: &[&[u8]]) -> Option<Self> {
         let (position, rest) = parts.split_at_checked(3)?;
-        let position = ChangePosition::from_parts(position)?;
+        let position = LocalPosition::from_parts(position)?;
         let (seen, scan) = match rest {
             [] => return Some(position.into()),
             [seen] => (*seen, None),
@@ -90,7 +90,7 @@ impl Cursor for ReadPosition {
     }
 }
 
-impl ReadPosition {
+impl ChangesCursor {
     /// The position of a reader that has seen nothing.
     pub fn beginning(present: Present) -> Self {
         // A delete that the node has not received may be older than the present.
@@ -102,7 +102,7 @@ impl ReadPosition {
     fn scan(present: Present, seen: &Seen, expired: Timestamp, since: Timestamp) -> Self {
         let Present { node, seen: node_seen, position, .. } = present;
         let scan = Scan { next: seen.complete_up_to().next(), node_seen, since };
-        let position = ChangePosition { expired, ..position };
+        let position = LocalPosition { expired, ..position };
         Self { position, seen: Some(encode_seen(node, seen)), scan: Some(scan) }
     }
 
@@ -115,7 +115,7 @@ impl ReadPosition {
     /// up to `purged`, or is of another cluster. `own` is the same position in this node's log, if it is of this node.
     pub fn resume(
         self,
-        own: Option<ChangePosition>,
+        own: Option<LocalPosition>,
         purged: Timestamp,
         present: impl FnOnce() -> Option<Present>,
     ) -> Option<Self> {
@@ -155,15 +155,15 @@ impl View<'_> {
     pub fn changes_since(
         &self,
         prefix: &Prefix,
-        from: &ReadPosition,
+        from: &ChangesCursor,
         limit: usize,
-    ) -> Result<(Page<Change<ReadPosition>, ReadPosition>, bool), StoreError> {
+    ) -> Result<(Page<Change<ChangesCursor>, ChangesCursor>, bool), StoreError> {
         let (mut at, mut items) = (from.clone(), Vec::new());
         if !self.unseen_changes(prefix, &mut at, limit, &mut items)? {
             return Ok((Page { items, next: Some(at) }, true));
         }
         let (page, more) = self.changes_after(prefix, at.position, limit - items.len())?;
-        let at = |position| ReadPosition { position, ..at.clone() };
+        let at = |position| ChangesCursor { position, ..at.clone() };
         items.extend(page.items.into_iter().map(|change| change.at(at)));
         Ok((Page { items, next: page.next.map(at) }, more))
     }
@@ -173,9 +173,9 @@ impl View<'_> {
     fn unseen_changes(
         &self,
         prefix: &Prefix,
-        at: &mut ReadPosition,
+        at: &mut ChangesCursor,
         limit: usize,
-        items: &mut Vec<Change<ReadPosition>>,
+        items: &mut Vec<Change<ChangesCursor>>,
     ) -> Result<bool, StoreError> {
         let seen = at.seen.as_ref().and_then(|seen| decode_seen(seen));
         let (Some(mut scan), Some((_, seen))) = (at.scan.clone(), seen) else { return Ok(true) };
@@ -191,9 +191,9 @@ impl View<'_> {
             scan.next = timestamp.next();
             at.scan = Some(scan.clone());
             let change = self.change(prefix, &record.encode(), at.clone(), None)?;
-            let is_unseen = |change: &Change<_>| {
-                !seen.covers(NodeTag::of(change.head.origin.node), change.head.timestamp)
-            };
+            // By the timestamp of the record: a conflict is recorded after the version that lost, by the same node.
+            let is_unseen =
+                |change: &Change<_>| !seen.covers(NodeTag::of(change.head.origin.node), timestamp);
             let change = change.filter(is_unseen);
             items.extend(change.map(|change| change.into_expiry_if_before(at.position.expired)));
         }
@@ -212,8 +212,8 @@ mod tests {
     const NODE: NodeId = NodeId::from_bytes([1; 16]);
     const OTHER: NodeId = NodeId::from_bytes([2; 16]);
 
-    fn position(sequence: u64) -> ChangePosition {
-        ChangePosition { log_epoch: 1, sequence, expired: Timestamp::from_bits(30) }
+    fn position(sequence: u64) -> LocalPosition {
+        LocalPosition { log_epoch: 1, sequence, expired: Timestamp::from_bits(30) }
     }
 
     fn seen(up_to: u64) -> Seen {
@@ -231,15 +231,15 @@ mod tests {
 
     #[test]
     fn cursors_of_the_first_release_are_positions_on_their_own_node() {
-        let plain = ReadPosition::from(position(2));
+        let plain = ChangesCursor::from(position(2));
         assert_eq!(plain.to_text(), position(2).to_text());
-        assert_eq!(ReadPosition::from_text(&position(2).to_text()), Ok(plain.clone()));
+        assert_eq!(ChangesCursor::from_text(&position(2).to_text()), Ok(plain.clone()));
 
-        let with_seen = ReadPosition { seen: Some(encode_seen(NODE, &seen(7))), ..plain };
+        let with_seen = ChangesCursor { seen: Some(encode_seen(NODE, &seen(7))), ..plain };
         let resumed = with_seen.clone().resume(None, Timestamp::MIN, || Some(elsewhere())).unwrap();
         for cursor in [with_seen, resumed] {
-            assert_eq!(ReadPosition::from_text(&cursor.to_text()), Ok(cursor.clone()));
-            assert_eq!(ChangePosition::from_text(&cursor.to_text()), Err(BadCursor));
+            assert_eq!(ChangesCursor::from_text(&cursor.to_text()), Ok(cursor.clone()));
+            assert_eq!(LocalPosition::from_text(&cursor.to_text()), Err(BadCursor));
         }
     }
 
@@ -247,7 +247,7 @@ mod tests {
     fn a_position_is_unknown_in_another_cluster_and_after_a_purge() {
         let resumes = |node, purged| {
             let seen = Some(encode_seen(node, &seen(7)));
-            let reader = ReadPosition { seen, ..position(2).into() };
+            let reader = ChangesCursor { seen, ..position(2).into() };
             reader.resume(None, Timestamp::from_bits(purged), || Some(elsewhere())).is_some()
         };
         assert!(resumes(NODE, 5));
@@ -257,8 +257,8 @@ mod tests {
 
     #[test]
     fn a_reader_that_leaves_in_the_middle_takes_along_what_it_was_sent() {
-        let mut reader = ReadPosition::beginning(elsewhere());
-        let resumed = |reader: &ReadPosition| {
+        let mut reader = ChangesCursor::beginning(elsewhere());
+        let resumed = |reader: &ChangesCursor| {
             let purged = Timestamp::from_bits(5);
             let resumed = reader.clone().resume(None, purged, || Some(elsewhere())).unwrap();
             decode_seen(&resumed.seen.unwrap()).unwrap().1

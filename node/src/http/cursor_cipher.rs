@@ -1,4 +1,4 @@
-//! The text of cursors that name keys.
+//! Encrypts cursors that name keys. Their plain text is that of `Cursor` in `records/page.rs`.
 //!
 //! A page can end at a key that the caller may not read, and base64 hides nothing. So callers who may not read every key
 //! get encrypted cursors. Earlier releases cannot read them: until the cluster was upgraded to format 3, a node of such a
@@ -12,12 +12,12 @@ use crate::records::{BadCursor, Cursor};
 
 /// Writes and reads the cursors of one caller.
 #[derive(Debug)]
-pub(super) struct CursorTexts {
+pub(super) struct CursorCipher {
     key: CursorKey,
     is_encrypted: bool,
 }
 
-impl CursorTexts {
+impl CursorCipher {
     pub(super) fn of(call: &Call) -> Self {
         let is_encrypted =
             !call.caller.is_unrestricted() && call.node.writer().format() >= Format::Three;
