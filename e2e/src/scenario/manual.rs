@@ -13,14 +13,14 @@ const PAGE: &str = include_str!("../../../docs/quickstart-kubernetes.md");
 const BEGIN: &str = "\n## Create a cluster\n";
 const END: &str = "\n## Remove it\n";
 /// Port on this machine that the page forwards.
-const PORT: &str = "8080";
+const PORT: &str = "8090";
 
 pub(super) async fn run(_: &Testbed, namespace: &str) -> Outcome {
     let commands = commands()?;
     let count = commands.lines().count();
     let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let commands = commands
-        .replace(&format!("svc/db {PORT}"), &format!("svc/db {port}:{PORT}"))
+        .replace(&format!("svc/db {PORT}"), &format!("svc/db {port}"))
         .replace(&format!("127.0.0.1:{PORT}"), &format!("127.0.0.1:{port}"));
     // People type slower than a port is forwarded.
     let script = format!(
