@@ -31,7 +31,7 @@ use crate::config;
 use crate::database::Database;
 use crate::failure_detector::FailureDetector;
 use crate::peer::{Credentials, PeerHandler, PeerMetrics, Trust};
-use crate::replication::{Acks, EngineHandle, EngineSnapshot, ReplicationMetrics, Spread};
+use crate::replication::{Acks, EngineHandle, ReplicationMetrics, Spread};
 
 /// How long a node that stops tries to announce it.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -73,11 +73,6 @@ impl fmt::Debug for ClusterSlot {
 }
 
 impl Cluster {
-    /// The engine's state after its last step.
-    pub fn snapshot(&self) -> EngineSnapshot {
-        self.engine.snapshot().borrow().clone()
-    }
-
     /// Whether another process runs with this node's id.
     pub fn has_duplicate(&self) -> bool {
         self.failure_detector.view().duplicate.is_some()

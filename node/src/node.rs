@@ -111,7 +111,7 @@ impl Node {
     /// Nothing for a standalone node.
     pub fn phase(&self) -> Option<Phase> {
         let waiting = self.is_clustered.then_some(Phase::Uninitialized);
-        self.cluster.get().map(|cluster| cluster.snapshot().phase).or(waiting)
+        self.cluster.get().map(|cluster| cluster.engine.latest().phase).or(waiting)
     }
 
     /// Whether the node has synced with its cluster since it started. A standalone node always has.
@@ -143,7 +143,7 @@ impl Node {
     pub fn check_writable(&self) -> Result<(), Unwritable> {
         let Some(cluster) = self.cluster.get() else { return Ok(()) };
         let now = Now { wall: self.now(), uptime: self.uptime() };
-        cluster.snapshot().clock_monitor.check(now)?;
+        cluster.engine.latest().clock_monitor.check(now)?;
         self.check_timestamps()?;
         if cluster.has_duplicate() { Err(Unwritable::DuplicateNode) } else { Ok(()) }
     }

@@ -41,7 +41,7 @@ struct Progress {
     /// Nobody else can have writes of this node that are not here. After a power cut with `durability: async`, it would
     /// wait for what is lost.
     is_only_member: bool,
-    coverage: Coverage,
+    coverage: Arc<Coverage>,
 }
 
 impl Progress {
@@ -254,10 +254,9 @@ impl Node {
 
     /// The text of a session, without what every node has.
     pub fn session_text(&self, session: &mut Session) -> String {
-        if let Some(cluster) = self.cluster() {
-            let horizon = cluster.engine.latest().peer_check.watermarks.purge_horizon;
-            session.retain(|_, timestamp| timestamp > horizon);
-        }
-        self.session_key().seal(session)
+        let Some(cluster) = self.cluster() else { return self.session_key().seal(session) };
+        let engine = cluster.engine.latest();
+        session.retain(|_, timestamp| timestamp > engine.peer_check.watermarks.purge_horizon);
+        engine.digest_key.session_key().seal(session)
     }
 }

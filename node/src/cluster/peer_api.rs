@@ -144,7 +144,7 @@ async fn serve_from_store(
     peer: NodeId,
     request: PeerRequest,
 ) -> Option<PeerResponse> {
-    let snapshot = engine.snapshot().borrow().clone();
+    let snapshot = engine.latest().clone();
     let serving = tokio::task::spawn_blocking(move || {
         let mut host = NodeHost::for_serving(&database, &snapshot);
         engine::serve(request, &snapshot.peer_check, database.now(), &mut host)

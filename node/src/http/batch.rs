@@ -132,8 +132,7 @@ async fn write_round(call: &Call, items: &mut [Item]) -> Result<Round, Problem> 
             continue;
         }
         if let (Err(WriteError::Rejected(_)), Some(key)) = (&result, items[at].pending_key()) {
-            // A rejection tells the client about the key as a read does.
-            kv::newest(call, key).await?;
+            kv::note_rejection(call, key).await?;
         }
         items[at] = Item::Finished(if is_delete {
             Finished::Deleted(result)

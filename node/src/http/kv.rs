@@ -217,7 +217,7 @@ pub(super) async fn delete(mut call: Call, key: Key) -> HandlerResult {
         let command = Command::Delete { condition: condition.clone(), uuid }.guarded(guard);
         match submit(&call, Write { record: RecordId::value(key.clone()), command }).await? {
             Err(Rejection::Changed) => {}
-            Err(rejection) => return Err(rejected(&call, &key, rejection).await),
+            Err(rejection) => return note_rejection(&call, &key).await.and(Err(rejection.into())),
             Ok(_) => return Ok(acks.wait(&call, response::no_content()).await),
         }
     }
@@ -233,22 +233,20 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 
 /// The current version of a value, if the caller may read it.
 async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
-    if let Some(version) = newest(call, key).await? {
+    if let Some(version) = call.node.newest(&call.caller, key).await? {
+        call.session.show(&version);
         return check_present(call, version);
     }
     denial::record_if_hidden(call, key).await;
     Err(Problem::Absent(Absence::NeverWritten))
 }
 
-/// The newest version of a value, if the caller may read it. It becomes a part of the session.
-pub(super) async fn newest(call: &Call, key: &Key) -> Result<Option<Version>, Problem> {
-    let version = call.node.newest(&call.caller, key).await?;
-    Ok(version.inspect(|version| call.session.show(version.origin.node, version.timestamp)))
-}
-
-/// The problem of a rejected write. It tells the client about the key as a read does, so the session gets its version.
-async fn rejected(call: &Call, key: &Key, rejection: Rejection) -> Problem {
-    newest(call, key).await.err().unwrap_or_else(|| rejection.into())
+/// Adds the version of a key to the session after a rejected write, which tells the client about it as a read does.
+pub(super) async fn note_rejection(call: &Call, key: &Key) -> Result<(), Problem> {
+    if let Some(version) = call.node.newest(&call.caller, key).await? {
+        call.session.show(&version);
+    }
+    Ok(())
 }
 
 /// Refuses tombstones and expired versions.
@@ -276,7 +274,7 @@ pub(super) async fn put_authorized(
         let command = Command::Put { body, expiry, condition, uuid, author }.guarded(guard);
         match submit(call, Write { record: RecordId::value(key.clone()), command }).await? {
             Err(Rejection::Changed) => {}
-            Err(rejection) => return Err(rejected(call, key, rejection).await),
+            Err(rejection) => return note_rejection(call, key).await.and(Err(rejection.into())),
             Ok(receipt) => return Ok(receipt),
         }
     }

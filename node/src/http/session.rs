@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use kvs_core::session::Session;
-use kvs_core::{Command, NodeId, Timestamp};
+use kvs_core::{Command, NodeId, Version};
 use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::{Header, RefOr};
@@ -91,8 +91,8 @@ impl RequestSession {
     }
 
     /// Adds a version that the response shows.
-    pub(super) fn show(&self, origin: NodeId, timestamp: Timestamp) {
-        self.lock().add(origin, timestamp);
+    pub(super) fn show(&self, version: &Version) {
+        self.lock().add(version.origin.node, version.timestamp);
     }
 
     pub(super) fn merge(&self, shown: &Session) {

@@ -113,7 +113,7 @@ pub(super) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerR
     let (written, now) = (version.timestamp.millis(), call.node.now());
     let mut response = Response::new(HttpBody::empty());
     let headers = response.headers_mut();
-    headers.reserve(HEADERS);
+    *headers = HeaderMap::with_capacity(HEADERS);
     if condition::is_not_modified(&call.headers, version, now)? {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     } else {
@@ -176,8 +176,7 @@ pub(super) fn write_identity(out: &mut Vec<u8>, uuid: VersionId, at: UnixMillis)
     let mut text = Uuid::encode_buffer();
     out.extend_from_slice(uuid.uuid().hyphenated().encode_lower(&mut text).as_bytes());
     out.extend_from_slice(b"\",\"timestamp\":");
-    // Writing to memory cannot fail.
-    let _ = write!(out, "{at}");
+    out.extend_from_slice(itoa::Buffer::new().format(at.0).as_bytes());
 }
 
 /// Writes `"data":…` with the JSON as it was sent, or `"content_type":…,"data_base64":…`.

@@ -63,7 +63,7 @@ pub struct EngineSnapshot {
     pub peer_check: PeerCheck,
     pub clock_monitor: ClockMonitor,
     pub digest_key: DigestKey,
-    pub coverage: Coverage,
+    pub coverage: Arc<Coverage>,
 }
 
 impl EngineHandle {
@@ -339,7 +339,7 @@ fn take_snapshot(engine: &Engine, host: &NodeHost<Arc<Database>>) -> EngineSnaps
         peer_check: engine.peer_check(host),
         clock_monitor: engine.clock_monitor(),
         digest_key: host.identity.digest_key.clone(),
-        coverage: engine.coverage(),
+        coverage: Arc::new(engine.coverage()),
     }
 }
 
