@@ -102,7 +102,7 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
 }
 
 fn credentials_hint() -> String {
-    match local_nodes::running(&Environment::read()).as_slice() {
+    match local_nodes::choices(&Environment::read()).as_slice() {
         [] if local_nodes::has_service() => {
             "; the service on this machine needs no token from root: try it with sudo".to_owned()
         }

@@ -47,16 +47,33 @@ impl LocalNode {
 /// `None` stands for [`DEFAULT_SERVER`], also if that is one of several nodes. A command then needs a token, so that
 /// it never has the rights of an owner on a node that the user did not choose.
 pub(super) fn choose(environment: &Environment) -> Result<Option<LocalNode>, Failure> {
-    let mut nodes = running(environment);
+    let mut nodes = choices(environment);
     match nodes.as_slice() {
-        [] => Ok(with_config(Path::new(DEFAULT_FILE), environment.clone())
-            .or_else(|| with_config(Path::new(PACKAGED_FILE), Environment::default()))),
+        [] => Ok(with_config(Path::new(DEFAULT_FILE), environment.clone()).or_else(service)),
         [_only] => Ok(nodes.pop()),
         several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
         several => {
             Err(Failure::new(format!("several nodes run here; choose one: {}", options(several))))
         }
     }
+}
+
+/// The nodes that this user started and, if there are any, the service of the package too. Otherwise a node that root
+/// starts for a restore would silently get the commands that are meant for the service.
+pub(super) fn choices(environment: &Environment) -> Vec<LocalNode> {
+    let mut nodes = running(environment);
+    if !nodes.is_empty()
+        && let Some(service) = service()
+        && nodes.iter().all(|node| node.data_dir != service.data_dir)
+    {
+        nodes.push(service);
+    }
+    nodes
+}
+
+/// The node of the package, if this user can open its socket.
+fn service() -> Option<LocalNode> {
+    with_config(Path::new(PACKAGED_FILE), Environment::default())
 }
 
 /// The options that select these nodes.
