@@ -116,7 +116,8 @@ export class Api {
       this.#sessions = [...this.#sessions.filter((known) => !sent.includes(known)), session];
     }
     if (response.status === 202 && response.headers.has("kvs-acks")) {
-      const detail = "It is on fewer nodes than the key's metadata asks for. The others get it once they can be reached.";
+      const detail =
+        "It is on fewer nodes than the key's metadata asks for. The others get it once they can be reached.";
       throw new ApiError(202, { title: "The change is made, but not safe yet", detail }, response.headers);
     }
     if (response.ok || response.status === 304) return response;
