@@ -239,6 +239,9 @@ impl Applier {
         if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
             group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
         }
+        // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
+        // timestamp again, and cursors that include the first record would skip the second.
+        let flush = if group.outcome.conflicts.is_empty() { flush } else { Flush::Synced };
         store.write(&group.batch, flush)?;
         self.clock_floor = clock_floor;
         self.accepted = accepted;
