@@ -131,7 +131,12 @@ impl Tokens {
             Action::RotateKey(RotateKey { revoke_old, remote }) => {
                 let rotate = RotateKeys { revoke_old };
                 let rotated = remote.client(environment)?.rotate_keys(rotate).await?;
-                if remote.json { output::json(&rotated) } else { output::line(&rotated.kid) }
+                if remote.json {
+                    return output::json(&rotated);
+                }
+                let older = if revoke_old { "are refused" } else { "stay valid" };
+                output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
+                output::line(&rotated.kid)
             }
         }
     }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvs_client::{ClusterStatus, Member, Members};
+use kvs_core::engine::ReplicationStatus;
 use kvs_core::failure_detector::Liveness;
 use utoipa::openapi::path::OperationBuilder;
 
@@ -52,12 +53,8 @@ pub(super) async fn members(call: Call) -> HandlerResult {
     let mut members = vec![this_node(&call)];
     if let Some(cluster) = call.node.cluster() {
         let status = cluster.engine.status().await;
-        let behind = |known: &KnownNode| {
-            let peers = status.as_ref().map(|status| status.peers.iter());
-            peers?.find(|peer| peer.node == known.info.node).map(|peer| peer.positions_behind)
-        };
         let view = cluster.failure_detector.view();
-        members.extend(view.nodes.iter().map(|known| other_node(known, behind(known))));
+        members.extend(view.nodes.iter().map(|known| other_node(known, status.as_ref())));
     }
     members.sort_by(|left, right| (&left.name, left.id).cmp(&(&right.name, right.id)));
     json(&Members { members })
@@ -86,15 +83,18 @@ pub(super) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
 
 fn this_node(call: &Call) -> Member {
     let (settings, identity) = (call.node.settings(), call.node.identity());
-    let address = call.shared.address.get().map_or_else(
-        || SocketAddr::new(settings.bind_address, settings.port).to_string(),
-        ToString::to_string,
-    );
+    let configured = SocketAddr::new(settings.bind_address, settings.port);
+    let bound = call.shared.address.get().copied().unwrap_or(configured);
+    // Nobody can connect to 0.0.0.0: show the address that the other nodes show.
+    let address = match call.node.cluster() {
+        Some(cluster) if bound.ip().is_unspecified() => cluster.failure_detector.view().me.client,
+        _ => bound,
+    };
     Member {
         id: identity.node.uuid(),
         name: call.node.name(),
         state: "alive".to_owned(),
-        address,
+        address: address.to_string(),
         joined: identity.first_started.0,
         last_seen: call.node.now().0,
         zone: None,
@@ -103,18 +103,20 @@ fn this_node(call: &Call) -> Member {
     }
 }
 
-fn other_node(known: &KnownNode, versions_behind: Option<u64>) -> Member {
+fn other_node(known: &KnownNode, status: Option<&ReplicationStatus>) -> Member {
     let info = &known.info;
+    let peer = status.and_then(|status| status.peers.iter().find(|peer| peer.node == info.node));
+    let has_left = status.is_some_and(|status| status.members.has_departed(info.node));
     Member {
         id: info.node.uuid(),
         name: info.name.clone(),
-        state: state_name(known.liveness).to_owned(),
+        state: if has_left { "left" } else { state_name(known.liveness) }.to_owned(),
         address: info.client.to_string(),
         joined: info.first_started.0,
         last_seen: known.last_seen.0,
         zone: info.zone.clone(),
         version: info.release.clone(),
-        versions_behind,
+        versions_behind: peer.map(|peer| peer.positions_behind),
     }
 }
 

@@ -224,6 +224,9 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
         peers.iter().find(|peer| peer["name"] == name).unwrap()["standing"].clone()
     };
     assert_eq!((standing("node2"), standing("node3")), ("forgotten".into(), "left".into()));
+    let members = machine.run(["member", "list", "--server", &first]);
+    let states = members.lines().skip(1).filter_map(|row| row.split_whitespace().nth(1));
+    assert_eq!(states.collect::<Vec<_>>(), ["alive", "left", "left"], "{members}");
     let unknown = machine.kvs(["member", "forget", "nobody", "--yes", "--server", &first]);
     one_line(&{ unknown }.assert().code(1), ["nobody"]);
     let alone = machine.kvs(["cluster", "leave", "--yes", "--server", &first]).assert().code(1);

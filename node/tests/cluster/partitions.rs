@@ -189,4 +189,7 @@ async fn nodes_that_bind_all_addresses_connect_over_ipv6_where_there_is_no_ipv4(
     nodes[0].put("lamp", "1").await;
     nodes[1].wait_for_value("lamp", "1").await;
     all_converged(&nodes.each_ref()).await;
+    let members = nodes[0].client().members().await.unwrap().members;
+    let listed: Vec<_> = members.into_iter().map(|member| member.address).collect();
+    assert_eq!(listed, [1, 2].map(|number| address(number).to_string()));
 }

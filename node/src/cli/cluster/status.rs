@@ -125,7 +125,7 @@ fn row(name: String, peer: &PeerStatus) -> [String; 7] {
         if is_gone { none() } else { lag(peer) },
         peer.agreed_age.map_or_else(none, ago),
         clock_offset.map_or_else(none, |millis| format!("{millis:+} ms")),
-        peer.refusal.clone().unwrap_or_default(),
+        peer.refusal.clone().filter(|_| !is_gone).unwrap_or_default(),
     ]
 }
 
@@ -189,6 +189,14 @@ mod tests {
             agreed_age: None,
             clock_offset: None,
         }
+    }
+
+    #[test]
+    fn only_refusals_of_members_are_noted() {
+        let refused = PeerStatus { refusal: Some("why".to_owned()), ..peer("off", 0, None) };
+        let left = PeerStatus { standing: Some("left".to_owned()), ..refused.clone() };
+        assert_eq!(row(String::new(), &refused)[6], "why");
+        assert_eq!(row(String::new(), &left)[6], "");
     }
 
     #[test]
