@@ -1,6 +1,6 @@
 //! Errors of the client.
 
-use kvs_core::KeyError;
+use kvs_types::KeyError;
 use reqwest::Url;
 
 use crate::types::{Absence, Problem};

@@ -6,7 +6,7 @@ mod verifier;
 use std::fmt;
 use std::sync::Arc;
 
-use kvs_core::NodeId;
+use kvs_types::NodeId;
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -8,14 +8,17 @@ use self::import::formats::{Content, Format, Found, Options, read};
 use self::import::keys::Keys;
 use self::node::text::{self, TextReader};
 
+// The parsers find `text` under the name of its crate.
+extern crate self as kvs_system;
+
 /// Only this part of the node, which is too large to be fuzzed as a whole.
-#[path = "../../node/src"]
+#[path = "../../node/system/src"]
 mod node {
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod text;
 }
 
-#[path = "../../node/src/import"]
+#[path = "../../node/formats/src/import"]
 mod import {
     #[expect(dead_code, unused_imports, reason = "the target needs no more of it")]
     pub(crate) mod formats;

@@ -7,14 +7,17 @@ use serde_json::{Map, Value};
 
 use self::node::text;
 
+// The parsers find `text` under the name of its crate.
+extern crate self as kvs_system;
+
 /// Only this part of the node, which is too large to be fuzzed as a whole.
-#[path = "../../node/src"]
+#[path = "../../node/system/src"]
 mod node {
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod text;
 }
 
-#[path = "../../node/src/import"]
+#[path = "../../node/formats/src/import"]
 mod import {
     #[expect(dead_code, unused_imports, reason = "the target needs no more of it")]
     mod records;

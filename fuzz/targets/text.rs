@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 use self::node::text::{TextReader, decode};
 
 /// Only this part of the node, which is too large to be fuzzed as a whole.
-#[path = "../../node/src"]
+#[path = "../../node/system/src"]
 mod node {
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod text;

@@ -24,12 +24,13 @@ use uuid::Uuid;
 
 use self::active::{ActiveLog, lock};
 pub use self::peers::PeerLogMetrics;
+use kvs_system::log_throttle::LogThrottle;
+use kvs_system::time::Clock;
+
 use crate::audit_log::archive::ArchiveError;
 use crate::audit_log::{AuditEvent, PublicKey, json, layout};
 use crate::local::Identity;
-use crate::log_throttle::LogThrottle;
 use crate::store::{Batch, Column, Flush, Store, StoreError};
-use crate::time::Clock;
 use crate::writer::{SubmitError, Writer};
 
 /// Interval between signed heads while there are new entries. A node could only rewrite unnoticed what it wrote since

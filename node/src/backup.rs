@@ -33,6 +33,7 @@ use tokio::time::MissedTickBehavior;
 pub use archive::{DamageError, Progress};
 pub use catalog::{CatalogError, Found, find, verify};
 pub use create::CreateError;
+use kvs_system::time::monotonic;
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
 pub use restore::{RestoreError, RestoreOptions, Restored, prepare_for_node, restore};
@@ -40,7 +41,6 @@ use storage::{BackupStorage, BackupStorageError};
 
 use crate::database::Database;
 use crate::store::RocksStore;
-use crate::time::monotonic;
 
 /// Interval between checks of the schedule.
 const CHECK_EVERY: Duration = Duration::from_millis(250);

@@ -27,10 +27,11 @@ pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError
 pub use start::{Plan, has_other_members, plan, start};
 pub use status::{convergence, phase_name};
 
-use crate::config;
+use kvs_network::failure_detector::FailureDetector;
+use kvs_network::peer::{Credentials, PeerHandler, PeerMetrics, Trust};
+use kvs_system::config;
+
 use crate::database::Database;
-use crate::failure_detector::FailureDetector;
-use crate::peer::{Credentials, PeerHandler, PeerMetrics, Trust};
 use crate::replication::{Acks, EngineHandle, ReplicationMetrics, Spread};
 
 /// How long a node that stops tries to announce it.

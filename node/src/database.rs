@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use kvs_config::Settings;
 use kvs_core::audit::Subject;
 use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_system::time::Clock;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
@@ -26,7 +27,6 @@ use crate::digest::Digest;
 use crate::local::{self, Identity, LogEpochs};
 use crate::records::MetaKeys;
 use crate::store::{Flush, Store};
-use crate::time::Clock;
 use crate::writer::{RecentWrites, SubmitError, Write, WriteResult, Writer};
 
 pub use self::open::{Opened, StartDatabaseError};

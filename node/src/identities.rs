@@ -25,12 +25,13 @@ use kvs_core::token::TokenError;
 use thiserror::Error;
 
 pub use self::fetch::FetchError;
+use kvs_system::time::Clock;
+
 use self::issuer::Issuer;
 use self::sign_in::SignIn;
 use crate::auth::AuthError;
 use crate::caller::ExternalIdentity;
 use crate::jwt::Unverified;
-use crate::time::Clock;
 
 /// How long a token is accepted before its signature is checked again. An issuer may have revoked the key.
 const CHECK_SIGNATURE_EVERY: Duration = Duration::from_mins(10);

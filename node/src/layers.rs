@@ -5,12 +5,11 @@ use std::path::Path;
 
 /// All modules, each behind those that it may use.
 const ORDER: &str = "
-    time text import export jwt log_throttle open_files config logging listener daemon
-    store audit_log digest local admin caller writer records auth audit database
-    failure_detector peer replication cluster
+    jwt store audit_log digest local admin caller writer records auth audit database
+    replication cluster
     backup identities rate_limiter node sessions accounts running
     http server
-    mount_check planted_conflict restamp cli
+    mount_check planted_conflict restamp program
 ";
 
 /// Code without its comments and unit tests, which may use anything.

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use kvs_core::Timestamp;
 use kvs_core::engine::{ClockAhead, Now, Phase};
+use kvs_network::peer::PeerHandler;
 use thiserror::Error;
 
 use crate::backup::{BackupName, Backups, BeginError};
 use crate::cluster::{Cluster, ClusterSlot};
 use crate::database::Database;
 use crate::identities::Identities;
-use crate::peer::PeerHandler;
 use crate::rate_limiter::RateLimiter;
 
 /// Interval for checking whether an empty node has received the cluster file.

@@ -12,14 +12,14 @@ use kvs_core::{
     Body, Command, ContentType, Key, NodeId, RecordId, Timestamp, UnixMillis, Value, Version,
     VersionId,
 };
+use kvs_system::data_dir::{DataLock, LockError};
 use thiserror::Error;
 use uuid::Uuid;
 
 use crate::local::{self, LocalState};
 use crate::records;
 use crate::store::{
-    Column, DataLock, Flush, LockError, OpenError, Read as _, RocksOptions, RocksStore, Store as _,
-    StoreError,
+    Column, Flush, OpenError, Read as _, RocksOptions, RocksStore, Store as _, StoreError,
 };
 use crate::writer::{Applier, RevisionLimits, Write};
 

@@ -18,9 +18,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 use kvs_config::Settings;
 use kvs_core::UserId;
 use kvs_core::rate_limit::{RateLimit, RateLimitExceeded, RateLimitStatus};
+use kvs_system::time::Clock;
 use quick_cache::sync::Cache;
-
-use crate::time::Clock;
 
 /// Rows of the table, of some 100 bytes each. A caller who reads and writes has two.
 const ROWS: usize = 65_536;

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use kvs_config::Settings;
 use kvs_core::Format;
+use kvs_system::data_dir::DataLock;
+use kvs_system::open_files::OpenFiles;
+use kvs_system::time::Clock;
 use thiserror::Error;
 
 use crate::accounts;
@@ -17,10 +20,8 @@ use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::identities::Identities;
 use crate::node::Node;
-use crate::open_files::OpenFiles;
 use crate::rate_limiter::RateLimiter;
-use crate::store::{DataLock, DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
-use crate::time::Clock;
+use crate::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::writer::WriterThread;
 
 /// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its

@@ -18,14 +18,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::admin_socket::SOCKET;
 use self::connection::Connections;
 pub use self::tls::{Tls, TlsError};
+use kvs_system::listener::{BindError, accept_until, bound, listen, prepare};
+use kvs_system::log_throttle::LogThrottle;
+use kvs_system::open_files::OpenFiles;
+
 use crate::http::{App, OperatorApi};
-use crate::listener::{BindError, accept_until, bound, listen, prepare};
-use crate::log_throttle::LogThrottle;
 use crate::node::Node;
-use crate::open_files::OpenFiles;
 
 /// A server that is bound to its port. [`Self::serve`] starts it.
 #[derive(Debug)]

@@ -7,7 +7,6 @@
 mod batch;
 #[cfg(test)]
 mod contract;
-mod data_dir;
 mod disk_space;
 #[cfg(test)]
 mod faulty;
@@ -21,12 +20,11 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use kvs_core::codec::DecodeError;
+use kvs_system::data_dir::LockError;
 use thiserror::Error;
 
 pub(crate) use batch::delete_range;
 pub use batch::{Batch, Change};
-pub(crate) use data_dir::is_in_use;
-pub use data_dir::{DataLock, LockError};
 pub use disk_space::DiskSpace;
 pub(crate) use disk_space::free_space;
 #[cfg(test)]

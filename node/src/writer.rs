@@ -22,12 +22,13 @@ pub use apply::{
 };
 pub use recent::{LogPart, RecentWrites};
 
+use kvs_system::time::Clock;
+
 use self::worker::{Request, Submission, Worker, WriteReply};
 use crate::audit_log::AuditEvent;
 use crate::digest::Digest;
 use crate::local::InitialState;
 use crate::store::{Batch, Flush, OwnedRow, Store, StoreError};
-use crate::time::Clock;
 
 /// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,11 +9,11 @@ use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::{Backup, BackupStarted, BackupStatus, Backups};
-use kvs_core::UnixMillis;
 use kvs_operator_core::backup::{self, BackupStep, FinishedBackup, NodeBackups, SourceCluster};
 use kvs_operator_core::crd::{BackupPhase, KvsBackup, KvsBackupStatus};
 use kvs_operator_core::names::Names;
 use kvs_operator_core::observed::Ordinal;
+use kvs_types::UnixMillis;
 
 use crate::context::{self, Context};
 use crate::nodes::{ApiError, NodeApi, NodeError};

@@ -7,9 +7,9 @@ use kube::Client;
 use kube::runtime::controller::Action;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Resource, ResourceExt as _};
-use kvs_core::UnixMillis;
 use kvs_operator_core::build;
 use kvs_operator_core::text::truncate;
+use kvs_types::UnixMillis;
 
 use crate::api_support::ApiSupport;
 use crate::lease_guard::LeaseGuard;

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_client::{ClusterFile, ClusterStatus, Duties, DutyOrder, DutyRequest, PeerStatus};
-use kvs_core::UnixMillis;
 use kvs_operator_core::names::{Names, PEER_PORT};
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, ObservedMember, ObservedPeer, Ordinal,
 };
+use kvs_types::UnixMillis;
 use thiserror::Error;
 use uuid::Uuid;
 

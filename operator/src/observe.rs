@@ -15,7 +15,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::{Api, Client, Error, ResourceExt as _};
 use kvs_client::ClusterFile;
-use kvs_core::UnixMillis;
 use kvs_operator_core::build::{LiveConfig, ResourceBuilder, Template, claim_template_hash};
 use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::names::{
@@ -26,6 +25,7 @@ use kvs_operator_core::observed::{
     ObservedStatefulSet, Ordinal, RestoreState, Rotation,
 };
 use kvs_operator_core::quantity;
+use kvs_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::context::{self, Context};

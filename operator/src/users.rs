@@ -12,12 +12,12 @@ use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
-use kvs_core::UnixMillis;
 use kvs_operator_core::crd::{KvsUser, TlsMode};
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_operator_core::user::{
     self, FINALIZER, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep,
 };
+use kvs_types::UnixMillis;
 use serde_json::json;
 use thiserror::Error;
 

@@ -26,7 +26,6 @@
 //! partition brings the record back, the id stays revoked.
 
 mod directory;
-mod name;
 mod path;
 mod record;
 mod root;
@@ -37,13 +36,13 @@ mod tests;
 use thiserror::Error;
 
 pub use self::directory::{Directory, Rights};
-pub use self::name::{KeyId, MAX_KEY_ID, MAX_NAME, Name, NameError};
 pub use self::path::{AccountPath, Revocation, Revoked};
 pub use self::record::{
     AccountRecord, AccountRecordError, FORMAT, Group, GroupMembership, SigningKey, Token, User,
     decode, encode,
 };
-pub use self::root::{ROOT_GROUP, ROOT_USER, RootIds, root_records};
+pub use self::root::{ROOT_GROUP, RootIds, root_records};
+pub use kvs_types::name::{KeyId, MAX_KEY_ID, MAX_NAME, Name, NameError, ROOT_USER};
 
 use crate::scope::{Scope, ScopeSet};
 

@@ -1,16 +1,15 @@
 //! The KV API of Consul, as far as it is a function of its arguments: which index stands for which
 //! content, which key a path means, where flags are kept, and the JSON of responses.
 
-mod flags;
 mod index;
 mod key_path;
 mod parameters;
 mod prefix_map;
 mod render;
 
-pub use flags::{flags, with_flags};
 pub use index::{Content, MISSING, create_index, modify_index, provisional};
 pub use key_path::KeyPath;
+pub use kvs_types::flags::{flags, with_flags};
 pub use parameters::parse_duration;
 pub use prefix_map::PrefixMap;
 pub use render::{key_list, pair_list};

@@ -1,7 +1,8 @@
 //! The pure part of KVS: everything that is a function of its arguments.
 //!
 //! No clock, no randomness, no I/O: time and identifiers are arguments, so that every node decides
-//! alike and every law can be tested. Reading order:
+//! alike and every law can be tested. [`key`], [`clock`], [`metadata`], [`scope`] and [`json`]
+//! come from `kvs-types`. Reading order:
 //!
 //! 1. [`key`]: keys, their rules and their encoding.
 //! 2. [`clock`]: the hybrid logical clock and its timestamps.
@@ -25,9 +26,7 @@
 
 pub mod access;
 pub mod account;
-pub mod acks;
 pub mod audit;
-pub mod clock;
 pub mod codec;
 pub mod conflict;
 pub mod consul;
@@ -37,15 +36,10 @@ pub mod digest;
 pub mod engine;
 pub mod failure_detector;
 pub mod format;
-pub mod id;
-pub mod json;
-pub mod key;
 pub mod members;
 pub mod merge;
-pub mod metadata;
 pub mod rate_limit;
 pub mod reconciliation;
-pub mod scope;
 pub mod seal;
 pub mod seen;
 pub mod session;
@@ -56,14 +50,12 @@ pub mod version_vector;
 pub mod watermarks;
 pub mod wire;
 
-pub use acks::RequiredAcks;
-pub use clock::{HybridClock, Timestamp, UnixMillis};
+#[cfg(test)]
+mod strategies;
+
 pub use decide::{Command, Condition, Decision, Expiry, PermissionGuard, Rejection, decide};
 pub use format::Format;
-pub use id::{GroupId, NodeId, TokenId, UserId, VersionId};
-pub use key::{Key, KeyError, Kind, Prefix, RecordId};
+pub use kvs_types::*;
 pub use merge::{MergeOutcome, Rank, Superseded, merge};
-pub use metadata::{Meta, Mode};
-pub use scope::{Right, Scope, ScopeSet};
 pub use value::{ContentType, Value};
 pub use version::{Absence, Body, BodyKind, Head, Origin, Version};

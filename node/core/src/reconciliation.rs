@@ -26,8 +26,6 @@
 //! twice, and no loser is sent except to an equal timestamp; equal sets take one message; no bytes make
 //! decoding panic.
 
-use std::time::Duration;
-
 use crate::digest::{ItemHash, Summary, TreePosition, VersionRef};
 
 mod batch;
@@ -44,8 +42,8 @@ pub use reconciler::{NextStep, ReconcileError, Reconciler, RepairCounts, Round};
 pub use respond::{ReplicaResponse, RespondError, records_at, resolve, respond};
 pub use tree_node::TreeNode;
 
-/// How long before the start of a session a version may have been written and still be in flight.
-pub const IN_FLIGHT: Duration = Duration::from_secs(2);
+pub use crate::clock::IN_FLIGHT;
+
 /// Tree nodes with fewer records are listed: that takes 3 bytes for each record, and another step
 /// down the tree takes 128.
 pub const LIST_UNDER: u32 = 32;

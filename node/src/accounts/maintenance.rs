@@ -12,11 +12,11 @@ use kvs_core::account::{AccountPath, AccountRecord, Name, ROOT_USER, root_record
 use kvs_core::audit::Subject;
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
+use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
 use super::change::{delete, put, write};
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
-use crate::log_throttle::LogThrottle;
 use crate::node::Node;
 use crate::writer::{Applied, SubmitError, Write};
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_config::Settings;
 use kvs_core::NodeId;
 use kvs_core::audit::{SignedTreeHead, Tampered, TreeHead};
+use kvs_system::time::Clock;
 use uuid::Uuid;
 
 use super::AuditError;
@@ -18,7 +19,6 @@ use crate::audit_log::layout::{self, ResumePoint};
 use crate::audit_log::{NodeKey, ObservedLog, is_broken, last_head, observed_logs};
 use crate::local::Identity;
 use crate::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
-use crate::time::Clock;
 use crate::writer::{SubmitError, Writer};
 
 /// Attempts to archive that are skipped after a failed one. There is one attempt a second, and each reads and writes a

@@ -11,6 +11,7 @@ use kvs_config::{Settings, Size};
 use kvs_core::audit::{Entry, Event, KeyHasher, Outcome, SignedTreeHead, Subject};
 use kvs_core::scope::Right;
 use kvs_core::{Body, Command, ContentType, Key, Meta, NodeId, RecordId, UserId, Value, VersionId};
+use kvs_system::time::ManualClock;
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -25,7 +26,6 @@ use crate::local;
 use crate::node::Node;
 use crate::running::Running;
 use crate::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
-use crate::time::ManualClock;
 use crate::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;

@@ -8,6 +8,8 @@ use kvs_client::ClusterFile;
 use kvs_client::cluster_file::FileError;
 use kvs_core::members::{Member, MemberState};
 use kvs_core::{Body, Command, ContentType, NodeId, UnixMillis, Value, VersionId};
+use kvs_system::config::CLUSTER_FILE;
+use kvs_system::data_dir::{DataLock, LockError};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -18,12 +20,9 @@ use super::storage::BackupStorage;
 use super::{BackupName, Manifest};
 use crate::audit_log::archive::AuditArchives;
 use crate::audit_log::{self, RetireError};
-use crate::config::CLUSTER_FILE;
 use crate::digest;
 use crate::local::{self, Identity};
-use crate::store::{
-    DataLock, Flush, LockError, OpenError, RocksOptions, RocksStore, StoreError, free_space,
-};
+use crate::store::{Flush, OpenError, RocksOptions, RocksStore, StoreError, free_space};
 use crate::writer::{Applier, RevisionLimits, Write};
 
 /// A folder in the data directory that exists during a restore. No node starts while it has files.

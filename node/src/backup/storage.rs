@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 pub use bucket::{Bucket, CredentialsError, S3Error};
 pub use folder::Folder;
 
-use crate::config::AwsVariables;
+use kvs_system::config::AwsVariables;
 
 /// The default folder, in the data directory.
 const DEFAULT: &str = "backups";

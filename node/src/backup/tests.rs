@@ -12,6 +12,7 @@ use std::time::Duration;
 use kvs_client::{Backup, BackupStatus, ClusterFile};
 use kvs_config::Settings;
 use kvs_core::{Body, Command, ContentType, Key, RecordId, UnixMillis, Value, VersionId};
+use kvs_system::time::ManualClock;
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 use uuid::Uuid;
@@ -20,7 +21,6 @@ use super::storage::Folder;
 use super::*;
 use crate::node::Node;
 use crate::running::Running;
-use crate::time::ManualClock;
 use crate::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;

@@ -3,10 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use kvs_config::{PEER_PORT_OFFSET, Seed, Settings};
+use kvs_network::failure_detector;
+use kvs_network::peer::PeerServer;
+use kvs_system::listener;
 
 use super::ClusterError;
-use crate::peer::PeerServer;
-use crate::{failure_detector, listener};
 
 /// Attempts to find a port that is free for both TCP and UDP, if the system chooses it.
 const ATTEMPTS: usize = 16;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvs_core::NodeId;
 use kvs_core::audit::{Event, Subject};
+use kvs_network::failure_detector::FailureDetector;
+use kvs_network::peer::PeerRoute;
 use tokio::time::MissedTickBehavior;
 
 use crate::audit_log::{AuditEvent, HeadRequest, HeadResponse, ObservedLog, verify_response};
 use crate::database::Database;
-use crate::failure_detector::FailureDetector;
-use crate::peer::PeerRoute;
 use crate::replication::PeerConnections;
 
 /// Requests the heads of all reachable nodes at every sync interval, until the node stops.

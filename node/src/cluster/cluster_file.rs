@@ -11,13 +11,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvs_client::ClusterFile;
 use kvs_config::{Seed, Settings};
+use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics, PeerRoute};
+use kvs_system::config;
 use tokio::net::lookup_host;
 
 use super::ClusterError;
-use crate::config;
 use crate::database::Database;
 use crate::local::{self, Identity};
-use crate::peer::{PeerClient, PeerLimits, PeerMetrics, PeerRoute};
 use crate::store::Store;
 
 /// Interval of requests for the file.

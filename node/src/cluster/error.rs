@@ -4,12 +4,12 @@ use std::io;
 use std::path::PathBuf;
 
 use kvs_core::engine::{ForgetError, UpgradeError};
+use kvs_network::failure_detector;
+use kvs_network::peer::CredentialsError;
+use kvs_system::listener::BindError;
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::failure_detector;
-use crate::listener::BindError;
-use crate::peer::CredentialsError;
 use crate::store::StoreError;
 use crate::writer::SubmitError;
 

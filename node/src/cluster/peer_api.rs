@@ -9,13 +9,13 @@ use kvs_core::NodeId;
 use kvs_core::engine::{self, needs_engine};
 use kvs_core::failure_detector::NodeInfo;
 use kvs_core::wire::{PeerRequest, PeerResponse, Refusal};
+use kvs_network::failure_detector::FailureDetector;
+use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use tokio::sync::watch;
 
 use super::ClusterSlot;
 use crate::audit_log::{self, ProofError};
 use crate::database::Database;
-use crate::failure_detector::FailureDetector;
-use crate::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use crate::replication::{EngineHandle, NodeHost, ReplicationMetrics, acks, log_stream};
 
 #[derive(Debug)]

@@ -11,17 +11,17 @@ use kvs_core::engine::{Config, Engine, Input, Now, PersistedState};
 use kvs_core::failure_detector::{BootId, Event, Incarnation, NodeInfo};
 use kvs_core::members::MemberState;
 use kvs_core::wire::PROTOCOL;
+use kvs_network::failure_detector::{self, FailureDetector};
+use kvs_network::peer::{
+    Credentials, PeerClient, PeerLimits, PeerMetrics, PeerName, PeerServer, PeerServing, Trust,
+};
 use tokio::sync::{broadcast, watch};
 
 use super::cluster_file::{self, Source};
 use super::peer_api::PeerApi;
 use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring};
 use crate::database::Database;
-use crate::failure_detector::{self, FailureDetector};
 use crate::local::{self, Identity};
-use crate::peer::{
-    Credentials, PeerClient, PeerLimits, PeerMetrics, PeerName, PeerServer, PeerServing, Trust,
-};
 use crate::replication::{
     Acks, EngineHandle, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
     stored_members,

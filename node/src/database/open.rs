@@ -8,6 +8,7 @@ use std::thread;
 use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
 use kvs_core::{Format, UnixMillis};
+use kvs_system::time::{Clock, monotonic};
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,7 +22,6 @@ use crate::digest::{self, Digest};
 use crate::local::{self, Identity, LocalState};
 use crate::records::MetaKeys;
 use crate::store::{OpenError, Store, StoreError};
-use crate::time::{Clock, monotonic};
 use crate::writer::{
     self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
 };

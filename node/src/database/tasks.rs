@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::Timestamp;
+use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
 use super::Database;
-use crate::log_throttle::LogThrottle;
 use crate::writer::{ScrubPosition, Scrubbed, SubmitError};
 
 /// Interval between scrubs, each of 16 leaves and 64 rows. A million keys take half an hour, and the writer loses a

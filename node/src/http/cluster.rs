@@ -8,13 +8,13 @@ use std::sync::Arc;
 use kvs_client::{ClusterStatus, Member, Members};
 use kvs_core::engine::ReplicationStatus;
 use kvs_core::failure_detector::Liveness;
+use kvs_network::failure_detector::KnownNode;
 use utoipa::openapi::path::OperationBuilder;
 
 use super::openapi::describe::Describe as _;
 use super::response::json;
 use super::{Call, HandlerResult, Problem};
 use crate::cluster::Cluster;
-use crate::failure_detector::KnownNode;
 use crate::node::Node;
 
 /// `GET /cluster`: replication lag and state of this node and its peers.

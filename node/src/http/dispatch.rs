@@ -11,6 +11,7 @@ use http_body_util::BodyExt as _;
 use kvs_config::Settings;
 use kvs_core::engine::Phase;
 use kvs_core::token::TokenError;
+use kvs_system::time::monotonic;
 
 use super::audit_context::AuditContext;
 use super::auth::RequestCredentials;
@@ -25,7 +26,6 @@ use super::{
 };
 use crate::caller::Caller;
 use crate::node::Node;
-use crate::time::monotonic;
 
 /// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
 /// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.

@@ -5,6 +5,7 @@ use std::io;
 use http::{HeaderName, HeaderValue};
 use kvs_client::{JSON_CONTENT_TYPE, TreeItem, Value};
 use kvs_core::{Body, Prefix};
+use kvs_formats::export::{Archive, Format, Writer};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::value::RawValue;
 use utoipa::openapi::path::OperationBuilder;
@@ -15,7 +16,6 @@ use super::openapi::describe::{
 };
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem};
-use crate::export::{Archive, Format, Writer};
 use crate::records::{Entry, ListPosition, Page, TreeBounds};
 use crate::store::StoreError;
 
@@ -42,7 +42,7 @@ pub(super) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         Some("yaml") => (Export::text(Format::Yaml), YAML),
         Some("env") => (Export::text(Format::Env), TEXT),
         Some("consul") => (Export::text(Format::Consul), JSON_CONTENT_TYPE),
-        Some("zip") => (Export::new(Output::Archive(Box::new(Archive::new()))), ZIP),
+        Some("zip") => (Export::new(Output::Archive(Box::new(Archive::default()))), ZIP),
         Some(_) => {
             return Err(Problem::query("as", format!("must be one of {}", NAMES.join(", "))));
         }

@@ -6,13 +6,13 @@ use std::io::Cursor;
 use bytes::Bytes;
 use kvs_client::{BatchItem, JSON_CONTENT_TYPE, ParsedFile, Value};
 use kvs_core::UnixMillis;
+use kvs_formats::import::{self, Expiry, Format, Keys, Options, Record, Rename, Step};
+use kvs_system::text::{TextReader, is_gzip};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::openapi::describe::{Describe as _, bytes, one_of, switch, text};
 use super::response::json;
 use super::{Call, HandlerResult, Problem, value};
-use crate::import::{self, Expiry, Format, Keys, Options, Record, Rename, Step};
-use crate::text::{TextReader, is_gzip};
 
 /// Errors that are returned. A wrong file can have one in each line.
 const MAX_ERRORS: usize = 100;

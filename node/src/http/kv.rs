@@ -2,7 +2,7 @@
 //!
 //! What runs for `kvs put`, in order:
 //!
-//! 1. `cli/put.rs` reads the arguments, and `put_with` of the client crate sends `PUT /kv/KEY`.
+//! 1. `node/cli/src/put.rs` reads the arguments, and `put_with` of the client crate sends `PUT /kv/KEY`.
 //! 2. `server/connection.rs` receives the request. `http/dispatch.rs` finds its route, authenticates the caller, and
 //!    applies rate limits.
 //! 3. [`write`] reads the value and the conditions, and `key_access.rs` checks the caller's permissions.

@@ -14,6 +14,7 @@ use http::{Method, Request, Response, Uri};
 use kvs_client::{Duties, DutyOrder, DutyRequest, RelayAnswer, RelayRequest};
 use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::{NodeId, Right};
+use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -25,7 +26,6 @@ use super::problem::NotForgotten;
 use super::{App, Problem, respond};
 use crate::audit_log::AuditEvent;
 use crate::node::Node;
-use crate::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use crate::replication::rescue;
 
 /// Answers the operator as long as the node runs.

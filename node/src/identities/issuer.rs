@@ -7,6 +7,7 @@ use kvs_config::{Kubernetes, OidcIssuer};
 use kvs_core::UnixMillis;
 use kvs_core::account::Name;
 use kvs_core::token::TokenError;
+use kvs_system::time::Clock;
 
 use super::claims::{Claims, IgnoredGroups, Mapping};
 use super::fetch::{FetchError, Fetcher};
@@ -15,7 +16,6 @@ use super::review::TokenReview;
 use super::{Authenticated, CHECK_SIGNATURE_EVERY, ExternalAuthError, REVIEW_EVERY};
 use crate::caller::ExternalIdentity;
 use crate::jwt::Unverified;
-use crate::time::Clock;
 
 /// Begins the user name of each ServiceAccount.
 pub(super) const ACCOUNT: &str = "system:serviceaccount:";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
+use kvs_system::time::Clock;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::Mutex;
@@ -13,7 +14,6 @@ use tokio::sync::Mutex;
 use super::discovery::Description;
 use super::fetch::{FetchError, Fetcher, address};
 use crate::jwt::PublicKey;
-use crate::time::Clock;
 
 /// Keys of a set that are used. Further ones are ignored.
 const MAX_KEYS: usize = 64;

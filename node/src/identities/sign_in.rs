@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use kvs_client::{SignInCode, SignInIssuer};
 use kvs_config::OidcIssuer;
+use kvs_system::time::Clock;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 
 use super::discovery::Description;
 use super::fetch::{FetchError, Fetcher};
-use crate::time::Clock;
 
 /// How long a description is used, and how long none is requested after a failure. Anyone can ask for it.
 const FRESH: Duration = Duration::from_mins(10);

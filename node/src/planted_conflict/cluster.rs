@@ -8,9 +8,9 @@ use kvs_core::digest::DigestKey;
 use kvs_core::members::{Member, MemberRecords, MemberState, PREFIX};
 use kvs_core::watermarks::SavedWatermarks;
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Timestamp, Version};
+use kvs_system::config;
 
 use super::{ConflictError, EVERY_REVISION, Site};
-use crate::config;
 use crate::local::{self, cluster};
 use crate::records;
 use crate::store::{Batch, Column, Flush, Read as _, Store as _, StoreError};

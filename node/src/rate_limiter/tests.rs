@@ -1,10 +1,10 @@
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
+use kvs_system::time::ManualClock;
 use uuid::Uuid;
 
 use super::*;
-use crate::time::ManualClock;
 
 /// Limits per minute, with a clock that the test advances.
 fn limited(rate_limit: u32, failed_login_limit: u32) -> (RateLimiter, Arc<ManualClock>) {

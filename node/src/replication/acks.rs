@@ -11,12 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvs_core::id::NodeTag;
 use kvs_core::{NodeId, Timestamp};
+use kvs_network::peer::{ErrorReply, PeerRoute};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{EngineHandle, PeerConnections};
 use crate::database::Database;
-use crate::peer::{ErrorReply, PeerRoute};
 
 /// How long a member waits for a write that it is to confirm.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);

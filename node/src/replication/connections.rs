@@ -9,9 +9,8 @@ use futures_util::future::BoxFuture;
 use kvs_core::NodeId;
 use kvs_core::failure_detector::NodeInfo;
 use kvs_core::wire::{PeerRequest, PeerResponse};
-
-use crate::failure_detector::{FailureDetector, Pull, PullError};
-use crate::peer::{PeerClient, PeerConnection, PeerError, PeerRoute};
+use kvs_network::failure_detector::{FailureDetector, Pull, PullError};
+use kvs_network::peer::{PeerClient, PeerConnection, PeerError, PeerRoute};
 
 /// One shared connection to each peer, for requests.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ use futures_util::stream::{self, BoxStream};
 use kvs_core::engine::MESSAGE_BYTES;
 use kvs_core::wire::{EncodedVersion, Frame, PeerResponse, Refusal, StreamRequest, VersionBatch};
 use kvs_core::{NodeId, codec};
+use kvs_network::peer::{ErrorReply, PeerError, PeerRoute};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -21,7 +22,6 @@ use super::PeerConnections;
 use super::driver::{EngineHandle, EngineSnapshot, StreamId};
 use super::metrics::Follower;
 use crate::database::Database;
-use crate::peer::{ErrorReply, PeerError, PeerRoute};
 use crate::store::{Column, Read, StoreError, rows};
 use crate::writer::{AcceptedVersion, LogPart, RecentWrites};
 

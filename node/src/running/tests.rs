@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use kvs_core::{Body, Command, ContentType, Key, RecordId, Timestamp, Value, VersionId, engine};
+use kvs_system::time::ManualClock;
 use uuid::Uuid;
 
 use super::*;
@@ -9,7 +10,6 @@ use crate::digest;
 use crate::node::HealthMode;
 use crate::records::LocalPosition;
 use crate::store::{Batch, Column, Flush, rows};
-use crate::time::ManualClock;
 use crate::writer::Write;
 
 fn settings(dir: &Path) -> Settings {

@@ -6,13 +6,10 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use kvs_system::data_dir::SOCKET;
+use kvs_system::listener::ACCEPT_PAUSE;
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
-
-use crate::listener::ACCEPT_PAUSE;
-
-/// The socket's name in the data directory.
-pub const SOCKET: &str = "admin.sock";
 
 /// Creates the socket. No other user can open it at any time: it gets its permissions in a private directory, and is
 /// then moved to its path.

@@ -25,12 +25,13 @@ use tokio_util::task::TaskTracker;
 use self::on_wake::OnWake;
 use self::requests::Requests;
 pub(super) use self::timeouts::Timeouts;
+use kvs_system::listener::Tracked;
+
 use self::timeouts::{HeaderTimeout, HeaderTimer};
 use super::Tls;
 use super::socket::{Socket, UnreadBytes};
 use crate::caller::Certificate;
 use crate::http::App;
-use crate::listener::Tracked;
 
 /// Bytes for the request line besides the headers: percent-encoded, a key has up to 3 KiB, and a cursor as much again.
 const REQUEST_LINE: usize = 16 << 10;

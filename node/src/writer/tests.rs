@@ -5,6 +5,7 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, NodeId, Origin, RecordId, UnixMillis,
     Value, Version, VersionId,
 };
+use kvs_system::time::ManualClock;
 use uuid::Uuid;
 
 use super::worker::PURGE_STEP;
@@ -12,7 +13,6 @@ use super::*;
 use crate::local;
 use crate::store::rows::local::CLOCK;
 use crate::store::{Column, FaultyStore, MemoryStore, Read as _};
-use crate::time::ManualClock;
 
 /// How long acknowledged writes may not be on disk yet.
 const SOON: Duration = Duration::from_millis(1);

@@ -10,6 +10,8 @@ use std::time::Instant;
 
 use kvs_core::audit::Subject;
 use kvs_core::{Superseded, Timestamp};
+use kvs_system::log_throttle::LogThrottle;
+use kvs_system::time::monotonic;
 use tokio::sync::{oneshot, watch};
 
 use super::{
@@ -18,9 +20,7 @@ use super::{
 };
 use crate::audit_log::AuditEvent;
 use crate::local::InitialState;
-use crate::log_throttle::LogThrottle;
 use crate::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
-use crate::time::monotonic;
 
 /// A group with this many writes takes no more.
 const GROUP_WRITES: usize = 1_024;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use kvs_node::time::{Clock as _, SystemClock};
+use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::Value;
 
 use self::interface::lost;

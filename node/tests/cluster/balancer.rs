@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_client::{Client, ClientError, Value, Watch, WatchEvent};
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rand::RngExt as _;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};

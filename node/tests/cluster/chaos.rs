@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError};
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;

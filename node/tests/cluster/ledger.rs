@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
-use kvs_node::time::{Clock as _, SystemClock};
+use kvs_system::time::{Clock as _, SystemClock};
 use rand::RngExt as _;
 use tokio::sync::watch;
 

@@ -9,11 +9,11 @@ use kvs_client::{
     BackupStarted, BackupStatus, Client, ClusterFile, ClusterStatus, CreatedToken, Duties,
     DutyOrder, DutyRequest, RelayAnswer, RelayRequest,
 };
-use kvs_node::peer::{
+use kvs_network::peer::{
     Credentials, PeerClient, PeerConnection, PeerError, PeerLimits, PeerMetrics, PeerName,
     PeerRoute, Trust,
 };
-use kvs_node::time::SystemClock;
+use kvs_system::time::SystemClock;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;

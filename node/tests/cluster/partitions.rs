@@ -69,7 +69,7 @@ async fn both_sides_of_a_partition_accept_writes_and_the_last_write_wins_after_i
     assert_eq!(third.text("by first").await, None);
 
     site.network.heal();
-    let started = kvs_node::time::monotonic();
+    let started = kvs_system::time::monotonic();
     all_connected(&nodes.each_ref()).await;
     all_converged(&nodes.each_ref()).await;
     println!("converged {:?} after the partition", started.elapsed());

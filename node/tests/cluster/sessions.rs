@@ -7,7 +7,7 @@ use kvs_client::{
     BatchItem, ChangesOptions, Client, ClientError, Condition, Field, MetadataPatch, PageOptions,
     PutOptions, Value, WatchEvent,
 };
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use tokio::task::JoinSet;
 
 use crate::partitions::PartitionedSite;

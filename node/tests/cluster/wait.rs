@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_client::ClusterStatus;
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 
 use crate::process::Process;
 

@@ -105,7 +105,7 @@ async fn two_nodes_on_one_machine_form_a_cluster() {
     let machine = Machine::new();
     machine.write_configs();
     machine.run_ok(&["start", "node1.yaml"]);
-    let started = kvs_node::time::monotonic();
+    let started = kvs_system::time::monotonic();
     assert!(machine.run_ok(&["start", "node2.yaml"]).contains(":8082"));
     println!("the second node was ready after {:?}", started.elapsed());
     let listed = machine.run_ok(&["status"]);

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Value};
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use serde_json::value::RawValue;
 
 use crate::inspect;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_client::{Client, ClientError, Value};
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use serde_json::value::RawValue;
 
 use crate::inspect;

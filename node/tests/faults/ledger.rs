@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::inspect;

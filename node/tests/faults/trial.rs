@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 
 /// Far longer than anything takes on a slow machine.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);

@@ -11,7 +11,7 @@ use http_body_util::BodyExt as _;
 use kvs_config::Settings;
 use kvs_node::http::{App, router};
 use kvs_node::running::Running;
-use kvs_node::time::ManualClock;
+use kvs_system::time::ManualClock;
 use serde_json::Value;
 use tempfile::TempDir;
 use tower::ServiceExt as _;

@@ -1,5 +1,6 @@
 //! Tests of the HTTP API without sockets: requests go directly to the router.
 
+mod access;
 mod admin;
 mod audit;
 mod backups;

@@ -11,7 +11,7 @@ use kvs_core::Format;
 use kvs_node::node::Node;
 use kvs_node::running::Running;
 use kvs_node::server::Server;
-use kvs_node::time::ManualClock;
+use kvs_system::time::ManualClock;
 use reqwest::{Method, StatusCode};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

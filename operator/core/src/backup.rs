@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::crd::{BackupPhase, KvsBackupStatus};

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvs_core::{Key, ScopeSet, UnixMillis};
+use kvs_types::{Key, ScopeSet, UnixMillis};
 
 use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapStatus, ObjectKind};
 use crate::ready::ReadyCondition;

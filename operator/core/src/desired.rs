@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::build::{claim, claim_template_hash};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 /// Number of a pod, its claim and its node: 2 for `db-2`.

@@ -1,7 +1,7 @@
 //! The condition `Ready` of all kinds but `KvsCluster` and `KvsBackup`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 
 use crate::status::time;
 

@@ -5,7 +5,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kvs_config::Schedule;
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::crd::{BackupPhase, KvsBackup, KvsBackupSchedule, KvsBackupScheduleStatus};

@@ -5,7 +5,7 @@ mod conditions;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 
 use crate::crd::{
     KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Operation, PlannedStep, TlsMode,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use kvs_core::{Scope, ScopeSet, UnixMillis};
+use kvs_types::{Scope, ScopeSet, UnixMillis};
 use uuid::Uuid;
 
 use crate::crd::{KvsUser, KvsUserStatus};

@@ -9,12 +9,12 @@ use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt as _};
-use kvs_core::UnixMillis;
 use kvs_operator_core::build::ResourceBuilder;
 use kvs_operator_core::names::Names;
 use kvs_operator_core::observed::{ObservedState, Ordinal, Readiness};
 use kvs_operator_core::status::previous_refusal;
 use kvs_operator_core::text::with_advice;
+use kvs_types::UnixMillis;
 
 use super::pod;
 use crate::context;

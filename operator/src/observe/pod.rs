@@ -7,9 +7,9 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams};
 use kube::{Client, Error, ResourceExt as _};
-use kvs_core::UnixMillis;
 use kvs_operator_core::names::{Names, RESTORE};
 use kvs_operator_core::observed::{ObservedPod, ObservedRestorePod, Outcome, Readiness};
+use kvs_types::UnixMillis;
 
 use crate::context;
 

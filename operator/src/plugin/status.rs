@@ -7,8 +7,8 @@ use std::io::Write;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
-use kvs_core::UnixMillis;
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, MemberStatus};
+use kvs_types::UnixMillis;
 
 use super::metrics::{self, NodeMetrics};
 use super::{Connection, PluginError};

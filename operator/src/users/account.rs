@@ -1,9 +1,9 @@
 //! Requests about users and tokens.
 
 use kvs_client::{CreatedToken, NewAccount, NewToken, Token, User, UserPatch};
-use kvs_core::UnixMillis;
 use kvs_operator_core::observed::NodePhase;
 use kvs_operator_core::user;
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::nodes::{ApiError, NodeApi};

@@ -9,12 +9,12 @@ use super::{
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, NodeId, UserId, VersionId};
 use crate::key::RecordId;
+use crate::name::ROOT_USER;
 use crate::scope::ScopeSet;
 use crate::value::{ContentType, Value};
 use crate::version::{Body, Origin, Version};
 use crate::version_vector::VersionVector;
 
-pub const ROOT_USER: &str = "root";
 /// Its members may do everything.
 pub const ROOT_GROUP: &str = "admin";
 

@@ -10,7 +10,7 @@ use crate::clock::UnixMillis;
 use crate::id::{NodeId, TokenId, UserId, VersionId};
 use crate::key::{Key, RecordId};
 use crate::scope::Right;
-use crate::scope::tests::any_right;
+use crate::strategies::any_right;
 
 fn any_event() -> impl Strategy<Value = Event> {
     let version = any::<u128>().prop_map(|bits| VersionId::new(Uuid::from_u128(bits)));

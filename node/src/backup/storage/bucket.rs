@@ -20,11 +20,12 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 use tokio_util::sync::CancellationToken;
 
 pub use self::credentials::CredentialsError;
+use kvs_system::config::AwsVariables;
+
 use self::credentials::Source;
 use self::transfer::{Upload, download};
 use self::transport::{AllowedOrigins, Connector};
 use super::{BackupStorage, BackupStorageError, Stored, is_name};
-use crate::config::AwsVariables;
 
 /// The default region.
 const REGION: &str = "us-east-1";

@@ -6,12 +6,12 @@ use std::io;
 use std::path::Path;
 
 use kvs_config::BackupS3;
+use kvs_system::config::AwsVariables;
 use tokio_util::sync::CancellationToken;
 
 use self::server::{IDENTITY, S3};
 use super::super::storage::Bucket;
 use super::*;
-use crate::config::AwsVariables;
 
 /// More than two parts of an upload.
 const LARGE: usize = (32 << 20) + 5;

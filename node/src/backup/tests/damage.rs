@@ -1,7 +1,8 @@
 //! Damaged backups, and restores into directories that are in use.
 
+use kvs_system::config::CLUSTER_FILE;
+
 use super::*;
-use crate::config::CLUSTER_FILE;
 
 /// Paths and contents.
 type Files = Vec<(String, Vec<u8>)>;

@@ -4,12 +4,12 @@ use std::fmt;
 
 use kvs_client::{ClusterStatus, PeerStatus};
 use kvs_core::engine::Phase;
+use kvs_network::failure_detector;
+use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
 
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use super::scrape::Scrape;
 use crate::cluster::{Cluster, phase_name};
-use crate::failure_detector;
-use crate::peer::{PeerMetrics, PeerRoute, RefusalReason};
 use crate::replication;
 
 /// The most peers that are reported, to bound the size of the response.

@@ -1,11 +1,11 @@
 //! How RocksDB is configured.
 
+use kvs_system::open_files::OpenFiles;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
     DEFAULT_COLUMN_FAMILY_NAME, DataBlockIndexType, LogLevel, Options, WriteBufferManager,
 };
 
-use crate::open_files::OpenFiles;
 use crate::store::Column;
 
 /// Bits per key in Bloom filters: one lookup of an absent key in a hundred reads a block in vain.

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, PutOptions, Value};
-use kvs_node::time::monotonic;
+use kvs_system::time::monotonic;
 use rand::RngExt as _;
 
 use super::{FOR_DELETES, assert_full, check, json, on_a_disk_of, on_a_small_disk, put, put_keys};

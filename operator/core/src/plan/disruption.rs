@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 
 use super::leave::evict_pod;
 use super::step::{OperationKind, Plan, Step};

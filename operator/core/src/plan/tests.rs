@@ -11,7 +11,7 @@ mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvs_core::UnixMillis;
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use super::*;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvs_core::UnixMillis;
 use kvs_operator_core::crd::Retain;
 use kvs_operator_core::observed::{Ordinal, Readiness};
+use kvs_types::UnixMillis;
 
 use crate::world::{BROKEN, Claim, Pod, Set, World};
 

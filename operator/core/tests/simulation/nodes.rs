@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvs_core::UnixMillis;
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, ObservedMember, ObservedPeer, Ordinal, Readiness,
 };
+use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::restore::IN_BACKUP;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use kvs_core::UnixMillis;
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::observed::{
     ClusterFileState, ObservedClaim, ObservedKeyring, ObservedPod, ObservedRestorePod,
     ObservedState, ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState,
 };
+use kvs_types::UnixMillis;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;

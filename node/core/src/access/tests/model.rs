@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::scope::tests::any_set;
+use crate::strategies::any_set;
 
 /// Action, scope, column in `cdwr`, setting for anonymous clients.
 const TABLE: [(Action, &str, usize, char); 6] = [

@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use kvs_config::{BackupS3, TargetError, check_credentials_url, check_endpoint};
+use kvs_system::config::AwsVariables;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use thiserror::Error;
 
 use self::file::CredentialsFile;
-use crate::config::AwsVariables;
 
 /// The default session name of an assumed role.
 const SESSION: &str = "kvs";

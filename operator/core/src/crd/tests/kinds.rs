@@ -127,7 +127,7 @@ fn scope_rule_matches_the_nodes_parser() {
         "admin:backups:download",
         "admin:audit:read",
     ] {
-        assert!(good.parse::<kvs_core::Scope>().is_ok(), "{good}");
+        assert!(good.parse::<kvs_types::Scope>().is_ok(), "{good}");
         check("KvsUser", &cart(json!({ "scopes": ["read", good] })), None, None);
     }
     for bad in [
@@ -146,7 +146,7 @@ fn scope_rule_matches_the_nodes_parser() {
         " read",
         "read ",
     ] {
-        assert!(bad.parse::<kvs_core::Scope>().is_err(), "{bad}");
+        assert!(bad.parse::<kvs_types::Scope>().is_err(), "{bad}");
         let says = Some("spec.scopes are read, write or delete");
         check("KvsUser", &cart(json!({ "scopes": [bad] })), None, says);
     }
@@ -187,12 +187,12 @@ fn user_name_rule_matches_the_nodes_parser() {
         "/staff",
         "corp:Vertrieb Süd",
     ] {
-        assert!(good.parse::<kvs_core::account::Name>().is_ok(), "{good}");
+        assert!(good.parse::<kvs_types::name::Name>().is_ok(), "{good}");
         check("KvsUser", &cart(json!({ "userName": good })), None, None);
         check("KvsUser", &cart(json!({ "groups": [good] })), None, None);
     }
     for bad in [" a", "a ", "a  b", "ä", "a\tb"] {
-        assert!(bad.parse::<kvs_core::account::Name>().is_err(), "{bad}");
+        assert!(bad.parse::<kvs_types::name::Name>().is_err(), "{bad}");
         check("KvsUser", &cart(json!({ "userName": bad })), None, Some("visible ASCII characters"));
         check("KvsUser", &cart(json!({ "groups": [bad] })), None, Some("names of groups"));
     }
@@ -235,13 +235,13 @@ fn copy(fields: Value) -> Value {
 fn prefix_rule_matches_the_nodes_parser() {
     let deepest = vec!["a"; 64].join("/");
     for good in ["a", "shop/web", "a b/ä.b/..a", "a/b_", &deepest] {
-        assert!(kvs_core::Key::client(good).is_ok(), "{good}");
+        assert!(kvs_types::Key::client(good).is_ok(), "{good}");
         check("KvsConfigMap", &copy(json!({ "prefix": good })), None, None);
     }
     let deeper = format!("{deepest}/a");
     for bad in ["/a", "a/", "a//b", "_a", "a/_b", ".", "a/..", "a/./b", "a\nb", "a\u{85}b", &deeper]
     {
-        assert!(kvs_core::Key::client(bad).is_err(), "{bad}");
+        assert!(kvs_types::Key::client(bad).is_err(), "{bad}");
         let says = Some("spec.prefix must be a key");
         check("KvsConfigMap", &copy(json!({ "prefix": bad })), None, says);
     }

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kvs_system::config::AwsVariables;
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 
 use super::CredentialsError;
-use crate::config::AwsVariables;
 
 /// The default profile.
 const DEFAULT: &str = "default";

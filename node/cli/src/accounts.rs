@@ -1,0 +1,215 @@
+//! `kvs user` and `kvs group`.
+
+use clap::{Args, Subcommand};
+use kvs_client::{Group, GroupPatch, NewAccount, User, UserPatch};
+use kvs_system::config::Environment;
+
+use crate::output::{self, Table};
+use crate::remote::Remote;
+use crate::{CommandResult, format};
+
+/// Create, list, change and delete users.
+///
+/// The scopes of a user limit what they can do at all; the mode of each key decides who can read or write it (`kvs
+/// chmod`). You can only grant scopes that you have.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs user create alice --scope read --scope write:home
+  kvs user update alice --scope read
+  kvs user disable alice
+  kvs user list
+  kvs token create --user alice --ttl 8h")]
+pub struct Users {
+    #[command(subcommand)]
+    action: UserAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum UserAction {
+    /// Create a user
+    Create(NameAndScopes),
+    /// List all users
+    List(All),
+    /// Show a user
+    Show(Name),
+    /// Replace the scopes of a user
+    Update(NameAndScopes),
+    /// Reject all tokens of a user until they are enabled again
+    Disable(Name),
+    /// Enable a disabled user
+    Enable(Name),
+    /// Delete a user permanently, with their tokens
+    Delete(Name),
+}
+
+/// Create, list, change and delete groups of users.
+///
+/// Members have the scopes of the group in addition to their own. The middle four letters of a mode are the
+/// permissions of the key's group (`kvs chown :GROUP`).
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs group create family --scope read:home --scope write:home
+  kvs group add family alice
+  kvs group members family
+  kvs group remove family alice")]
+pub struct Groups {
+    #[command(subcommand)]
+    action: GroupAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum GroupAction {
+    /// Create a group
+    Create(NameAndScopes),
+    /// List all groups
+    List(All),
+    /// Replace the scopes of a group
+    Update(NameAndScopes),
+    /// Delete a group
+    Delete(Name),
+    /// List the members of a group
+    Members(Name),
+    /// Add a user to a group
+    Add(Membership),
+    /// Remove a user from a group
+    Remove(Membership),
+}
+
+#[derive(Debug, Args)]
+struct All {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct Name {
+    /// Name of the user or group
+    name: String,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct NameAndScopes {
+    /// Name of the user or group
+    name: String,
+
+    /// Scope to grant, such as read, write:home/room or admin:users:*; can be repeated
+    #[arg(long = "scope", value_name = "SCOPE")]
+    scopes: Vec<String>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct Membership {
+    /// Name of the group
+    group: String,
+
+    /// Name of the user
+    user: String,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Users {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            UserAction::Create(NameAndScopes { name, scopes, remote }) => {
+                let user = NewAccount { name, scopes };
+                print_user(&remote.client(environment)?.create_user(&user).await?, &remote)
+            }
+            UserAction::Update(NameAndScopes { name, scopes, remote }) => {
+                let patch = UserPatch { scopes: Some(scopes), disabled: None };
+                print_user(&remote.client(environment)?.update_user(&name, &patch).await?, &remote)
+            }
+            UserAction::Disable(name) => name.set_disabled(environment, true).await,
+            UserAction::Enable(name) => name.set_disabled(environment, false).await,
+            UserAction::Show(Name { name, remote }) => {
+                print_user(&remote.client(environment)?.user(&name).await?, &remote)
+            }
+            UserAction::Delete(Name { name, remote }) => {
+                Ok(remote.client(environment)?.delete_user(&name).await?)
+            }
+            UserAction::List(All { remote }) => {
+                print_users(&remote.client(environment)?.users().await?, &remote)
+            }
+        }
+    }
+}
+
+impl Name {
+    async fn set_disabled(self, environment: &Environment, disabled: bool) -> CommandResult {
+        let patch = UserPatch { disabled: Some(disabled), ..UserPatch::default() };
+        let client = self.remote.client(environment)?;
+        print_user(&client.update_user(&self.name, &patch).await?, &self.remote)
+    }
+}
+
+fn print_user(user: &User, remote: &Remote) -> CommandResult {
+    print_users(std::slice::from_ref(user), remote)
+}
+
+fn print_users(users: &[User], remote: &Remote) -> CommandResult {
+    if remote.json {
+        return users.iter().try_for_each(output::json);
+    }
+    let mut table = Table::new(["NAME", "ID", "SCOPES", "GROUPS", "STATE"]);
+    for user in users {
+        let state = if user.disabled { "disabled" } else { "-" };
+        let (scopes, groups) = (format::names(&user.scopes), format::names(&user.groups));
+        table.row([user.name.clone(), format::id(user.id), scopes, groups, state.to_owned()]);
+    }
+    table.print()
+}
+
+impl Groups {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            GroupAction::Create(NameAndScopes { name, scopes, remote }) => {
+                let group = NewAccount { name, scopes };
+                print_groups(&[remote.client(environment)?.create_group(&group).await?], &remote)
+            }
+            GroupAction::Update(NameAndScopes { name, scopes, remote }) => {
+                let patch = GroupPatch { scopes: Some(scopes) };
+                let group = remote.client(environment)?.update_group(&name, &patch).await?;
+                print_groups(&[group], &remote)
+            }
+            GroupAction::List(All { remote }) => {
+                print_groups(&remote.client(environment)?.groups().await?, &remote)
+            }
+            GroupAction::Delete(Name { name, remote }) => {
+                Ok(remote.client(environment)?.delete_group(&name).await?)
+            }
+            GroupAction::Members(Name { name, remote }) => {
+                let members = remote.client(environment)?.group_members(&name).await?;
+                if remote.json {
+                    return members.iter().try_for_each(output::json);
+                }
+                members.iter().try_for_each(|member| output::line(&member.name))
+            }
+            GroupAction::Add(Membership { group, user, remote }) => {
+                Ok(remote.client(environment)?.add_member(&group, &user).await?)
+            }
+            GroupAction::Remove(Membership { group, user, remote }) => {
+                Ok(remote.client(environment)?.remove_member(&group, &user).await?)
+            }
+        }
+    }
+}
+
+fn print_groups(groups: &[Group], remote: &Remote) -> CommandResult {
+    if remote.json {
+        return groups.iter().try_for_each(output::json);
+    }
+    let mut table = Table::new(["NAME", "ID", "SCOPES"]);
+    for group in groups {
+        table.row([group.name.clone(), format::id(group.id), format::names(&group.scopes)]);
+    }
+    table.print()
+}

@@ -1,0 +1,177 @@
+//! `kvs bench`.
+
+mod target;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use kvs_client::Client;
+use kvs_load::latency::Latency;
+use kvs_load::number::{float, whole};
+use kvs_load::schedule::{Pace, Window};
+use kvs_load::workload::{KeyChoice, Workload};
+use kvs_load::{Figures, Load, fill, run};
+use kvs_system::config::Environment;
+use serde::Serialize;
+
+use self::target::Node;
+use crate::output::{self, Table};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure};
+
+/// Measure the throughput and latency of a running node.
+///
+/// Each connection sends its next request after the response to the last one (a closed loop). The keys are written below
+/// a prefix, which must be empty, and deleted at the end.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs bench
+  kvs bench --connections 8 --reads 0 --size 1024 --seconds 30")]
+pub struct Bench {
+    /// Number of connections
+    #[arg(short, long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=4096))]
+    connections: u16,
+
+    /// Duration in seconds
+    #[arg(short, long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    seconds: u64,
+
+    /// Size of each value in bytes
+    #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(2..=67_108_864))]
+    size: u32,
+
+    /// Number of keys
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    keys: u32,
+
+    /// Share of requests that read
+    #[arg(long, default_value_t = 50, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100))]
+    reads: u8,
+
+    /// Key below which the benchmark writes
+    #[arg(long, default_value = "kvs-bench")]
+    prefix: String,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Bench {
+    pub fn run(self, environment: &Environment) -> CommandResult {
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        runtime.block_on(self.measure(environment))
+    }
+
+    async fn measure(self, environment: &Environment) -> CommandResult {
+        let clients: Result<Arc<[Client]>, Failure> =
+            (0..self.connections).map(|_| self.remote.client(environment)).collect();
+        let load = self.load(Node { clients: clients?, prefix: self.prefix.clone() });
+        // Connections stay on the thread that opened them, so preparing the keys needs a client of its own.
+        let client = self.remote.client(environment)?;
+        if target::has_keys(&client, &self.prefix).await? {
+            let prefix = &self.prefix;
+            return Err(Failure::new(format!(
+                "there are keys below {prefix}; choose an empty --prefix"
+            )));
+        }
+        if !self.remote.json {
+            output::notice(format_args!("writing {} keys below {}", self.keys, self.prefix));
+        }
+        let measured = async {
+            let node = Node { clients: [client.clone()].into(), prefix: self.prefix.clone() };
+            fill(node, &load.workload, 0..load.workload.keys).await?;
+            run(&load).await
+        }
+        .await;
+        target::delete_keys(&client, &load.workload).await?;
+        let report = Report::new(&measured.map_err(target::failure)?, load.window.length);
+        if self.remote.json { output::json(&report) } else { self.print(&report) }
+    }
+
+    fn load(&self, target: Node) -> Load<Node> {
+        Load {
+            target,
+            others: Vec::new(),
+            workload: Workload {
+                prefix: self.prefix.clone(),
+                keys: self.keys.into(),
+                value_size: self.size as usize,
+                reads: self.reads,
+                choice: KeyChoice::Uniform,
+                batch: 1,
+                seed: rand::random(),
+            },
+            connections: self.connections.into(),
+            pace: Pace::Closed,
+            window: Window { warmup: Duration::ZERO, length: Duration::from_secs(self.seconds) },
+            threads: std::thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+
+    fn print(&self, report: &Report) -> CommandResult {
+        let Self { connections, size, keys, reads, .. } = self;
+        output::line(format_args!(
+            "{connections} connections, {keys} keys, values of {size} bytes, {reads} % reads, \
+             {:.1} s, closed loop",
+            report.seconds
+        ))?;
+        let mut table = Table::new(["REQUEST", "COUNT", "RATE", "P50", "P99", "P99.9", "MAX"]);
+        for (name, requests) in [("get", &report.reads), ("put", &report.writes)] {
+            if let Some(requests) = requests {
+                table.row(requests.cells(name));
+            }
+        }
+        table.print()?;
+        match report.refused {
+            0 => Ok(()),
+            failed => output::line(format_args!("{failed} requests failed")),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Report {
+    seconds: f64,
+    reads: Option<Requests>,
+    writes: Option<Requests>,
+    /// Failed requests.
+    refused: u64,
+}
+
+/// Latencies are in microseconds.
+#[derive(Debug, Serialize)]
+struct Requests {
+    count: u64,
+    per_second: f64,
+    p50: u64,
+    p99: u64,
+    p999: u64,
+    max: u64,
+}
+
+impl Report {
+    fn new(figures: &Figures, duration: Duration) -> Self {
+        let seconds = duration.as_secs_f64();
+        let requests = |Latency { count, p50, p99, p999, max, .. }| {
+            let [p50, p99, p999, max] = [p50, p99, p999, max].map(whole);
+            Requests { count, per_second: float(count) / seconds, p50, p99, p999, max }
+        };
+        Self {
+            seconds,
+            reads: figures.reads.map(requests),
+            writes: figures.writes.map(requests),
+            refused: figures.errors,
+        }
+    }
+}
+
+impl Requests {
+    fn cells(&self, name: &str) -> [String; 7] {
+        let Self { count, per_second, p50, p99, p999, max } = self;
+        let micros = |latency: &u64| format!("{latency} µs");
+        let rate = format!("{per_second:.0}/s");
+        [name.into(), count.to_string(), rate, micros(p50), micros(p99), micros(p999), micros(max)]
+    }
+}

@@ -1,0 +1,100 @@
+//! The node as a target of the load generator.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ListOptions, PageOptions, Value};
+use kvs_load::workload::{Workload, key_name};
+use kvs_load::{LoadError, Session, Target};
+use serde_json::value::RawValue;
+
+use crate::Failure;
+
+/// Keys that one request deletes.
+const BATCH: usize = 500;
+
+#[derive(Clone)]
+pub(super) struct Node {
+    /// One for each connection.
+    pub(super) clients: Arc<[Client]>,
+    pub(super) prefix: String,
+}
+
+impl Target for Node {
+    type Session = Connection;
+
+    fn name(&self) -> &'static str {
+        "the node"
+    }
+
+    /// Sends a request, since clients do not connect before. The run then ends if the node is gone.
+    async fn connect(&self, number: usize) -> Result<Connection, ClientError> {
+        let client = self.clients[number % self.clients.len()].clone();
+        has_keys(&client, &self.prefix).await?;
+        Ok(Connection(client))
+    }
+
+    fn was_answered(error: &ClientError) -> bool {
+        error.problem().is_some()
+    }
+}
+
+pub(super) struct Connection(Client);
+
+impl Session for Connection {
+    type Error = ClientError;
+
+    async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), ClientError> {
+        self.0.put(key, json(value)?).await.map(drop)
+    }
+
+    async fn get(&mut self, key: &str) -> Result<(), ClientError> {
+        self.0.get_raw(key).await.map(drop)
+    }
+
+    async fn put_all(&mut self, items: &[(String, Bytes)]) -> Result<(), ClientError> {
+        let put = |(key, value): &(String, Bytes)| Ok(BatchItem::put(key, json(value)?));
+        batch(&self.0, items.iter().map(put).collect::<Result<_, ClientError>>()?).await
+    }
+}
+
+fn json(value: &Bytes) -> Result<Value, ClientError> {
+    let text: Result<&RawValue, _> = serde_json::from_slice(value);
+    text.and_then(Value::json).map_err(ClientError::Body)
+}
+
+/// Fails with the first item that failed, except for keys that do not exist.
+async fn batch(client: &Client, items: Vec<BatchItem>) -> Result<(), ClientError> {
+    for result in client.batch(items).await? {
+        match result.outcome {
+            BatchOutcome::Failed { problem } if problem.status != 404 => {
+                return Err(ClientError::Problem(Box::new(problem)));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn has_keys(client: &Client, prefix: &str) -> Result<bool, ClientError> {
+    let page = PageOptions { limit: Some(1), after: None };
+    let keys = client.ls(prefix, &ListOptions { page, metadata: false }).await?;
+    Ok(!keys.items.is_empty() || keys.next.is_some())
+}
+
+pub(super) async fn delete_keys(client: &Client, workload: &Workload) -> Result<(), ClientError> {
+    for first in (0..workload.keys).step_by(BATCH) {
+        let numbers = first..workload.keys.min(first + BATCH as u64);
+        let delete = |number| BatchItem::delete(key_name(&workload.prefix, number));
+        batch(client, numbers.map(delete).collect()).await?;
+    }
+    Ok(())
+}
+
+/// Keeps the exit code and the hints of a failed request.
+pub(super) fn failure(error: LoadError<ClientError>) -> Failure {
+    match error {
+        LoadError::Connect { source, .. } | LoadError::Fill { source, .. } => source.into(),
+        LoadError::Start(_) | LoadError::Lost => error.into(),
+    }
+}

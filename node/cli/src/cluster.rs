@@ -1,0 +1,150 @@
+//! The actions of `kvs cluster`, which `node/src/program/cluster.rs` lists.
+
+pub mod file;
+pub mod status;
+pub mod sync;
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use kvs_client::{ClusterStatus, NodeMode};
+use kvs_system::config::Environment;
+
+use self::status::is_joined;
+use crate::remote::Remote;
+use crate::{CommandResult, output, terminal};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Make a node read-only, or writable again.
+///
+/// The mode stays after a restart. A read-only node still replicates the writes of other nodes. `normal` also ends a
+/// drain, but not the `read_only: true` of a configuration. Without authentication, this works only on the node's own
+/// machine.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs cluster mode read_only
+  kvs cluster mode normal")]
+pub struct Mode {
+    /// New mode of the node
+    mode: ModeArgument,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum ModeArgument {
+    /// Accept writes of clients
+    Normal,
+    /// Refuse writes of clients
+    ReadOnly,
+}
+
+/// Remove a node from its cluster permanently, without losing data.
+///
+/// The node refuses writes, waits until another member has all of its data, and is then no member any more, so that
+/// purging tombstones no longer depends on it. Stop it afterwards. Its data directory stays; to join again, it must be
+/// emptied with `kvs reset-identity`. For a restart or an update, just stop the node.
+///
+/// A node that is lost cannot leave: use `kvs member forget` on another one.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs cluster leave --server http://127.0.0.1:8083 && kvs stop node3")]
+pub struct Leave {
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Upgrade the data format of the cluster, if all members support it.
+///
+/// Each run switches to the next format. A cluster keeps its format until then, and every node can
+/// return to the previous release. If a member is unreachable or does not support the next format, the command names it
+/// and changes nothing. Without authentication, this works only on the node's own machine.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs cluster upgrade            once all nodes run the new release without problems")]
+pub struct Upgrade {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Mode {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let mode = match self.mode {
+            ModeArgument::Normal => NodeMode::Normal,
+            ModeArgument::ReadOnly => NodeMode::ReadOnly,
+        };
+        let health = self.remote.client(environment)?.set_mode(mode).await?;
+        if self.remote.json {
+            return output::json(&health);
+        }
+        output::line(match (health.mode.as_str(), mode) {
+            ("syncing", _) => "The mode takes effect when the node has synced with its cluster",
+            (_, NodeMode::ReadOnly) => "The node refuses writes",
+            (_, NodeMode::Normal) => "The node accepts writes",
+        })
+    }
+}
+
+impl Leave {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let before = client.cluster().await?;
+        let ClusterStatus { name, cluster, .. } = &before;
+        let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
+        terminal::confirm(self.yes || before.departure.is_some(), &question)?;
+        let mut status = client.leave().await?;
+        let mut last_progress = String::new();
+        while status.departure.as_deref() != Some("left") {
+            let progress = leave_progress(&status);
+            if progress != last_progress && !self.remote.json {
+                output::notice(&progress);
+                last_progress = progress;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+            status = client.cluster().await?;
+        }
+        if self.remote.json {
+            return output::json(&status);
+        }
+        output::line(format_args!(
+            "{name} has left, and every reachable member has all of its data; stop it now"
+        ))
+    }
+}
+
+fn leave_progress(status: &ClusterStatus) -> String {
+    let peers = status.peers.iter().filter(|peer| is_joined(peer) && peer.reachable);
+    let names: Vec<String> = peers.map(|peer| status.called(peer.id)).collect();
+    match names.as_slice() {
+        [] => "waiting: no other member is reachable".to_owned(),
+        names => format!("replicating the last writes to {}", names.join(", ")),
+    }
+}
+
+impl Upgrade {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let before = client.cluster().await?.format;
+        let status = client.upgrade().await?;
+        if self.remote.json {
+            return output::json(&status);
+        }
+        let format = status.format;
+        if format == before {
+            return output::line(format_args!(
+                "The cluster already has the newest format of this release: {format}"
+            ));
+        }
+        output::line(format_args!("The cluster now writes format {format}"))
+    }
+}

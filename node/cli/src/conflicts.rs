@@ -1,0 +1,66 @@
+//! `kvs conflicts`: writes that lost against concurrent ones.
+
+use clap::Args;
+use futures_util::TryStreamExt as _;
+use kvs_client::{Conflict, ConflictVersion, PageOptions};
+use kvs_system::config::Environment;
+
+use crate::output::Table;
+use crate::remote::Remote;
+use crate::{CommandResult, format, output};
+
+/// List writes that lost against concurrent writes, the latest first.
+///
+/// Two writes of a key are concurrent if they were sent to different nodes, and neither node had the other write yet.
+/// All nodes keep the later one. The other one is listed here for 7 days.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs conflicts home
+  kvs restore home/room/lamp 3f2b9c01    put back the value that lost, by its VERSION")]
+pub struct Conflicts {
+    /// Key that the conflicts are at or below [default: the root]
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Conflicts {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let prefix = self.prefix.trim_end_matches('/');
+        let mut conflicts = client.conflicts_all(prefix, PageOptions::default());
+        if self.remote.json {
+            while let Some(conflict) = conflicts.try_next().await? {
+                output::json(&conflict)?;
+            }
+            return Ok(());
+        }
+        let conflicts: Vec<Conflict> = conflicts.try_collect().await?;
+        if conflicts.is_empty() {
+            output::notice(format_args!("no write below {} has lost", format::prefix(prefix)));
+            return Ok(());
+        }
+        let mut table = Table::new(["LOST", "VERSION", "KEY", "VALUE", "AGAINST"]);
+        for Conflict { key, lost, winner, .. } in conflicts {
+            table.row([
+                format::utc(lost.timestamp),
+                format::short_id(lost.uuid),
+                format::key(&key).to_string(),
+                excerpt(&lost),
+                excerpt(&winner),
+            ]);
+        }
+        table.print()
+    }
+}
+
+fn excerpt(version: &ConflictVersion) -> String {
+    match (version.value(), version.op) {
+        (Some(value), _) => format::excerpt(&value),
+        (None, Some(_)) => "(deleted)".to_owned(),
+        (None, None) => "(no longer kept)".to_owned(),
+    }
+}

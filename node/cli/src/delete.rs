@@ -1,0 +1,129 @@
+//! `kvs delete`.
+
+use clap::Args;
+use futures_util::TryStreamExt as _;
+use kvs_client::{BatchItem, BatchOutcome, Client, Condition, TreeItem, TreeOptions};
+use kvs_system::config::Environment;
+
+use crate::format::counted;
+use crate::id_prefix::IdPrefix;
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, get, output, terminal};
+
+/// Keys in one request. By default a node accepts 1,000.
+const BATCH: usize = 500;
+
+/// Delete keys.
+///
+/// The node keeps older versions in the history of a key for some time: `kvs restore KEY` restores the last one.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs delete home/room/socks
+  kvs delete -r home/room          also all keys below it, after a question
+  kvs delete -r home/room --yes    without the question")]
+pub struct Delete {
+    /// Keys, such as home/room/socks
+    #[arg(required = true, value_name = "KEY")]
+    keys: Vec<String>,
+
+    /// Also delete all keys below
+    #[arg(short, long, visible_short_alias = 'R', conflicts_with = "if_match")]
+    recursive: bool,
+
+    /// Delete several keys without asking
+    #[arg(short, long, alias = "force", short_alias = 'f')]
+    yes: bool,
+
+    /// Delete only if this is the current version on the node that receives the request
+    #[arg(long, value_name = "VERSION")]
+    if_match: Option<IdPrefix>,
+
+    /// Succeed only once so many nodes have the delete on disk: a number, majority or all
+    #[arg(long, value_name = "NODES")]
+    acks: Option<String>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Delete {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        if self.if_match.is_some() && self.keys.len() > 1 {
+            return Err(Failure::usage("--if-match needs a single key"));
+        }
+        let client = self.remote.client(environment)?;
+        let client =
+            self.acks.as_ref().map_or_else(|| client.clone(), |acks| client.with_acks(acks));
+        if self.recursive {
+            return self.delete_subtrees(&client).await;
+        }
+        for key in &self.keys {
+            let condition = match &self.if_match {
+                Some(version) => Condition::Matches(version.version(&client, key).await?),
+                None => Condition::Always,
+            };
+            if let Err(error) = client.delete_with(key, condition).await {
+                return Err(get::explain_absence(&client, key, error).await);
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_subtrees(&self, client: &Client) -> CommandResult {
+        let mut items = Vec::new();
+        for key in &self.keys {
+            items.extend(subtree(client, key).await?);
+        }
+        let keys = self.keys.join(", ");
+        if items.is_empty() {
+            return Err(Failure::new(format!("there is no key at or below {keys}")));
+        }
+        let question = format!("Delete {} at and below {keys}?", counted(items.len(), "key"));
+        terminal::confirm(self.yes, &question)?;
+        let mut kept = Vec::new();
+        for batch in items.chunks(BATCH) {
+            kept.extend(delete_unchanged(client, batch).await?);
+        }
+        self.report(items.len() - kept.len(), &kept)
+    }
+
+    fn report(&self, deleted: usize, kept: &[String]) -> CommandResult {
+        if self.remote.json {
+            output::json(&serde_json::json!({ "deleted": deleted, "kept": kept }))?;
+        } else if output::is_terminal() {
+            output::line(format_args!("deleted {}", counted(deleted, "key")))?;
+        }
+        match kept {
+            [] => Ok(()),
+            [first, rest @ ..] => Err(Failure::new(format!(
+                "did not delete {}, which changed meanwhile or which you may not delete: {first}{}",
+                counted(kept.len(), "key"),
+                if rest.is_empty() { "" } else { ", …" }
+            ))),
+        }
+    }
+}
+
+/// Reads which versions to delete. All keys are `/`, so that an empty variable in a script deletes nothing.
+async fn subtree(client: &Client, key: &str) -> Result<Vec<BatchItem>, Failure> {
+    if key.is_empty() {
+        return Err(Failure::usage("the key is empty; / stands for all keys"));
+    }
+    let items = client.subtree_all(key.trim_end_matches('/'), TreeOptions::default());
+    let delete = |TreeItem { key, uuid, .. }| BatchItem::Delete {
+        key,
+        if_match: Some(format!("\"{uuid}\"")),
+    };
+    Ok(items.map_ok(delete).try_collect().await?)
+}
+
+/// Deletes the versions that are still current. Returns the keys that were not deleted.
+async fn delete_unchanged(client: &Client, items: &[BatchItem]) -> Result<Vec<String>, Failure> {
+    let results = client.batch(items.to_vec()).await?;
+    let kept = items.iter().zip(results).filter(|(_, result)| {
+        let is_gone = result.status == 404;
+        matches!(result.outcome, BatchOutcome::Failed { .. }) && !is_gone
+    });
+    Ok(kept.map(|(item, _)| item.key().to_owned()).collect())
+}

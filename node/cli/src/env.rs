@@ -1,0 +1,228 @@
+//! `kvs env`.
+
+mod program;
+mod variables;
+
+use std::ffi::OsString;
+use std::pin::pin;
+
+use clap::Args;
+use futures_util::StreamExt as _;
+use kvs_system::config::Environment;
+use rustix::process::Signal;
+
+use self::program::Program;
+use self::variables::{Naming, Variables};
+use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
+use crate::process::{Children, Signals, ended_by, replace_with};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, block_on, format, output, session};
+
+/// Signals that the program gets from this process.
+const FORWARDED: [Signal; 7] = [
+    Signal::HUP,
+    Signal::INT,
+    Signal::QUIT,
+    Signal::TERM,
+    Signal::USR1,
+    Signal::USR2,
+    Signal::WINCH,
+];
+
+/// Run a program with keys as its environment variables, and restart it when they change.
+///
+/// Each key below PREFIX is a variable: `db/host` becomes `DB_HOST`. Text and JSON strings are passed as they are, other JSON as
+/// JSON. Other variables stay as they are. The command ends with the program, and with its exit code; signals are forwarded to
+/// it. While no node can be reached, the program keeps running. Without a program, prints the variables.
+#[derive(Debug, Args)]
+#[command(override_usage = "kvs env [OPTIONS] <PREFIX>... [-- <PROGRAM>...]")]
+#[command(after_help = "\
+Examples:
+  kvs env shop -- ./server --port 80
+  kvs env defaults shop -- ./server        both prefixes; shop takes precedence
+  kvs env shop --signal HUP -- ./server    signal the program instead of restarting it
+  kvs env shop --once -- psql              do not follow changes
+  kvs env shop                             show the variables")]
+pub struct Env {
+    /// Keys below which the variables are; later ones take precedence
+    #[arg(value_name = "PREFIX", required_unless_present = "launched_by")]
+    prefixes: Vec<String>,
+
+    /// Program to run, with its arguments
+    #[arg(last = true, value_name = "PROGRAM")]
+    program: Vec<OsString>,
+
+    /// Text before the name of each variable, such as SHOP_
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    prefix: String,
+
+    /// Keep names as they are, instead of upper case with underscores
+    #[arg(long)]
+    raw_names: bool,
+
+    /// Send this signal after a change, instead of restarting the program
+    #[arg(long, value_name = "SIGNAL", value_parser = parse_signal)]
+    signal: Option<Signal>,
+
+    /// Kill a program that is to restart if it still runs this long after SIGTERM
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
+    kill_timeout: kvs_config::Duration,
+
+    /// Run the program as a child of this process, with which it ends
+    #[arg(long, hide = true, requires = "program")]
+    launched_by: Option<u32>,
+
+    #[command(flatten)]
+    follow: FollowOptions,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Env {
+    pub fn run(mut self, environment: &Environment) -> CommandResult {
+        if let Some(parent) = self.launched_by {
+            return program::launch(parent, &self.program);
+        }
+        for prefix in &mut self.prefixes {
+            *prefix = prefix.trim_matches('/').to_owned();
+        }
+        self.follow.once |= self.program.is_empty();
+        block_on(self.follow(environment))
+    }
+
+    async fn follow(&self, environment: &Environment) -> CommandResult {
+        let mut signals = Signals::new(&FORWARDED)?;
+        let mut follower = Follower::new(&self.remote, environment, self.follow);
+        let mut selection = Selection::default();
+        self.prefixes.iter().for_each(|prefix| selection.add_below(prefix));
+        follower.select(selection);
+        let variables = tokio::select! {
+            variables = self.first_variables(&mut follower) => variables?,
+            signal = stop_signal(&mut signals) => return Err(ended_by(signal)),
+        };
+        variables.omitted.iter().for_each(output::notice);
+        if self.program.is_empty() {
+            return self.print(&variables);
+        }
+        if self.follow.once {
+            session::save();
+            return Err(replace_with(&self.program, &variables.values));
+        }
+        follower.finish_start();
+        self.supervise(follower, variables, signals).await
+    }
+
+    /// Waits until there is a variable.
+    async fn first_variables(&self, follower: &mut Follower<'_>) -> Result<Variables, Failure> {
+        loop {
+            let snapshot = follower.next().await?;
+            let variables = self.variables(&snapshot)?;
+            if !variables.values.is_empty() {
+                return Ok(variables);
+            }
+            let prefixes: Vec<_> =
+                self.prefixes.iter().map(|prefix| format::prefix(prefix)).collect();
+            follower.wait_for(format!("there is no variable below {}", prefixes.join(" or ")))?;
+        }
+    }
+
+    fn variables(&self, snapshot: &Snapshot) -> Result<Variables, variables::Collision> {
+        let naming = Naming { start: &self.prefix, is_raw: self.raw_names };
+        Variables::new(snapshot, &self.prefixes, naming)
+    }
+
+    /// Prints lines that a shell can read, or an object.
+    fn print(&self, variables: &Variables) -> CommandResult {
+        if self.remote.json {
+            return output::json(&variables.values);
+        }
+        variables.values.iter().try_for_each(|(name, value)| {
+            output::line(format_args!("{name}={}", format::shell_word(value)))
+        })
+    }
+
+    async fn supervise(
+        &self,
+        follower: Follower<'_>,
+        mut variables: Variables,
+        mut signals: Signals,
+    ) -> CommandResult {
+        let mut snapshots = pin!(follower.into_stream());
+        let mut children = Children::new()?;
+        let mut program = Program::start(&self.program, &variables)?;
+        loop {
+            let pid = program.pid();
+            tokio::select! {
+                Some(snapshot) = snapshots.next() => {
+                    let snapshot = snapshot?;
+                    if self.update(&mut variables, &snapshot) {
+                        match self.signal {
+                            Some(signal) => program.send(signal),
+                            None => program.restart(self.kill_timeout.into()),
+                        }
+                    }
+                }
+                signal = signals.next() => program.forward(signal),
+                () = program.kill_in_time() => {}
+                code = children.wait_for(pid) => {
+                    if !program.is_restarting() {
+                        return if code == 0 { Ok(()) } else { Err(Failure::Printed { code }) };
+                    }
+                    program.clear();
+                    program = Program::start(&self.program, &variables)?;
+                }
+            }
+        }
+    }
+
+    /// Replaces the variables if they have changed. Keeps the last ones if there are none or they are invalid.
+    fn update(&self, variables: &mut Variables, snapshot: &Snapshot) -> bool {
+        let changed = match self.variables(snapshot) {
+            Ok(changed) if changed == *variables => return false,
+            Ok(changed) if changed.values.is_empty() => {
+                output::notice("all variables are gone; the program keeps the last ones");
+                return false;
+            }
+            Ok(changed) => changed,
+            Err(collision) => {
+                output::notice(format_args!("{collision}; the program keeps the last variables"));
+                return false;
+            }
+        };
+        changed.omitted.iter().for_each(output::notice);
+        let is_changed = changed.values != variables.values;
+        *variables = changed;
+        if is_changed {
+            let action = if self.signal.is_some() { "signalling" } else { "restarting" };
+            let program = self.program[0].display();
+            output::notice(format_args!("the variables have changed; {action} {program}"));
+        }
+        is_changed
+    }
+}
+
+/// Waits for a signal that ends a process by default.
+async fn stop_signal(signals: &mut Signals) -> Signal {
+    loop {
+        let signal = signals.next().await;
+        if signal != Signal::WINCH {
+            return signal;
+        }
+    }
+}
+
+/// Parses a name such as HUP or SIGHUP.
+fn parse_signal(name: &str) -> Result<Signal, String> {
+    let upper = name.to_ascii_uppercase();
+    Ok(match upper.strip_prefix("SIG").unwrap_or(&upper) {
+        "HUP" => Signal::HUP,
+        "INT" => Signal::INT,
+        "QUIT" => Signal::QUIT,
+        "TERM" => Signal::TERM,
+        "USR1" => Signal::USR1,
+        "USR2" => Signal::USR2,
+        "WINCH" => Signal::WINCH,
+        _ => return Err("use HUP, INT, QUIT, TERM, USR1, USR2 or WINCH".to_owned()),
+    })
+}

@@ -1,0 +1,127 @@
+//! Errors of commands: the message on standard error and the exit code.
+
+use std::error::Error;
+use std::io::{self, Write as _};
+use std::process::ExitCode;
+
+use kvs_client::ClientError;
+use kvs_system::config::{Environment, LoadError};
+use kvs_system::text::escaped_lines;
+
+use crate::local_nodes;
+
+pub(crate) const FAILED: u8 = 1;
+pub const USAGE: u8 = 2;
+/// The node does not run, or there is none at the address.
+pub(crate) const NOT_RUNNING: u8 = 3;
+/// `EX_USAGE` of `sysexits.h`.
+const INVALID_CONFIGURATION: u8 = 64;
+
+/// Why a command ends without success.
+#[derive(Debug)]
+pub enum Failure {
+    /// The reader closed standard output, as `head` does. This is no error.
+    OutputClosed,
+    /// The command has already printed the reason.
+    Printed {
+        code: u8,
+    },
+    Reason {
+        text: String,
+        code: u8,
+    },
+}
+
+impl Failure {
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self::with_code(reason, FAILED)
+    }
+
+    pub fn usage(reason: impl Into<String>) -> Self {
+        Self::with_code(reason, USAGE)
+    }
+
+    pub(crate) fn not_running(reason: impl Into<String>) -> Self {
+        Self::with_code(reason, NOT_RUNNING)
+    }
+
+    pub(crate) fn with_code(reason: impl Into<String>, code: u8) -> Self {
+        Self::Reason { text: reason.into(), code }
+    }
+
+    /// The error of a request, preceded by the key that it was about.
+    pub(crate) fn for_key(key: &str, error: ClientError) -> Self {
+        match Self::from(error) {
+            Self::Reason { text, code } => Self::with_code(format!("{key}: {text}"), code),
+            other => other,
+        }
+    }
+
+    /// Prints the reason and returns the exit code.
+    pub fn report(self) -> ExitCode {
+        match self {
+            Self::OutputClosed => ExitCode::SUCCESS,
+            Self::Printed { code } => code.into(),
+            Self::Reason { text, code } => {
+                // If standard error is closed, the exit code must do.
+                let _ = writeln!(io::stderr(), "kvs: {}", escaped_lines(&text));
+                code.into()
+            }
+        }
+    }
+}
+
+impl<E: Error + 'static> From<E> for Failure {
+    fn from(error: E) -> Self {
+        let error: &(dyn Error + 'static) = &error;
+        if let Some(error) = error.downcast_ref::<io::Error>()
+            && error.kind() == io::ErrorKind::BrokenPipe
+        {
+            return Self::OutputClosed;
+        }
+        let reason = with_cause(error);
+        if let Some(error) = error.downcast_ref::<ClientError>() {
+            return of_request(reason, error);
+        }
+        let is_configuration = error.is::<LoadError>();
+        Self::with_code(reason, if is_configuration { INVALID_CONFIGURATION } else { FAILED })
+    }
+}
+
+fn of_request(reason: String, error: &ClientError) -> Failure {
+    let hint = match error {
+        ClientError::Connect { .. } => {
+            "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
+        }
+        error if error.status() == Some(401) => credentials_hint(),
+        _ => String::new(),
+    };
+    // Scripts must not take a node that did not answer for a key that is missing.
+    let unanswered = matches!(error, ClientError::Connect { .. } | ClientError::Interrupted { .. });
+    Failure::with_code(reason + &hint, if unanswered { NOT_RUNNING } else { FAILED })
+}
+
+fn credentials_hint() -> String {
+    match local_nodes::choices(&Environment::read()).as_slice() {
+        [] if local_nodes::has_service() => {
+            "; the service on this machine needs no token from root: try it with sudo".to_owned()
+        }
+        [] => "; create a token on the node's machine with: kvs token create --root".to_owned(),
+        nodes => {
+            let options = local_nodes::options(nodes);
+            format!("; your own nodes on this machine need no token: {options}")
+        }
+    }
+}
+
+/// An error and its root cause in one line. The causes between them only name our libraries.
+pub fn with_cause(error: &(dyn Error + 'static)) -> String {
+    let mut text = error.to_string();
+    let causes = std::iter::successors(error.source(), |error| (*error).source());
+    if let Some(root) = causes.last().map(ToString::to_string)
+        && !text.contains(&root)
+    {
+        text = format!("{text}: {root}");
+    }
+    text
+}

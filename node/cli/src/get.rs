@@ -1,0 +1,136 @@
+//! `kvs get`.
+
+use std::io::{self, IsTerminal as _};
+
+use clap::Args;
+use kvs_client::{Absence, Client, ClientError, ListOptions, Problem, Stored, Value};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped_lines;
+
+use crate::format::{self, shell_word};
+use crate::id_prefix::IdPrefix;
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, history, output};
+
+/// The similarity of two names, from 0 to 1, at which one is suggested for the other.
+const SIMILAR: f64 = 0.6;
+
+/// Read a value.
+///
+/// Prints the value only: JSON exactly as it was written, and other types as bytes. --json adds the version
+/// and its time.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs get home/room/socks
+  kvs get home/room/lamp --raw        text without quotation marks
+  kvs get home/room/photo > photo.png")]
+pub struct Get {
+    /// Key, such as home/room/socks
+    key: String,
+
+    /// Read this older version; `kvs history` lists them
+    #[arg(long, value_name = "VERSION")]
+    revision: Option<IdPrefix>,
+
+    /// Print a JSON string without quotation marks and escapes
+    #[arg(short, long, conflicts_with = "json")]
+    raw: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Get {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let stored = match &self.revision {
+            Some(version) => {
+                client.get_revision(&self.key, version.version(&client, &self.key).await?).await?
+            }
+            None => read(&client, &self.key).await?,
+        };
+        if self.remote.json { output::json(&stored) } else { self.print(&stored.value) }
+    }
+
+    fn print(&self, value: &Value) -> CommandResult {
+        let string = match value {
+            Value::Json(json) if self.raw => serde_json::from_str::<String>(json.get()).ok(),
+            _ => None,
+        };
+        if output::is_terminal() {
+            return print_on_terminal(value, string.as_deref());
+        }
+        match (value, string) {
+            (_, Some(string)) => output::bytes(string.as_bytes()),
+            (Value::Json(json), None) => output::line(json),
+            (Value::Bytes { data, .. }, None) => output::bytes(data),
+        }
+    }
+}
+
+/// Escapes control characters, with which a value could change the terminal.
+fn print_on_terminal(value: &Value, string: Option<&str>) -> CommandResult {
+    let text = match value {
+        Value::Json(json) => string.or(Some(json.get())),
+        Value::Bytes { data, .. } => format::readable(data),
+    };
+    if let Some(text) = text {
+        return output::line(escaped_lines(text.strip_suffix('\n').unwrap_or(text)));
+    }
+    output::notice("the value is not text; write it to a file: kvs get KEY > FILE");
+    output::line(format::excerpt(value))
+}
+
+pub async fn read(client: &Client, key: &str) -> Result<Stored, Failure> {
+    match client.get(key).await {
+        Err(error) => Err(explain_absence(client, key, error).await),
+        stored => Ok(stored?),
+    }
+}
+
+/// On a terminal, adds what the user may have meant: a deleted key, a key with others below it, or a similar one.
+pub(crate) async fn explain_absence(client: &Client, key: &str, error: ClientError) -> Failure {
+    if error.absence().is_none() || !io::stderr().is_terminal() {
+        return Failure::for_key(key, error);
+    }
+    let removed = error.problem().and_then(removal).map(|removal| format!("{key}: {removal}"));
+    let hint = match removed {
+        Some(_) if history::previous(client, key).await.is_ok() => {
+            Some(format!("to restore it: kvs restore {}", shell_word(key)))
+        }
+        Some(_) => None,
+        None => similar_key(client, key).await,
+    };
+    match Failure::for_key(key, error) {
+        Failure::Reason { text, code } => {
+            let text = removed.unwrap_or(text);
+            let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            Failure::with_code(text + &hint, code)
+        }
+        other => other,
+    }
+}
+
+/// When the value was deleted or expired. `None` if there never was one.
+fn removal(problem: &Problem) -> Option<String> {
+    let verb = match problem.absence? {
+        Absence::NeverWritten => return None,
+        Absence::Deleted => "deleted",
+        Absence::Expired => "expired",
+    };
+    Some(format!("{verb} {}", format::relative_time(problem.since?)))
+}
+
+async fn similar_key(client: &Client, key: &str) -> Option<String> {
+    let below = client.ls(key, &ListOptions::default()).await.ok()?;
+    if !below.items.is_empty() {
+        return Some(format!("there are keys below it: kvs ls {}", shell_word(key)));
+    }
+    let (folder, name) = key.rsplit_once('/').unwrap_or(("", key));
+    let siblings = client.ls(folder, &ListOptions::default()).await.ok()?.items;
+    let similarity = |other: &str| strsim::normalized_damerau_levenshtein(name, other);
+    let rated = siblings.into_iter().map(|item| (similarity(&item.name), item.key));
+    let (similarity, nearest) = rated.max_by(|left, right| left.0.total_cmp(&right.0))?;
+    (similarity >= SIMILAR).then(|| format!("did you mean {}?", shell_word(&nearest)))
+}

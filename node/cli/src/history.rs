@@ -1,0 +1,250 @@
+//! `kvs history`, `kvs diff` and `kvs restore`: the older versions of a key.
+
+use clap::Args;
+use futures_util::stream::{self, TryStreamExt as _};
+use kvs_client::{
+    Client, ClientError, Page, PageOptions, Revision, RevisionOp, Stored, Superseded, Value,
+};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped_lines;
+use serde::Serialize;
+use similar::TextDiff;
+use uuid::Uuid;
+
+use crate::id_prefix::IdPrefix;
+use crate::output::Table;
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, format, output, put};
+
+/// List the versions of a key that the node has, newest first.
+///
+/// Shows the values too, on a terminal or with --values.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs history home/room/socks
+  kvs restore home/room/socks          restore the previous version")]
+pub struct History {
+    /// Key, such as home/room/socks
+    key: String,
+
+    /// Also show the value of each version
+    #[arg(long)]
+    values: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Compare a value with an earlier version or another key.
+///
+/// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
+/// values are equal.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs diff home/room/lamp                        the last change
+  kvs diff home/room/lamp --revision 3f2b9c01    all changes since that version
+  kvs diff home/room/lamp home/hall/lamp         two keys")]
+pub struct Diff {
+    /// Key, such as home/room/lamp
+    key: String,
+
+    /// Another key to compare with
+    #[arg(conflicts_with = "revision")]
+    other: Option<String>,
+
+    /// Version to compare with; `kvs history` lists them [default: the previous one]
+    #[arg(long, value_name = "VERSION")]
+    revision: Option<IdPrefix>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Restore an older version of a key.
+///
+/// Writes the old value as a new version. By default, restores the previous version, or the last value of a
+/// deleted key; running the command again undoes that.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs restore home/room/socks
+  kvs restore home/room/socks 3f2b9c01    a version from kvs history home/room/socks")]
+pub struct Restore {
+    /// Key, such as home/room/socks
+    key: String,
+
+    /// Version to restore; `kvs history` lists them [default: the previous one]
+    version: Option<IdPrefix>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Serialize)]
+struct Entry {
+    #[serde(flatten)]
+    revision: Revision,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Value>,
+}
+
+impl History {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let on_terminal = output::is_terminal() && !self.remote.json;
+        let mut entries = Vec::new();
+        for revision in revisions(&client, &self.key).await? {
+            let value = if revision.op == RevisionOp::Put && (self.values || on_terminal) {
+                Some(client.get_revision(&self.key, revision.uuid).await?.value)
+            } else {
+                None
+            };
+            entries.push(Entry { revision, value });
+        }
+        match (self.remote.json, on_terminal) {
+            (true, _) => entries.iter().try_for_each(output::json),
+            (false, true) => print_on_terminal(entries),
+            (false, false) => print_all_columns(entries, self.values),
+        }
+    }
+}
+
+fn print_on_terminal(entries: Vec<Entry>) -> CommandResult {
+    let mut table = Table::new(["VERSION", "WRITTEN", "", "VALUE"]);
+    for Entry { revision, value } in entries {
+        let value = value.as_ref().map_or_else(|| "(deleted)".to_owned(), format::excerpt);
+        let note = match revision.superseded {
+            None | Some(Superseded::Older) => String::new(),
+            Some(conflict) => format!("  (replaced {})", superseded_by(conflict)),
+        };
+        table.row([
+            format::short_id(revision.uuid),
+            format::utc(revision.timestamp),
+            format::relative_time(revision.timestamp),
+            format!("{value}{note}"),
+        ]);
+    }
+    table.print()
+}
+
+fn print_all_columns(entries: Vec<Entry>, with_values: bool) -> CommandResult {
+    let last = if with_values { "VALUE" } else { "" };
+    let mut table = Table::new(["WRITTEN", "VERSION", "WHAT", "SIZE", "TYPE", "SUPERSEDED", last]);
+    for Entry { revision, value } in entries {
+        let none = || "-".to_owned();
+        let operation = match revision.op {
+            RevisionOp::Put => "put",
+            RevisionOp::Delete => "delete",
+        };
+        table.row([
+            format::utc(revision.timestamp),
+            revision.uuid.to_string(),
+            operation.to_owned(),
+            revision.size.map_or_else(none, |size| size.to_string()),
+            revision.content_type.unwrap_or_else(none),
+            revision.superseded.map_or("current", superseded_by).to_owned(),
+            value.as_ref().map(format::excerpt).unwrap_or_default(),
+        ]);
+    }
+    table.print()
+}
+
+const fn superseded_by(superseded: Superseded) -> &'static str {
+    match superseded {
+        Superseded::Older => "by a later one",
+        Superseded::YoungerOrigin => "by one with the same timestamp, of an older node",
+        Superseded::Uuid => "by one with the same timestamp and a greater uuid",
+    }
+}
+
+impl Restore {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let version = version_or_previous(self.version.as_ref(), &client, &self.key).await?;
+        let written = client.restore(&self.key, version).await?;
+        let (key, version) = (&self.key, format::short_id(version));
+        put::print_written(
+            &written,
+            &self.remote,
+            format_args!("restored {key} to version {version}"),
+        )
+    }
+}
+
+/// The versions of a key that the node has, newest first.
+pub async fn revisions(client: &Client, key: &str) -> Result<Vec<Revision>, ClientError> {
+    let pages = stream::try_unfold(Some(PageOptions::default()), async |page| {
+        let Some(page) = page else { return Ok(None) };
+        let Page { items, next } = client.history(key, &page).await?;
+        let next_page = next.map(|next| PageOptions { after: Some(next), ..page });
+        Ok(Some((items, next_page)))
+    });
+    pages.try_concat().await
+}
+
+/// The newest version with a value before the current version.
+pub(crate) async fn previous(client: &Client, key: &str) -> Result<Uuid, Failure> {
+    let revisions = revisions(client, key).await?;
+    let is_value = |revision: &&Revision| !revision.current && revision.op == RevisionOp::Put;
+    let previous = revisions.iter().find(is_value).map(|revision| revision.uuid);
+    previous.ok_or_else(|| Failure::new(format!("the node has no earlier value of {key}")))
+}
+
+async fn version_or_previous(
+    version: Option<&IdPrefix>,
+    client: &Client,
+    key: &str,
+) -> Result<Uuid, Failure> {
+    match version {
+        Some(version) => version.version(client, key).await,
+        None => previous(client, key).await,
+    }
+}
+
+impl Diff {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let key = &self.key;
+        let current = client.get(key).await?;
+        let (before, after) = if let Some(other) = &self.other {
+            (DiffSide::new(key, &current)?, DiffSide::new(other, &client.get(other).await?)?)
+        } else {
+            let version = version_or_previous(self.revision.as_ref(), &client, key).await?;
+            let old = client.get_revision(key, version).await?;
+            (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
+        };
+        if self.remote.json {
+            return output::json(&serde_json::json!({ "equal": before.text == after.text }));
+        }
+        let diff = TextDiff::from_lines(&before.text, &after.text);
+        let diff = diff.unified_diff().header(&before.name, &after.name).to_string();
+        let diff = if output::is_terminal() { escaped_lines(&diff).to_string() } else { diff };
+        output::bytes(diff.as_bytes())
+    }
+}
+
+struct DiffSide {
+    name: String,
+    text: String,
+}
+
+impl DiffSide {
+    fn new(name: &str, stored: &Stored) -> Result<Self, Failure> {
+        let text = match &stored.value {
+            Value::Json(json) => kvs_types::json::pretty(json.get()) + "\n",
+            Value::Bytes { data, .. } => {
+                let text = format::readable(data).ok_or_else(|| {
+                    Failure::new(format!("{name} is not text: {}", format::excerpt(&stored.value)))
+                })?;
+                text.to_owned()
+            }
+        };
+        Ok(Self { name: name.to_owned(), text })
+    }
+
+    fn version(key: &str, stored: &Stored) -> Result<Self, Failure> {
+        Self::new(&format!("{key} {}", format::short_id(stored.uuid)), stored)
+    }
+}

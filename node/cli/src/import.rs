@@ -1,0 +1,248 @@
+//! `kvs import`.
+
+mod journal;
+mod sender;
+mod source;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use kvs_client::Client;
+use kvs_formats::import::{Expiry, Format, Keys, Options, Rename, Step};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped;
+use serde::Serialize;
+
+use self::journal::Journal;
+use self::sender::{Mode, Sender};
+use self::source::{Reading, Source};
+use crate::failure::FAILED;
+use crate::format::{self, counted};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output};
+
+/// Import keys from a file or folder.
+///
+/// Recognises exports of kvs, Consul, etcd, Redis and CouchDB; JSON, YAML and TOML; ConfigMaps and Secrets; .env and
+/// .properties files; CSV; and folders, in which each file is a value. Files are UTF-8 or UTF-16, plain or compressed
+/// with gzip.
+///
+/// Text that is JSON, such as 5432 or 1.10, is stored as JSON with the same digits; other text stays text. Slashes
+/// separate segments of keys, and empty segments are left out: /app//db is app/db.
+///
+/// Invalid entries are reported and skipped; the exit code is then 1. Keys that already have the same value are not
+/// written again. An interrupted import can be repeated: it keeps what others have changed or deleted since it began.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Records of kvs, one a line, indented or in an array, are objects with these fields:
+  key           the key
+  data          the value, if it is JSON
+  content_type  the type of any other value, such as text/plain, together with one of:
+    text          the value as text
+    data_base64   the value as bytes in base64
+  ttl           time to live, such as 15m (optional)
+  expires       instead of ttl: Unix milliseconds, or a time such as 2030-12-31T18:00:00Z (optional)
+  uuid, timestamp  of an exported version. An import writes new ones, and keeps only the flags of Consul's clients
+
+Examples:
+  kvs import all.ndjson
+  consul kv export | kvs import - --under consul
+  kvs import values.yaml --under app/config --split --dry-run
+  kvs import products.csv --under products --key sku")]
+pub struct Import {
+    /// File or folder to read, or - for standard input [default: -]
+    file: Option<PathBuf>,
+
+    /// Key to write to: a document becomes its value, and all other keys are written below it
+    #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
+    under: String,
+
+    /// Format of the file, if it is not recognised
+    #[arg(long, value_name = "FORMAT", value_parser = format_parser())]
+    from: Option<Format>,
+
+    /// Write each member of a JSON, YAML or TOML document to a key of its own. Lists stay whole
+    #[arg(long)]
+    split: bool,
+
+    /// Column of a CSV file with the keys [default: key, id or name]
+    #[arg(long, value_name = "COLUMN")]
+    key: Option<String>,
+
+    /// Replace a segment in all keys, or with slashes the first segments, such as _internal=internal or /old/app=app. An
+    /// empty NEW removes it
+    #[arg(long, value_name = "OLD=NEW")]
+    rename: Vec<Rename>,
+
+    /// Print what would change, and write nothing
+    #[arg(long, short = 'n')]
+    dry_run: bool,
+
+    /// Also overwrite what others have changed since an interrupted import began
+    #[arg(long)]
+    overwrite: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+fn format_parser() -> impl TypedValueParser<Value = Format> {
+    let names = PossibleValuesParser::new(Format::ALL.map(Format::name));
+    names.try_map(|name| Format::named(&name).ok_or("unknown format"))
+}
+
+/// The numbers of records by result.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+struct Counts {
+    written: u64,
+    /// The key already had this value.
+    unchanged: u64,
+    /// The expiry was in the past.
+    expired: u64,
+    failed: u64,
+    /// Others had changed or deleted the key since the import began.
+    kept: u64,
+    /// Written in place of an earlier record of the same key, and counted in `written` too.
+    #[serde(skip_serializing_if = "is_zero")]
+    repeated: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
+impl Counts {
+    const fn total(&self) -> u64 {
+        self.written + self.unchanged + self.expired + self.failed + self.kept
+    }
+
+    /// Prints what the names of the counts do not say.
+    fn explain(&self) {
+        if self.repeated > 0 {
+            let records = counted(self.repeated, "record");
+            output::notice(format_args!("{records} replaced an earlier one with the same key"));
+        }
+        if self.kept > 0 {
+            let keys = counted(self.kept, "key");
+            output::notice(format_args!(
+                "kept {keys} as others changed or deleted them since this import began; --overwrite \
+                 writes them too"
+            ));
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Summary {
+    #[serde(flatten)]
+    counts: Counts,
+    /// The numbers of entries that have no meaning here, by kind.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    left_out: BTreeMap<&'static str, u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dry_run: bool,
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Counts { written, unchanged, expired, failed, kept, .. } = &self.counts;
+        let verb = if self.dry_run { "to write" } else { "written" };
+        write!(f, "{}: {written} {verb}", counted(self.counts.total(), "key"))?;
+        let others =
+            [(unchanged, "unchanged"), (kept, "kept"), (expired, "expired"), (failed, "failed")];
+        for (count, label) in others {
+            if *count > 0 {
+                write!(f, ", {count} {label}")?;
+            }
+        }
+        let mut separator = "; left out:";
+        for (kind, count) in &self.left_out {
+            write!(f, "{separator} {}", counted(count, kind))?;
+            separator = ",";
+        }
+        Ok(())
+    }
+}
+
+impl Import {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let Self { file, under, from, split, key, rename, dry_run, overwrite, remote } = self;
+        let client = remote.client(environment)?;
+        let path = file.as_deref().and_then(|file| file.canonicalize().ok()).unwrap_or_default();
+        let identity = format!("{}\n{under}\n{}", cluster(&client).await, path.display());
+
+        let keys = Keys { under, renames: rename };
+        keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
+        let reading = Reading { format: from, options: Options { split, key_column: key }, keys };
+        let mut source = Source::open(file.as_deref(), reading)?;
+        let mode = Mode { dry_run, overwrite, prints_changes: dry_run && !remote.json };
+        let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
+        let mut sender = Sender::new(client, journal, mode);
+        let result = import(&mut source, &mut sender).await;
+        source.finish();
+        let mut left_out = result?;
+        if sender.lost_flags > 0 {
+            left_out.insert("flag", sender.lost_flags);
+        }
+        let counts = sender.finish()?;
+        counts.explain();
+        let summary = Summary { counts, left_out, dry_run };
+        if remote.json { output::json(&summary) } else { output::line(summary) }?;
+        if counts.failed == 0 { Ok(()) } else { Err(Failure::Printed { code: FAILED }) }
+    }
+}
+
+/// The id of the cluster, which is the same through each of its nodes. Callers who may not read it get the address.
+async fn cluster(client: &Client) -> String {
+    let can_read = client.health().await.is_ok_and(|health| health.node_id.is_some());
+    let status = if can_read { client.cluster().await.ok() } else { None };
+    status.map_or_else(|| client.base_url().to_string(), |status| status.cluster.to_string())
+}
+
+/// Returns the numbers of entries that were left out, by kind.
+async fn import(
+    source: &mut Source,
+    sender: &mut Sender,
+) -> Result<BTreeMap<&'static str, u64>, Failure> {
+    let (mut left_out, mut warned_of_seconds) = (BTreeMap::new(), false);
+    loop {
+        match source.next() {
+            Ok(None) => break,
+            Ok(Some(Step::Write { line, record, length })) => {
+                if let Expiry::At { millis, from_seconds: true } = record.expiry
+                    && !std::mem::replace(&mut warned_of_seconds, true)
+                {
+                    let time = format::utc(millis);
+                    let reading = format!("`expires` is taken as seconds, until {time}");
+                    source.report(&format!("line {line}: {reading}"));
+                }
+                sender.add(line, record, length).await?;
+            }
+            Ok(Some(Step::LeftOut { name, kind })) => {
+                let count = left_out.entry(kind).or_insert(0_u64);
+                *count += 1;
+                if *count == 1 {
+                    source.report(&format!("left out: {} ({kind})", escaped(&name)));
+                }
+            }
+            Ok(Some(Step::Invalid(message))) => {
+                source.report(&message);
+                sender.counts.failed += 1;
+            }
+            Err(message) => {
+                source.report(&message);
+                sender.counts.failed += 1;
+                break;
+            }
+        }
+        source.show_progress(&sender.counts);
+        source.print(sender)?;
+    }
+    sender.flush().await?;
+    source.print(sender)?;
+    Ok(left_out)
+}

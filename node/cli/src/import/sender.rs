@@ -1,0 +1,361 @@
+//! Sends records in batches. Records that would change nothing are not written.
+
+use std::collections::{HashSet, VecDeque};
+
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use kvs_client::{
+    Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition,
+    JSON_CONTENT_TYPE, PutOptions, Value,
+};
+use kvs_formats::import::{Expiry, Record, place};
+use kvs_system::text::escaped;
+use kvs_system::time::{Clock as _, SystemClock};
+use kvs_types::{Key, VersionId, flags};
+use uuid::Uuid;
+
+use super::Counts;
+use super::journal::Journal;
+use crate::failure::with_cause;
+use crate::format::{MIN_TTL, excerpt};
+use crate::{CommandResult, Failure};
+
+/// Limits of a batch, below the default limits of a node.
+const BATCH_KEYS: usize = 500;
+const BATCH_BYTES: usize = 4 << 20;
+/// Values with flags that are written at the same time.
+const CONCURRENT_WRITES: usize = 32;
+
+#[derive(Debug)]
+struct QueuedRecord {
+    /// Where the record begins in the file.
+    line: u64,
+    record: Record,
+}
+
+#[derive(Debug)]
+pub(super) struct Sender {
+    pub(super) counts: Counts,
+    /// Flags that the node did not take.
+    pub(super) lost_flags: u64,
+    client: Client,
+    queue: Vec<QueuedRecord>,
+    queued_keys: HashSet<String>,
+    queued_bytes: usize,
+    /// Messages about records that failed, until they are printed.
+    pub(super) errors: Vec<String>,
+    /// What would change, until it is printed.
+    pub(super) changes: Vec<String>,
+    journal: Journal,
+    mode: Mode,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Mode {
+    /// Reads and compares, and writes nothing.
+    pub(super) dry_run: bool,
+    /// Replaces what others have changed, too.
+    pub(super) overwrite: bool,
+    pub(super) prints_changes: bool,
+}
+
+impl Sender {
+    pub(super) fn new(client: Client, journal: Journal, mode: Mode) -> Self {
+        Self {
+            counts: Counts::default(),
+            lost_flags: 0,
+            client,
+            queue: Vec::new(),
+            queued_keys: HashSet::new(),
+            queued_bytes: 0,
+            errors: Vec::new(),
+            changes: Vec::new(),
+            journal,
+            mode,
+        }
+    }
+
+    /// Queues a record, and first sends the queue if it is full or has a record of the same key. Later records of a key
+    /// overwrite earlier ones, so both cannot be in one batch.
+    pub(super) async fn add(&mut self, line: u64, record: Record, bytes: usize) -> CommandResult {
+        let is_full = self.queue.len() >= BATCH_KEYS || self.queued_bytes + bytes > BATCH_BYTES;
+        if is_full || self.queued_keys.contains(&record.key) {
+            self.flush().await?;
+        }
+        self.queued_bytes += bytes;
+        self.queued_keys.insert(record.key.clone());
+        self.queue.push(QueuedRecord { line, record });
+        Ok(())
+    }
+
+    /// Sends the queue. If the node refuses a batch as too large, sends its halves.
+    pub(super) async fn flush(&mut self) -> CommandResult {
+        self.queued_keys.clear();
+        self.queued_bytes = 0;
+        let mut batches = VecDeque::from([std::mem::take(&mut self.queue)]);
+        while let Some(mut batch) = batches.pop_front() {
+            match self.send(&batch).await {
+                Ok(()) => {}
+                Err(error) if is_too_large(&error) && batch.len() > 1 => {
+                    let second = batch.split_off(batch.len() / 2);
+                    batches.push_front(second);
+                    batches.push_front(batch);
+                }
+                Err(error) if is_too_large(&error) => {
+                    for queued in &batch {
+                        self.add_error(queued, &error.to_string());
+                    }
+                }
+                Err(error) => return Err(interrupted(&batch, &error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the current values, and writes the records that differ from them.
+    async fn send(&mut self, batch: &[QueuedRecord]) -> Result<(), ClientError> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let mut counts = self.counts;
+        let reads = batch.iter().map(|queued| BatchItem::get(&queued.record.key)).collect();
+        let current = self.client.batch(reads).await?;
+        let authors = self.authors(&current);
+        let (mut writes, mut written) = (Vec::new(), Vec::new());
+        for ((queued, current), author) in batch.iter().zip(&current).zip(authors) {
+            match change(&queued.record, current, self.mode.overwrite) {
+                Change::None => counts.unchanged += 1,
+                Change::Expired => counts.expired += 1,
+                Change::Write(_) if author == Author::Other => counts.kept += 1,
+                Change::Write(write) => {
+                    let is_repeated =
+                        author == Author::Import && !is_stored(&queued.record, current);
+                    counts.repeated += u64::from(is_repeated);
+                    writes.push(write);
+                    written.push((queued, current));
+                }
+            }
+        }
+        if self.mode.dry_run {
+            counts.written += written.len() as u64;
+            if self.mode.prints_changes {
+                let changes = written.iter().map(|(queued, current)| describe(queued, current));
+                self.changes.extend(changes);
+            }
+            self.counts = counts;
+            return Ok(());
+        }
+        let outcomes = if writes.is_empty() { Vec::new() } else { self.write(writes).await? };
+        self.counts = counts;
+        for ((queued, _), outcome) in written.into_iter().zip(outcomes) {
+            match outcome {
+                // Another client changed the key after it was read.
+                BatchOutcome::Failed { problem } if problem.status == 412 => self.counts.kept += 1,
+                BatchOutcome::Failed { problem } => self.add_error(queued, &problem.to_string()),
+                _ => self.counts.written += 1,
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes in the journal what is written. If that fails, the import goes on: only a repetition could then take its own
+    /// versions for those of others, and keep them.
+    async fn write(&mut self, writes: Vec<Write>) -> Result<Vec<BatchOutcome>, ClientError> {
+        if self.journal.started().is_none() {
+            let _ = self.journal.prepare(SystemClock.now().0);
+        }
+        let outcomes = self.write_all(writes).await?;
+        let written = outcomes.iter().filter_map(|outcome| match outcome {
+            BatchOutcome::Written(written) => Some((written.uuid, written.timestamp)),
+            _ => None,
+        });
+        let written: Vec<_> = written.collect();
+        if !written.is_empty() {
+            let _ = self.journal.add(&written);
+        }
+        Ok(outcomes)
+    }
+
+    /// Writes in one batch, except for values with flags, which a batch cannot have.
+    async fn write_all(&mut self, writes: Vec<Write>) -> Result<Vec<BatchOutcome>, ClientError> {
+        let has_flags: Vec<_> = writes.iter().map(Write::has_flags).collect();
+        let (flagged, others): (Vec<_>, Vec<_>) = writes.into_iter().partition(Write::has_flags);
+        let items: Vec<_> = others.into_iter().map(Write::into_item).collect();
+        let others = if items.is_empty() { Vec::new() } else { self.client.batch(items).await? };
+        let client = &self.client;
+        let flagged = stream::iter(flagged).map(|write| write.put(client));
+        let flagged: Vec<_> = flagged.buffered(CONCURRENT_WRITES).try_collect().await?;
+        self.lost_flags += flagged.iter().filter(|(_, keeps_flags)| !keeps_flags).count() as u64;
+        let mut flagged = flagged.into_iter().map(|(outcome, _)| outcome);
+        let mut others = others.into_iter().map(|result| result.outcome);
+        let next = |has_flags| if has_flags { flagged.next() } else { others.next() };
+        Ok(has_flags.into_iter().filter_map(next).collect())
+    }
+
+    /// Who wrote or deleted each key last.
+    fn authors(&self, current: &[BatchResult]) -> Vec<Author> {
+        let Some(started) = self.journal.started().filter(|_| !self.mode.overwrite) else {
+            return vec![Author::Earlier; current.len()];
+        };
+        let newer = |result: &BatchResult| match &result.outcome {
+            BatchOutcome::Read(stored) if stored.timestamp >= started => Some(stored.uuid),
+            _ => None,
+        };
+        let own = self.journal.own(&current.iter().filter_map(newer).collect()).unwrap_or_default();
+        let author = |result: &BatchResult| match (&result.outcome, newer(result)) {
+            (_, Some(version)) if own.contains(&version) => Author::Import,
+            (_, Some(_)) => Author::Other,
+            (BatchOutcome::Failed { problem }, _)
+                if problem.absence == Some(Absence::Deleted) && problem.since >= Some(started) =>
+            {
+                Author::Other
+            }
+            _ => Author::Earlier,
+        };
+        current.iter().map(author).collect()
+    }
+
+    /// Ends a complete import.
+    pub(super) fn finish(self) -> Result<Counts, Failure> {
+        if !self.mode.dry_run {
+            self.journal.finish()?;
+        }
+        Ok(self.counts)
+    }
+
+    fn add_error(&mut self, queued: &QueuedRecord, reason: &str) {
+        let QueuedRecord { line, record } = queued;
+        self.errors.push(format!("{}: {reason}", place(*line, &record.key)));
+        self.counts.failed += 1;
+    }
+}
+
+/// Who wrote or deleted a key last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Author {
+    /// Anyone, before the import began.
+    Earlier,
+    Import,
+    /// Another client, since the import began.
+    Other,
+}
+
+/// A line about what an import would change.
+fn describe(queued: &QueuedRecord, current: &BatchResult) -> String {
+    let (key, new) = (escaped(&queued.record.key), excerpt(&queued.record.value));
+    match &current.outcome {
+        BatchOutcome::Read(stored)
+            if has_content_of(&stored.value, &queued.record.value)
+                && !is_stored(&queued.record, current) =>
+        {
+            let (old, new) = (flags(stored.uuid), queued.record.flags.unwrap_or_default());
+            format!("{key}: flags {old} -> {new}")
+        }
+        BatchOutcome::Read(stored) => format!("{key}: {} -> {new}", excerpt(&stored.value)),
+        _ => format!("{key}: new, {new}"),
+    }
+}
+
+/// Whether the node refused a whole batch because of its size or number of items.
+fn is_too_large(error: &ClientError) -> bool {
+    matches!(error.status(), Some(413 | 422))
+}
+
+/// A value to write.
+struct Write {
+    key: String,
+    value: Value,
+    options: PutOptions,
+    flags: u64,
+}
+
+impl Write {
+    /// Invalid keys are reported in the results of a batch.
+    fn has_flags(&self) -> bool {
+        self.flags != 0 && Key::client(&self.key).is_ok()
+    }
+
+    fn into_item(self) -> BatchItem {
+        let Self { key, value, options: PutOptions { ttl, condition }, .. } = self;
+        let (if_match, if_none_match) = match condition {
+            Condition::Matches(version) => (Some(format!("\"{version}\"")), None),
+            Condition::Exists => (Some("*".to_owned()), None),
+            Condition::Absent => (None, Some("*".to_owned())),
+            Condition::Always => (None, None),
+        };
+        BatchItem::Put { key, value, ttl, if_match, if_none_match }
+    }
+
+    /// Writes the value with its flags. Returns whether the node took them: earlier releases refuse them with 400.
+    async fn put(self, client: &Client) -> Result<(BatchOutcome, bool), ClientError> {
+        let Self { key, value, options, flags } = self;
+        let written = client.put_with_flags(&key, value.clone(), &options, flags).await;
+        let is_refused = written.as_ref().is_err_and(|error| error.status() == Some(400));
+        let written =
+            if is_refused { client.put_with(&key, value, &options).await } else { written };
+        match written {
+            Ok(written) => Ok((BatchOutcome::Written(written), !is_refused)),
+            // Errors of this key alone, as in the results of a batch.
+            Err(ClientError::Problem(problem))
+                if matches!(problem.status, 400 | 403 | 404 | 409 | 412 | 413 | 422) =>
+            {
+                Ok((BatchOutcome::Failed { problem: *problem }, true))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Compares a value that was read. JSON comes without the white space around it.
+fn has_content_of(stored: &Value, value: &Value) -> bool {
+    let is_json = matches!(stored, Value::Json(_)) && value.content_type() == JSON_CONTENT_TYPE;
+    stored == value || is_json && stored.as_bytes() == value.as_bytes().trim_ascii()
+}
+
+/// The flags of a version for clients of Consul.
+fn flags(version: Uuid) -> u64 {
+    flags::flags(VersionId::new(version))
+}
+
+enum Change {
+    Write(Write),
+    None,
+    Expired,
+}
+
+/// Whether the key has this value already, with the same flags if the file has them.
+fn is_stored(record: &Record, current: &BatchResult) -> bool {
+    let BatchOutcome::Read(stored) = &current.outcome else { return false };
+    has_content_of(&stored.value, &record.value)
+        && record.flags.is_none_or(|wanted| wanted == flags(stored.uuid))
+}
+
+fn change(record: &Record, current: &BatchResult, overwrite: bool) -> Change {
+    let ttl = match record.expiry {
+        Expiry::Never if is_stored(record, current) => return Change::None,
+        Expiry::Never => None,
+        Expiry::After(duration) => Some(duration.to_string()),
+        Expiry::At { millis, .. } => match millis.saturating_sub(SystemClock.now().0) {
+            ..MIN_TTL => return Change::Expired,
+            remaining => Some(format!("{remaining}ms")),
+        },
+    };
+    let (key, value) = (record.key.clone(), record.value.clone());
+    // The version that was read is replaced, and no other.
+    let condition = match &current.outcome {
+        _ if overwrite => Condition::Always,
+        BatchOutcome::Read(stored) => Condition::Matches(stored.uuid),
+        BatchOutcome::Failed { problem } if problem.absence.is_some() => Condition::Absent,
+        _ => Condition::Always,
+    };
+    let (options, flags) = (PutOptions { ttl, condition }, record.flags.unwrap_or_default());
+    Change::Write(Write { key, value, options, flags })
+}
+
+fn interrupted(batch: &[QueuedRecord], error: &ClientError) -> Failure {
+    let line = |queued: Option<&QueuedRecord>| queued.map_or(0, |queued| queued.line);
+    let (first, last) = (line(batch.first()), line(batch.last()));
+    Failure::new(format!(
+        "the import stopped between lines {first} and {last}: {}; run it again to continue",
+        with_cause(error)
+    ))
+}

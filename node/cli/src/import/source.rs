@@ -1,0 +1,160 @@
+//! Opens what is imported: a file, a folder or standard input.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use indicatif::ProgressBar;
+use kvs_formats::export::OWN_VALUE;
+use kvs_formats::import::{
+    self, Content, Entries, Entry, Format, Found, Interrupted, Keys, Options, Step,
+};
+use kvs_system::text::TextReader;
+
+use super::Counts;
+use super::sender::Sender;
+use crate::{CommandResult, Failure, output, terminal};
+
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// How a source is read.
+pub(super) struct Reading {
+    pub(super) format: Option<Format>,
+    pub(super) options: Options,
+    pub(super) keys: Keys,
+}
+
+/// A file, a folder or standard input, with a progress bar.
+pub(super) struct Source {
+    steps: Box<dyn Iterator<Item = Result<Step, Interrupted>>>,
+    name: String,
+    progress: ProgressBar,
+    has_size: bool,
+}
+
+impl Source {
+    pub(super) fn open(path: Option<&Path>, reading: Reading) -> Result<Self, Failure> {
+        let Some(path) = path.filter(|path| *path != Path::new("-")) else {
+            return Self::new(io::stdin().lock(), "standard input", None, reading);
+        };
+        let name = path.display().to_string();
+        if path.is_dir() {
+            let entries = files(path).map_err(|error| unreadable(&name, &error))?;
+            let steps = Box::new(import::steps(entries, reading.keys));
+            return Ok(Self { steps, name, progress: terminal::key_counter(), has_size: false });
+        }
+        let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
+        let size = file.metadata().ok().map(|metadata| metadata.len());
+        Self::new(file, &name, size.filter(|size| *size > 0), reading)
+    }
+
+    fn new(
+        bytes: impl Read + 'static,
+        name: &str,
+        size: Option<u64>,
+        reading: Reading,
+    ) -> Result<Self, Failure> {
+        let progress = size.map_or_else(terminal::key_counter, terminal::file_progress);
+        let text = match size {
+            Some(_) => TextReader::new(progress.wrap_read(bytes)),
+            None => TextReader::new(bytes),
+        };
+        let mut text = text.map_err(|error| unreadable(name, &error))?;
+        let Reading { format, options, keys } = reading;
+        let format = match format {
+            Some(format) => format,
+            None => Format::recognise(name, &mut text).ok_or_else(|| unknown_format(name))?,
+        };
+        let steps = import::read(format, text, &options, keys);
+        Ok(Self { steps, name: name.to_owned(), progress, has_size: size.is_some() })
+    }
+
+    /// The next step, or a message about why the rest cannot be read.
+    pub(super) fn next(&mut self) -> Result<Option<Step>, String> {
+        self.steps.next().transpose().map_err(|Interrupted { line, error }| {
+            let from = if line > 1 { format!(" from line {line} on") } else { String::new() };
+            format!("cannot read {}{from}: {error}", self.name)
+        })
+    }
+
+    pub(super) fn show_progress(&self, counts: &Counts) {
+        if self.has_size {
+            self.progress.set_message(counts.total().to_string());
+        } else {
+            self.progress.set_position(counts.total());
+        }
+    }
+
+    pub(super) fn report(&self, message: &str) {
+        self.progress.suspend(|| output::notice(message));
+    }
+
+    /// Prints what the sender has to say since the last call.
+    pub(super) fn print(&self, sender: &mut Sender) -> CommandResult {
+        sender.errors.drain(..).for_each(|error| self.report(&error));
+        let changes = std::mem::take(&mut sender.changes);
+        self.progress.suspend(|| changes.iter().try_for_each(output::line))
+    }
+
+    pub(super) fn finish(&self) {
+        self.progress.finish_and_clear();
+    }
+}
+
+fn unknown_format(name: &str) -> Failure {
+    let formats = Format::ALL.map(Format::name).join(", ");
+    Failure::usage(format!(
+        "the format of {name} is not recognised; name it with --from, which takes {formats}"
+    ))
+}
+
+fn unreadable(name: &str, error: &io::Error) -> Failure {
+    Failure::new(format!("cannot read {name}: {error}"))
+}
+
+/// Reads each file when it is needed.
+fn files(folder: &Path) -> io::Result<Entries<'static>> {
+    let mut files = Vec::new();
+    list(folder, "", &mut files)?;
+    Ok(Box::new(files.into_iter().map(|(name, kind, path)| {
+        if let Some(kind) = kind {
+            return Ok(Found::LeftOut { name, kind });
+        }
+        let bytes = fs::read(&path).map_err(|error| {
+            let reason = format!("{}: {error}", path.display());
+            Interrupted { line: 0, error: io::Error::new(error.kind(), reason) }
+        })?;
+        let text = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&bytes);
+        let own =
+            name.strip_suffix(OWN_VALUE).filter(|above| above.is_empty() || above.ends_with('/'));
+        let name = own.unwrap_or(&name).to_owned();
+        Ok(Found::Entry(Entry::new(0, name, Content::untyped(text))))
+    })))
+}
+
+/// The name of a file, why it is left out, and its path.
+type Listed = (String, Option<&'static str>, PathBuf);
+
+fn list(folder: &Path, above: &str, files: &mut Vec<Listed>) -> io::Result<()> {
+    let mut entries = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        let path = entry.path();
+        let name = format!("{above}{}", entry.file_name().to_string_lossy());
+        // A mounted ConfigMap has its files in a hidden folder, and links to them.
+        let target = fs::metadata(&path);
+        let is_file = target.as_ref().is_ok_and(fs::Metadata::is_file);
+        let kind = if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            Some("hidden file")
+        } else if entry.file_type()?.is_dir() {
+            list(&path, &format!("{name}/"), files)?;
+            continue;
+        } else if !is_file {
+            Some("special file")
+        } else {
+            None
+        };
+        files.push((name, kind, path));
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! The commands of `kvs` that need no store: they call a running node, or start and stop its process.
+//!
+//! `node/src/program.rs` lists all commands, and has those that run a node or open its files.
+
+pub mod failure;
+pub mod format;
+mod id_prefix;
+pub mod local_nodes;
+pub mod output;
+pub mod remote;
+pub mod session;
+pub mod terminal;
+
+pub mod background;
+pub mod config;
+pub mod status;
+pub mod systemd;
+
+pub mod copy;
+pub mod delete;
+pub mod edit;
+pub mod get;
+pub mod history;
+pub mod list;
+pub mod metadata;
+pub mod put;
+pub mod watch;
+
+pub mod export;
+pub mod import;
+
+pub mod env;
+mod follow;
+mod process;
+pub mod render;
+
+pub mod accounts;
+pub mod token;
+pub mod ui;
+
+pub mod bench;
+pub mod cluster;
+pub mod conflicts;
+pub mod member;
+
+pub use self::failure::Failure;
+
+pub type CommandResult = Result<(), Failure>;
+
+/// Runs a command that waits for the network, on this thread.
+pub fn block_on(command: impl Future<Output = CommandResult>) -> CommandResult {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(command)
+}

@@ -1,0 +1,189 @@
+//! Nodes that run on this machine, which client commands find without an address.
+
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE, Sources};
+use kvs_system::daemon::{InstanceLock, InstanceRecord, Registry, State};
+use kvs_system::data_dir::{SOCKET, is_in_use};
+use kvs_system::time::monotonic;
+
+use crate::Failure;
+use crate::background::{Target, registry};
+use crate::config::sources;
+use crate::format::shell_word;
+use crate::remote::DEFAULT_SERVER;
+
+/// How long a command waits for the admin socket of a node that is starting.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A running node that this user started, or whose configuration is in the current folder or that of the package.
+#[derive(Clone, Debug)]
+pub(crate) struct LocalNode {
+    /// The argument of `--local` that selects it.
+    pub(crate) name: String,
+    pub(crate) url: String,
+    pub(crate) data_dir: PathBuf,
+}
+
+impl LocalNode {
+    /// The admin socket, which grants all rights. `None` if this user cannot open it.
+    pub(crate) fn open_socket(&self) -> Option<PathBuf> {
+        let socket = self.data_dir.join(SOCKET);
+        UnixStream::connect(&socket).is_ok().then_some(socket)
+    }
+
+    /// The admin socket, as `--server` takes it.
+    pub(crate) fn socket(&self) -> String {
+        format!("unix:{}", self.data_dir.join(SOCKET).display())
+    }
+}
+
+/// The node that a command uses without `--server`, `--local` and `KVS_SERVER`.
+///
+/// `None` stands for [`DEFAULT_SERVER`], also if that is one of several nodes. A command then needs a token, so that
+/// it never has the rights of an owner on a node that the user did not choose.
+pub(crate) fn choose(environment: &Environment) -> Result<Option<LocalNode>, Failure> {
+    let mut nodes = choices(environment);
+    match nodes.as_slice() {
+        [] => Ok(with_config(Path::new(DEFAULT_FILE), environment.clone()).or_else(service)),
+        [_only] => Ok(nodes.pop()),
+        several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
+        several => {
+            Err(Failure::new(format!("several nodes run here; choose one: {}", options(several))))
+        }
+    }
+}
+
+/// The nodes that this user started and, if there are any, the service of the package too. Otherwise a node that root
+/// starts for a restore would silently get the commands that are meant for the service.
+pub(crate) fn choices(environment: &Environment) -> Vec<LocalNode> {
+    let mut nodes = running(environment);
+    if !nodes.is_empty()
+        && let Some(service) = service()
+        && nodes.iter().all(|node| node.data_dir != service.data_dir)
+    {
+        nodes.push(service);
+    }
+    nodes
+}
+
+/// The node of the package, if this user can open its socket.
+fn service() -> Option<LocalNode> {
+    with_config(Path::new(PACKAGED_FILE), Environment::default())
+}
+
+/// The options that select these nodes.
+pub(crate) fn options(nodes: &[LocalNode]) -> String {
+    let option = |node: &LocalNode| format!("--local {} ({})", shell_word(&node.name), node.url);
+    nodes.iter().map(option).collect::<Vec<_>>().join(" or ")
+}
+
+/// The option that selects the node of this process. Empty if no other node runs.
+pub fn own_option(environment: &Environment, lock: &InstanceLock, name: &str) -> String {
+    let others = running_except(environment, Some(&lock.pid_file()));
+    if others.is_empty() { String::new() } else { format!(" --local {}", shell_word(name)) }
+}
+
+/// The nodes that this user started, in the background and in the foreground.
+pub(crate) fn running(environment: &Environment) -> Vec<LocalNode> {
+    running_except(environment, None)
+}
+
+/// `own` is the pid file of this process, which would lose its lock by opening the file.
+fn running_except(environment: &Environment, own: Option<&Path>) -> Vec<LocalNode> {
+    let Some(home) = &environment.home else { return Vec::new() };
+    let background = ready_instances(&Registry::below(home), own);
+    let mut foreground = ready_instances(&Registry::foreground(home), own);
+    for (name, record) in &mut foreground {
+        *name = record.config.to_string_lossy().into_owned();
+    }
+    let nodes = background.into_iter().chain(foreground);
+    let node = |(name, InstanceRecord { url, data_dir, .. })| LocalNode { name, url, data_dir };
+    nodes.map(node).collect()
+}
+
+/// Instances whose files cannot be read count as stopped.
+fn ready_instances(registry: &Registry, own: Option<&Path>) -> Vec<(String, InstanceRecord)> {
+    let mut names = registry.names().unwrap_or_default();
+    names.retain(|name| own != Some(registry.pid_file(name).as_path()));
+    let ready = names.into_iter().filter_map(|name| match registry.state(&name) {
+        Ok(State::Running { record: Some(record), .. }) => Some((name.to_string(), record)),
+        _ => None,
+    });
+    ready.collect()
+}
+
+/// Waits for a node that is opening its store: the socket comes after that, and the port before.
+fn opens(mut connect: impl FnMut() -> bool, is_starting: impl Fn() -> bool) -> bool {
+    let deadline = monotonic() + START_TIMEOUT;
+    while !connect() {
+        if !is_starting() || monotonic() > deadline {
+            return false;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    true
+}
+
+/// The node with this configuration, if this user can open its socket. In a container or as a service, a node is not in
+/// the registry of this user.
+fn with_config(file: &Path, environment: Environment) -> Option<LocalNode> {
+    let file = config::existing(file)?;
+    let name = file.to_string_lossy().into_owned();
+    let sources = Sources { file: Some(file), environment, ..Sources::default() };
+    let settings = sources.load().ok()?.settings;
+    let socket = settings.data_dir.join(SOCKET);
+    let connect = || UnixStream::connect(&socket).is_ok();
+    if !opens(connect, || is_in_use(&settings.data_dir)) {
+        return None;
+    }
+    let url = format!("http://127.0.0.1:{}", settings.port);
+    Some(LocalNode { name, url, data_dir: settings.data_dir })
+}
+
+/// Whether the Debian package is installed, which runs a node as the service `kvs`.
+pub(crate) fn has_service() -> bool {
+    Path::new(PACKAGED_FILE).exists()
+}
+
+/// The port of that service. `None` if there is none, or if its configuration cannot be read.
+pub fn service_port() -> Option<u16> {
+    let file = config::existing(Path::new(PACKAGED_FILE))?;
+    let sources = Sources { file: Some(file), ..Sources::default() };
+    Some(sources.load().ok()?.settings.port)
+}
+
+/// The data directory of the running node with this name or configuration file, or the one that the file sets.
+pub fn data_dir(config: &Path, environment: &Environment) -> Result<PathBuf, Failure> {
+    let target = Target::new(Some(config))?;
+    if let Ok(State::Running { record: Some(record), .. }) = target.state(&registry(environment)?) {
+        return Ok(record.data_dir);
+    }
+    let file = config::existing(config).map(std::path::absolute).transpose()?;
+    let is_of_file = |node: &LocalNode| file.as_deref() == Some(Path::new(&node.name));
+    if let Some(node) = running(environment).into_iter().find(is_of_file) {
+        return Ok(node.data_dir);
+    }
+    let sources = sources(Some(config), environment.clone(), Vec::new())?;
+    Ok(sources.load()?.settings.data_dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_waits_for_the_socket_of_a_node_that_starts() {
+        let mut attempts = 0;
+        let third_time = || {
+            attempts += 1;
+            attempts == 3
+        };
+        assert!(opens(third_time, || true));
+        assert!(!opens(|| false, || false), "no node starts");
+    }
+}

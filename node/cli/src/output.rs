@@ -1,0 +1,107 @@
+//! Standard output: lines and tables for people, one JSON object a line for programs.
+
+use std::fmt;
+use std::io::{self, IsTerminal as _, Write as _};
+
+use kvs_system::text::escaped_lines;
+use serde::Serialize;
+
+use crate::CommandResult;
+
+/// Whether a person reads the output. Programs get the same format in every release.
+pub fn is_terminal() -> bool {
+    io::stdout().is_terminal()
+}
+
+pub fn line(text: impl fmt::Display) -> CommandResult {
+    Ok(writeln!(io::stdout().lock(), "{text}")?)
+}
+
+pub fn json(value: &impl Serialize) -> CommandResult {
+    let mut line = serde_json::to_vec(value)?;
+    line.push(b'\n');
+    bytes(&line)
+}
+
+pub fn bytes(bytes: &[u8]) -> CommandResult {
+    let mut out = io::stdout().lock();
+    out.write_all(bytes)?;
+    Ok(out.flush()?)
+}
+
+/// Prints a message to standard error, if that is open.
+pub(crate) fn notice(text: impl fmt::Display) {
+    let _ = writeln!(io::stderr().lock(), "kvs: {}", escaped_lines(&text.to_string()));
+}
+
+/// Rows of text in aligned columns.
+#[derive(Debug)]
+pub struct Table {
+    /// The rows to print next.
+    rows: Vec<Vec<String>>,
+    /// The widths of the columns in the rows that were printed.
+    widths: Vec<usize>,
+}
+
+impl Table {
+    pub fn new<const N: usize>(heading: [&str; N]) -> Self {
+        Self { rows: vec![heading.map(str::to_owned).to_vec()], widths: vec![0; N] }
+    }
+
+    pub fn row<const N: usize>(&mut self, cells: [String; N]) {
+        self.rows.push(cells.into_iter().collect());
+    }
+
+    pub fn print(&self) -> CommandResult {
+        line(self.to_string().trim_end())
+    }
+
+    /// Prints and drops the rows so far, so that a long table needs the memory of one page. Columns never become
+    /// narrower.
+    pub fn print_page(&mut self) -> CommandResult {
+        self.take_page().map_or(Ok(()), |page| line(page.trim_end()))
+    }
+
+    fn take_page(&mut self) -> Option<String> {
+        let page = (!self.rows.is_empty()).then(|| self.to_string());
+        self.widths = self.widths();
+        self.rows.clear();
+        page
+    }
+
+    fn widths(&self) -> Vec<usize> {
+        let mut widths = self.widths.clone();
+        for row in &self.rows {
+            for (width, cell) in widths.iter_mut().zip(row) {
+                *width = cell.chars().count().max(*width);
+            }
+        }
+        widths
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let widths = self.widths();
+        for row in &self.rows {
+            let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+            writeln!(f, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_that_is_printed_page_by_page_keeps_its_columns_and_no_rows() {
+        let mut table = Table::new(["A", "B"]);
+        table.row(["long".to_owned(), "x".to_owned()]);
+        assert_eq!(table.take_page().as_deref(), Some("A     B\nlong  x\n"));
+        assert_eq!(table.take_page(), None);
+        table.row(["y".to_owned(), "z".to_owned()]);
+        assert_eq!(table.take_page().as_deref(), Some("y     z\n"));
+    }
+}

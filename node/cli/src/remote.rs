@@ -1,0 +1,359 @@
+//! The options of client commands that select a node, and the connection to it.
+
+use std::borrow::Cow;
+use std::net::{Ipv6Addr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use http::HeaderValue;
+use kvs_client::{Client, http_client};
+use kvs_system::config::Environment;
+use kvs_system::data_dir::SOCKET;
+
+use crate::failure::{Failure, with_cause};
+use crate::local_nodes::{self, LocalNode};
+use crate::session;
+
+pub(crate) const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
+/// The port of an address that has neither scheme nor port.
+const DEFAULT_PORT: u16 = 8080;
+/// The prefix of the path of an admin socket.
+const UNIX: &str = "unix:";
+/// Requests to an admin socket need a host, which is ignored.
+const SOCKET_URL: &str = "http://localhost";
+
+/// As in `kvs_client`, whose own HTTP client has no setting for proxies.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long to wait for one of several nodes before the next one is tried.
+const REACH_TIMEOUT: Duration = Duration::from_secs(1);
+
+const SERVER_HELP: &str = "Address of the node, such as db1:8080 or https://db1, or unix:PATH for its \
+                           admin.sock; of several, separated by commas, the first that can be reached \
+                           [env: KVS_SERVER] [default: the node that runs on this machine, else \
+                           http://127.0.0.1:8080]";
+const CA_HELP: &str = "File with CA certificates in PEM that the node's certificate is verified \
+                       with, instead of the system's [env: KVS_CA]";
+const CERT_HELP: &str =
+    "File with a client certificate and its key in PEM, to authenticate with [env: KVS_CERT]";
+const TOKEN_HELP: &str = "Token to authenticate with [env: KVS_TOKEN] [default: none, which your own \
+                          node on this machine accepts]";
+const TOKEN_FILE_HELP: &str = "File with the token; commands that run for long read it again when the \
+                               token is no longer valid [env: KVS_TOKEN_FILE]";
+const LOCAL_HELP: &str =
+    "Node on this machine, by its name or configuration file; no token is needed";
+
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Node")]
+pub struct Remote {
+    #[arg(long, value_name = "URL", help = SERVER_HELP)]
+    pub(crate) server: Option<String>,
+
+    #[arg(long, value_name = "FILE", help = CA_HELP)]
+    ca: Option<PathBuf>,
+
+    #[arg(long, value_name = "FILE", help = CERT_HELP)]
+    cert: Option<PathBuf>,
+
+    #[arg(long, help = TOKEN_HELP)]
+    token: Option<String>,
+
+    #[arg(long, value_name = "FILE", help = TOKEN_FILE_HELP, conflicts_with = "token")]
+    token_file: Option<PathBuf>,
+
+    #[arg(long, value_name = "CONFIG", help = LOCAL_HELP, conflicts_with_all = ["server", "token", "token_file", "cert"])]
+    pub(crate) local: Option<PathBuf>,
+
+    /// Print JSON, one object a line
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Where a node listens for clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    /// Its admin socket, which grants all rights.
+    Socket(PathBuf),
+    Url(String),
+}
+
+impl Address {
+    /// Completes an address without a scheme, and replaces `~/` in the path of a socket, which a shell does not do after
+    /// `unix:`.
+    fn parse(server: &str, home: Option<&Path>) -> Result<Self, Failure> {
+        let Some(path) = server.strip_prefix(UNIX) else {
+            return Ok(Self::Url(with_scheme(server).into_owned()));
+        };
+        let path = Path::new(path);
+        Ok(Self::Socket(kvs_config::expand(path, home)?.unwrap_or_else(|| path.to_owned())))
+    }
+
+    fn can_be_reached(&self) -> bool {
+        match self {
+            Self::Socket(path) => UnixStream::connect(path).is_ok(),
+            Self::Url(url) => {
+                let url = reqwest::Url::parse(url).ok();
+                let addresses = url.and_then(|url| url.socket_addrs(|| None).ok());
+                let is_open = |address| TcpStream::connect_timeout(&address, REACH_TIMEOUT).is_ok();
+                addresses.is_some_and(|addresses| addresses.into_iter().any(is_open))
+            }
+        }
+    }
+}
+
+impl Remote {
+    pub fn client(&self, environment: &Environment) -> Result<Client, Failure> {
+        let address = self.address(environment)?;
+        let token = self.token(environment)?;
+        let client = self.connect(&address, token.as_deref(), environment)?;
+        self.resume_session(&client, environment);
+        Ok(client)
+    }
+
+    /// The node that the web console is for, with the credentials of this user.
+    pub(crate) fn console(&self, environment: &Environment) -> Result<kvs_ui::Node, Failure> {
+        let (base, http, server) = match self.address(environment)? {
+            Address::Socket(path) => {
+                let server = format!("{UNIX}{}", path.display());
+                (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?, server)
+            }
+            Address::Url(url) => {
+                let http = http(&url, &self.certificates(environment), READ_TIMEOUT)?;
+                (url.clone(), http, url)
+            }
+        };
+        let base = format!("{}/", base.trim_end_matches('/'));
+        let base =
+            base.parse().map_err(|_invalid| Failure::usage(format!("{base} is no address")))?;
+        let authorization = self.token(environment)?.map(|token| format!("Bearer {token}"));
+        let authorization = authorization.map(HeaderValue::try_from).transpose();
+        let authorization = authorization
+            .map_err(|_invalid| Failure::usage("the token has characters that none has"))?;
+        Ok(kvs_ui::Node { base, http, authorization, server })
+    }
+
+    /// The first address that can be reached, or else the first one.
+    fn address(&self, environment: &Environment) -> Result<Address, Failure> {
+        let mut addresses = self.addresses(environment)?;
+        let reached = match addresses.as_slice() {
+            [_only] => None,
+            several => several.iter().position(Address::can_be_reached),
+        };
+        Ok(addresses.swap_remove(reached.unwrap_or(0)))
+    }
+
+    /// Continues the session of the last command to this server. Nodes of this machine need none.
+    pub(crate) fn resume_session(&self, client: &Client, environment: &Environment) {
+        if self.server(environment).is_some_and(|server| !server.starts_with(UNIX)) {
+            session::resume(client, environment.home.as_deref());
+        }
+    }
+
+    /// The addresses of the node: at least one, and several only if `--server` has them. Without an option, the result depends
+    /// on which nodes run now.
+    pub(crate) fn addresses(&self, environment: &Environment) -> Result<Vec<Address>, Failure> {
+        if let Some(config) = &self.local {
+            let data_dir = local_nodes::data_dir(config, environment)?;
+            return Ok(vec![Address::Socket(data_dir.join(SOCKET))]);
+        }
+        if let Some(servers) = self.server(environment) {
+            let home = environment.home.as_deref();
+            // The path of a socket may have commas.
+            if servers.starts_with(UNIX) {
+                return Ok(vec![Address::parse(servers, home)?]);
+            }
+            return servers.split(',').map(|server| Address::parse(server.trim(), home)).collect();
+        }
+        let node = local_nodes::choose(environment)?;
+        // With credentials, the request is made as their user and not as the owner of the data.
+        let has_credentials =
+            self.token(environment)?.is_some() || self.certificates(environment).cert.is_some();
+        let socket = node.as_ref().filter(|_| !has_credentials).and_then(LocalNode::open_socket);
+        Ok(vec![match (socket, node) {
+            (Some(socket), _) => Address::Socket(socket),
+            (None, Some(node)) => Address::Url(node.url),
+            (None, None) => Address::Url(DEFAULT_SERVER.to_owned()),
+        }])
+    }
+
+    /// A client for one of [`Self::addresses`]. Nothing is sent yet.
+    pub(crate) fn connect(
+        &self,
+        address: &Address,
+        token: Option<&str>,
+        environment: &Environment,
+    ) -> Result<Client, Failure> {
+        let url = match address {
+            Address::Socket(path) => return connect_socket(path, READ_TIMEOUT),
+            Address::Url(url) => url,
+        };
+        connect(url, token, &self.certificates(environment), READ_TIMEOUT)
+    }
+
+    fn server<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {
+        self.server.as_deref().or(environment.server.as_deref())
+    }
+
+    /// Options take precedence over variables, and an own node needs no token.
+    pub(crate) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
+        if self.local.is_some() {
+            return Ok(None);
+        }
+        let given = match (&self.token, &self.token_file) {
+            (None, None) => (&environment.token, &environment.token_file),
+            given => given,
+        };
+        match given {
+            (Some(token), _) => Ok(Some(token.clone())),
+            (None, Some(file)) => read_token(file).map(Some),
+            (None, None) => Ok(None),
+        }
+    }
+
+    fn certificates<'a>(&'a self, environment: &'a Environment) -> Certificates<'a> {
+        let ca = self.ca.as_deref().or(environment.ca.as_deref());
+        let cert = self.cert.as_deref().or(environment.cert.as_deref());
+        Certificates { ca, cert }
+    }
+}
+
+/// Connects to an admin socket, which grants all rights.
+pub(crate) fn connect_socket(path: &Path, timeout: Duration) -> Result<Client, Failure> {
+    Ok(Client::with_http(SOCKET_URL, None, socket_http(path, timeout)?)?)
+}
+
+fn socket_http(path: &Path, timeout: Duration) -> Result<reqwest::Client, Failure> {
+    if !path.exists() {
+        let path = path.display();
+        return Err(Failure::new(format!("there is no {path}: does the node run?")));
+    }
+    Ok(builder(timeout).no_proxy().tls_certs_only([]).unix_socket(path).build()?)
+}
+
+/// PEM files for connections with TLS.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates<'a> {
+    ca: Option<&'a Path>,
+    cert: Option<&'a Path>,
+}
+
+/// Connects to an address, without a proxy if it is on this machine.
+pub(crate) fn connect(
+    server: &str,
+    token: Option<&str>,
+    certificates: &Certificates<'_>,
+    timeout: Duration,
+) -> Result<Client, Failure> {
+    Ok(Client::with_http(server, token, http(server, certificates, timeout)?)?)
+}
+
+fn http(
+    server: &str,
+    certificates: &Certificates<'_>,
+    timeout: Duration,
+) -> Result<reqwest::Client, Failure> {
+    let authorities = certificates.ca.map(read_authorities).transpose()?;
+    let identity = certificates.cert.map(read_identity).transpose()?;
+    let builder = || {
+        let mut http = builder(timeout);
+        if is_local(server) {
+            http = http.no_proxy();
+        }
+        if let Some(authorities) = &authorities {
+            http = http.tls_certs_only(authorities.clone());
+        }
+        if let Some(identity) = &identity {
+            http = http.identity(identity.clone());
+        }
+        http
+    };
+    Ok(http_client(server, builder)?)
+}
+
+fn builder(timeout: Duration) -> reqwest::ClientBuilder {
+    reqwest::Client::builder()
+        .connect_timeout(CONNECT_TIMEOUT.min(timeout))
+        .read_timeout(timeout)
+        .redirect(reqwest::redirect::Policy::none())
+}
+
+fn read_token(path: &Path) -> Result<String, Failure> {
+    let text = std::fs::read_to_string(path).map_err(|error| {
+        Failure::new(format!("cannot read the token in {}: {error}", path.display()))
+    })?;
+    Ok(text.trim().to_owned())
+}
+
+fn read_authorities(path: &Path) -> Result<Vec<reqwest::Certificate>, Failure> {
+    let invalid = |reason: String| {
+        Failure::new(format!("cannot use the CA certificates in {}: {reason}", path.display()))
+    };
+    let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+    let found = reqwest::Certificate::from_pem_bundle(&pem);
+    let found = found.map_err(|error| invalid(with_cause(&error)))?;
+    if found.is_empty() { Err(invalid("there is none".to_owned())) } else { Ok(found) }
+}
+
+fn read_identity(path: &Path) -> Result<reqwest::Identity, Failure> {
+    let invalid = |reason: String| {
+        Failure::new(format!("cannot use the client certificate {}: {reason}", path.display()))
+    };
+    let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+    reqwest::Identity::from_pem(&pem)
+        .map_err(|_error| invalid("the file needs a certificate and its key in PEM".to_owned()))
+}
+
+/// Completes an address without a scheme to a URL.
+fn with_scheme(server: &str) -> Cow<'_, str> {
+    if server.contains("://") {
+        return Cow::Borrowed(server);
+    }
+    let (host, path) = server.split_at(server.find('/').unwrap_or(server.len()));
+    let is_bare_v6 = host.parse::<Ipv6Addr>().is_ok();
+    let host = if is_bare_v6 { format!("[{host}]") } else { host.to_owned() };
+    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+    let port = if has_port { String::new() } else { format!(":{DEFAULT_PORT}") };
+    Cow::Owned(format!("http://{host}{port}{path}"))
+}
+
+fn is_local(server: &str) -> bool {
+    let url = reqwest::Url::parse(server).ok();
+    let host = url.as_ref().and_then(reqwest::Url::host_str).unwrap_or_default();
+    host == "localhost" || host == "[::1]" || host.starts_with("127.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_socket_may_be_below_the_home_folder() {
+        let home = Some(Path::new("/home/me"));
+        for (given, address) in [
+            ("unix:~/data/admin.sock", "/home/me/data/admin.sock"),
+            ("unix:data/admin.sock", "data/admin.sock"),
+        ] {
+            assert_eq!(Address::parse(given, home).unwrap(), Address::Socket(address.into()));
+        }
+        assert!(Address::parse("unix:$HOME/admin.sock", home).is_err());
+    }
+
+    #[test]
+    fn scheme_and_port_of_an_address_are_optional() {
+        for (given, url) in [
+            ("db1", "http://db1:8080"),
+            ("db1:81", "http://db1:81"),
+            ("localhost:81", "http://localhost:81"),
+            ("127.0.0.1:81/kvs", "http://127.0.0.1:81/kvs"),
+            ("::1", "http://[::1]:8080"),
+            ("[::1]", "http://[::1]:8080"),
+            ("[::1]:81", "http://[::1]:81"),
+            ("https://db1", "https://db1"),
+            ("http://db1", "http://db1"),
+        ] {
+            assert_eq!(with_scheme(given), url, "{given}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Files that are replaced as a whole.
+
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::Path;
+
+use tempfile::Builder;
+
+use crate::Failure;
+
+/// The bits of a mode without those for the type of a file.
+const MODE_BITS: u32 = 0o7777;
+/// What a program asks for when it creates a file. The umask removes some of it.
+const DEFAULT_MODE: u32 = 0o666;
+
+/// Writes a file unless it has this text already. Returns whether it was written.
+///
+/// Readers see either the old file or the new one. An existing file keeps its owner, and its mode unless there is a new one. A
+/// link stays, and its target is replaced.
+pub(super) fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failure> {
+    let failed = |error| Failure::new(format!("cannot write {}: {error}", path.display()));
+    let target = fs::canonicalize(path).unwrap_or_else(|_missing| path.to_owned());
+    let old = match fs::metadata(&target) {
+        Ok(old) if !old.is_file() => {
+            return Err(Failure::new(format!("{} is not a file", path.display())));
+        }
+        Ok(old) => Some(old),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) => return Err(failed(error)),
+    };
+    let mode = mode.or(old.as_ref().map(|old| old.mode() & MODE_BITS));
+    let is_same = old.as_ref().is_some_and(|old| Some(old.mode() & MODE_BITS) == mode)
+        && fs::read(&target).is_ok_and(|old| old == text.as_bytes());
+    if is_same {
+        return Ok(false);
+    }
+    write(&target, text, mode, old.as_ref()).map_err(failed)?;
+    Ok(true)
+}
+
+fn write(path: &Path, text: &str, mode: Option<u32>, old: Option<&Metadata>) -> io::Result<()> {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let mut builder = Builder::new();
+    if mode.is_none() {
+        builder.permissions(Permissions::from_mode(DEFAULT_MODE));
+    }
+    let new = builder.prefix(".kvs-").tempfile_in(folder.unwrap_or(Path::new(".")))?;
+    let mut file: &File = new.as_file();
+    if let Some(old) = old {
+        keep_owner(file, old)?;
+    }
+    if let Some(mode) = mode {
+        file.set_permissions(Permissions::from_mode(mode))?;
+    }
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    new.persist(path)?;
+    Ok(())
+}
+
+fn keep_owner(file: &File, old: &Metadata) -> io::Result<()> {
+    let new = file.metadata()?;
+    if (new.uid(), new.gid()) == (old.uid(), old.gid()) {
+        return Ok(());
+    }
+    fchown(file, Some(old.uid()), Some(old.gid())).map_err(|error| {
+        io::Error::new(
+            error.kind(),
+            format!("cannot keep its owner {}:{}: {error}", old.uid(), old.gid()),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_file_is_replaced_only_if_it_changes_and_keeps_its_mode() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.conf");
+        let state = || {
+            let metadata = fs::metadata(&path).unwrap();
+            (metadata.mode() & MODE_BITS, metadata.ino(), fs::read_to_string(&path).unwrap())
+        };
+        assert!(replace(&path, "1", Some(0o640)).unwrap());
+        let (mode, first, text) = state();
+        assert_eq!((mode, text.as_str()), (0o640, "1"));
+        assert!(!replace(&path, "1", None).unwrap());
+        assert_eq!(state().1, first);
+        assert!(replace(&path, "2", None).unwrap());
+        let (mode, second, text) = state();
+        assert_eq!((mode, text.as_str()), (0o640, "2"));
+        assert_ne!(second, first, "it was replaced as a whole");
+        assert!(replace(&path, "2", Some(0o600)).unwrap());
+        assert_eq!(state().0, 0o600);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_link_stays_and_what_is_no_file_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let (target, link) = (folder.path().join("target"), folder.path().join("link"));
+        fs::write(&target, "1").unwrap();
+        symlink("target", &link).unwrap();
+        assert!(replace(&link, "2", None).unwrap());
+        assert_eq!(fs::read_to_string(&target).unwrap(), "2");
+        assert!(link.is_symlink());
+        for path in [folder.path(), Path::new("/dev/null")] {
+            let Err(Failure::Reason { text, .. }) = replace(path, "1", None) else {
+                panic!("written")
+            };
+            assert!(text.ends_with("is not a file"), "{text}");
+        }
+    }
+}

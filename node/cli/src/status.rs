@@ -1,0 +1,211 @@
+//! `kvs status`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use kvs_client::{Client, ClusterStatus};
+use kvs_system::config::Environment;
+use kvs_system::daemon::{InstanceName, InstanceRecord, Registry, State};
+use kvs_system::data_dir::SOCKET;
+use serde::Serialize;
+
+use crate::background::{Target, registry, uptime};
+use crate::cluster::status::{is_joined, lag};
+use crate::failure::NOT_RUNNING;
+use crate::output::{self, Table};
+use crate::remote::{self, Certificates};
+use crate::{CommandResult, Failure, format, local_nodes};
+
+/// How long to wait for the response of each node.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Show the nodes in the background of this machine.
+///
+/// Lists all nodes that run or crashed. With a name or configuration file, shows only that node; the exit code is 3 if
+/// it does not run. Works from any folder.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs status
+  kvs status node1 --json")]
+pub struct Status {
+    /// Name or configuration file of a node [default: all nodes]
+    config: Option<PathBuf>,
+
+    /// Print JSON: a list, or one object if a node is named
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Instance {
+    name: String,
+    running: bool,
+    #[serde(flatten)]
+    process: Option<Process>,
+    #[serde(flatten)]
+    location: Option<Location>,
+    log: PathBuf,
+}
+
+#[derive(Debug, Serialize)]
+struct Process {
+    pid: i32,
+    uptime_seconds: Option<u64>,
+    mode: String,
+    #[serde(flatten)]
+    cluster: ClusterSummary,
+}
+
+/// Empty if the node has no cluster or did not respond.
+#[derive(Debug, Default, Serialize)]
+struct ClusterSummary {
+    /// Includes the node itself.
+    members: Option<usize>,
+    /// Writes of other members that the node lacks, as far as it knows.
+    versions_behind: Option<u64>,
+    #[serde(skip)]
+    lag: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Location {
+    address: String,
+    config: PathBuf,
+    data_dir: PathBuf,
+}
+
+impl Status {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let registry = registry(environment)?;
+        if let Some(config) = &self.config {
+            let target = Target::new(Some(config))?;
+            let instance =
+                Instance::query(&registry, &target.name, target.state(&registry)?).await?;
+            let running = instance.running;
+            if self.json { output::json(&instance) } else { print(&[instance]) }?;
+            return if running { Ok(()) } else { Err(Failure::Printed { code: NOT_RUNNING }) };
+        }
+        let mut instances = Vec::new();
+        for name in registry.names()? {
+            instances.push(Instance::query(&registry, &name, registry.state(&name)?).await?);
+        }
+        match (self.json, instances.is_empty()) {
+            (true, _) => output::json(&instances),
+            (false, true) => output::line(nodes_elsewhere(environment)),
+            (false, false) => print(&instances),
+        }
+    }
+}
+
+impl Instance {
+    async fn query(
+        registry: &Registry,
+        name: &InstanceName,
+        state: State,
+    ) -> Result<Self, Failure> {
+        let (pid, record) = match state {
+            State::Absent => (None, None),
+            State::Crashed { record } => (None, record),
+            State::Running { pid, record } => (Some(pid.as_raw_pid()), record),
+        };
+        let process = match pid {
+            None => None,
+            Some(pid) => Some(Process::query(pid, record.as_ref()).await?),
+        };
+        let location = record.map(|record| Location {
+            address: record.url,
+            config: record.config,
+            data_dir: record.data_dir,
+        });
+        let (running, log) = (pid.is_some(), registry.log_file(name));
+        Ok(Self { name: name.to_string(), running, process, location, log })
+    }
+
+    fn cells(&self) -> [String; 8] {
+        let none = || "-".to_owned();
+        let location = self.location.as_ref();
+        let config = location.map_or_else(none, |at| at.config.display().to_string());
+        let name = self.name.clone();
+        match &self.process {
+            None => {
+                [name, none(), none(), none(), "not running".to_owned(), none(), none(), config]
+            }
+            Some(Process { pid, uptime_seconds, mode, cluster }) => [
+                name,
+                pid.to_string(),
+                uptime_seconds.map_or_else(none, format::duration),
+                location.map_or_else(none, |at| at.address.clone()),
+                mode.clone(),
+                cluster.members.map_or_else(none, |count| count.to_string()),
+                cluster.lag.clone().unwrap_or_else(none),
+                config,
+            ],
+        }
+    }
+}
+
+impl Process {
+    /// A node without a record is not ready yet.
+    async fn query(pid: i32, record: Option<&InstanceRecord>) -> Result<Self, Failure> {
+        let Some(record) = record else {
+            let (mode, cluster) = ("starting".to_owned(), ClusterSummary::default());
+            return Ok(Self { pid, uptime_seconds: None, mode, cluster });
+        };
+        let client = client(record)?;
+        let mode = match client.health().await {
+            Ok(health) => health.mode,
+            Err(_error) => "no answer".to_owned(),
+        };
+        let cluster = client.cluster().await;
+        let cluster = cluster.map(|status| ClusterSummary::new(&status)).unwrap_or_default();
+        Ok(Self { pid, uptime_seconds: Some(uptime(record)), mode, cluster })
+    }
+}
+
+/// Uses the admin socket if there is one, which needs no token.
+fn client(record: &InstanceRecord) -> Result<Client, Failure> {
+    let socket = record.data_dir.join(SOCKET);
+    if socket.exists() {
+        return remote::connect_socket(&socket, TIMEOUT);
+    }
+    remote::connect(&record.url, None, &Certificates::default(), TIMEOUT)
+}
+
+impl ClusterSummary {
+    fn new(status: &ClusterStatus) -> Self {
+        let joined = || status.peers.iter().filter(|peer| is_joined(peer));
+        let furthest_behind = joined()
+            .max_by_key(|peer| (peer.versions_behind, peer.stream != "open", peer.complete_age));
+        Self {
+            members: Some(joined().count() + 1),
+            versions_behind: Some(joined().map(|peer| peer.versions_behind).sum()),
+            lag: Some(furthest_behind.map_or_else(|| "none".to_owned(), lag)),
+        }
+    }
+}
+
+/// What to print if no node runs in the background: where else one does, or how to start one.
+fn nodes_elsewhere(environment: &Environment) -> String {
+    let foreground = local_nodes::running(environment);
+    let nodes: Vec<_> =
+        foreground.iter().map(|node| format!("{} ({})", node.url, node.name)).collect();
+    let hint = if !nodes.is_empty() {
+        format!("In the foreground: {}", nodes.join(", "))
+    } else if local_nodes::has_service() {
+        "For the service kvs: systemctl status kvs, sudo kvs cluster status".to_owned()
+    } else {
+        "Start one: kvs start".to_owned()
+    };
+    format!("No node runs in the background. {hint}")
+}
+
+fn print(instances: &[Instance]) -> CommandResult {
+    let heading = ["NAME", "PID", "UPTIME", "ADDRESS", "MODE", "MEMBERS", "LAG", "CONFIGURATION"];
+    let mut table = Table::new(heading);
+    for instance in instances {
+        table.row(instance.cells());
+    }
+    table.print()
+}

@@ -1,0 +1,200 @@
+//! `kvs token`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use kvs_client::{NewToken, RotateKeys, Token, WhoAmI};
+use kvs_system::config::{self, DEFAULT_FILE, Environment};
+use kvs_types::name::ROOT_USER;
+
+use crate::id_prefix::IdPrefix;
+use crate::output::{self, Table};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, format, local_nodes};
+
+/// Create, list and revoke tokens.
+///
+/// A token permits what both its scopes and those of its user permit, until it expires. It is shown only once and not
+/// stored. Client commands take it from --token or `KVS_TOKEN`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  export KVS_TOKEN=$(kvs token create --root)        all rights, on the node's machine
+  kvs token create --user alice --scope read --ttl 8h
+  kvs token whoami
+  kvs token list --user alice
+  kvs token revoke 0190b6f2-4c1e-4c7e-9d0a-0a8a3c1f2b11
+  kvs token rotate-key")]
+pub struct Tokens {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Create(Create),
+    /// Show the user and the scopes of the current token
+    Whoami(WhoAmIArguments),
+    /// List tokens by their ids; the tokens themselves are not stored
+    List(List),
+    /// Revoke a token
+    Revoke(Revoke),
+    RotateKey(RotateKey),
+}
+
+/// Create a token and print it
+///
+/// With --root, the token is for the user root, who has all rights. This requires a node on this machine whose data
+/// you own.
+#[derive(Debug, Args)]
+struct Create {
+    /// User to create the token for [default: you]
+    #[arg(long)]
+    user: Option<String>,
+
+    /// Scope of the token, which its user must have; can be repeated [default: all scopes of the user]
+    #[arg(long = "scope", value_name = "SCOPE")]
+    scopes: Vec<String>,
+
+    /// Lifetime, such as 90m [default: as the node is configured]
+    #[arg(long)]
+    ttl: Option<String>,
+
+    /// Create the token for the user root, who has all rights; requires your own node on this machine
+    #[arg(long, conflicts_with = "user")]
+    root: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct WhoAmIArguments {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct List {
+    /// List only tokens of this user
+    #[arg(long)]
+    user: Option<String>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct Revoke {
+    /// Id of the token; `kvs token list` lists them
+    id: IdPrefix,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Create a new key that signs tokens
+///
+/// The key is used once all members of the cluster have it, or at once with --revoke-old. Existing tokens stay valid
+/// until they expire.
+#[derive(Debug, Args)]
+struct RotateKey {
+    /// Revoke all older keys, and with them all existing tokens
+    #[arg(long)]
+    revoke_old: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Tokens {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            Action::Create(create) => create.run(environment).await,
+            Action::Whoami(WhoAmIArguments { remote }) => {
+                let whoami = remote.client(environment)?.whoami().await?;
+                if remote.json { output::json(&whoami) } else { print_whoami(&whoami) }
+            }
+            Action::List(List { user, remote }) => {
+                print_tokens(&remote.client(environment)?.tokens(user.as_deref()).await?, &remote)
+            }
+            Action::Revoke(Revoke { id, remote }) => {
+                let client = remote.client(environment)?;
+                let id = if let Some(id) = id.uuid() {
+                    id
+                } else {
+                    let tokens = client.tokens(None).await?;
+                    id.find(tokens.iter().map(|token| token.id)).map_err(Failure::new)?
+                };
+                Ok(client.revoke_token(id).await?)
+            }
+            Action::RotateKey(RotateKey { revoke_old, remote }) => {
+                let rotate = RotateKeys { revoke_old };
+                let rotated = remote.client(environment)?.rotate_keys(rotate).await?;
+                if remote.json {
+                    return output::json(&rotated);
+                }
+                let older = if revoke_old { "are refused" } else { "stay valid" };
+                output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
+                output::line(&rotated.kid)
+            }
+        }
+    }
+}
+
+impl Create {
+    async fn run(mut self, environment: &Environment) -> CommandResult {
+        if self.root {
+            self.user = Some(ROOT_USER.to_owned());
+            self.select_local_node(environment)?;
+        }
+        let Self { user, scopes, ttl, remote, .. } = self;
+        let scopes = (!scopes.is_empty()).then_some(scopes);
+        let client = remote.client(environment)?;
+        let has_user = user.is_some();
+        let created = client.create_token(&NewToken { user, scopes, ttl }).await;
+        let created = created.map_err(|error| match (error.status(), Failure::from(error)) {
+            (Some(422), Failure::Reason { text, code }) if !has_user => {
+                Failure::with_code(format!("{text}; give --user NAME, or --root"), code)
+            }
+            (_, failure) => failure,
+        })?;
+        if remote.json { output::json(&created) } else { output::line(&created.token) }
+    }
+
+    /// Selects the admin socket of a node unless an option names one: only it permits tokens for root.
+    fn select_local_node(&mut self, environment: &Environment) -> CommandResult {
+        if self.remote.server.is_some() || self.remote.local.is_some() {
+            return Ok(());
+        }
+        if config::existing(Path::new(DEFAULT_FILE)).is_some() {
+            self.remote.local = Some(PathBuf::from(DEFAULT_FILE));
+        } else {
+            self.remote.server = local_nodes::choose(environment)?.map(|node| node.socket());
+        }
+        Ok(())
+    }
+}
+
+fn print_whoami(whoami: &WhoAmI) -> CommandResult {
+    output::line(whoami.user.as_deref().unwrap_or("the owner of the data"))?;
+    output::line(format_args!("  scopes  {}", format::names(&whoami.scopes)))?;
+    output::line(format_args!("  groups  {}", format::names(&whoami.groups)))?;
+    match whoami.expires {
+        Some(at) => output::line(format_args!("  until   {}", format::utc(at))),
+        None => Ok(()),
+    }
+}
+
+fn print_tokens(tokens: &[Token], remote: &Remote) -> CommandResult {
+    if remote.json {
+        return tokens.iter().try_for_each(output::json);
+    }
+    let mut table = Table::new(["ID", "USER", "SCOPES", "EXPIRES"]);
+    for token in tokens {
+        let user = token.user.clone().unwrap_or_else(|| "-".to_owned());
+        let expires = format::time(token.expires);
+        table.row([format::id(token.id), user, format::names(&token.scopes), expires]);
+    }
+    table.print()
+}

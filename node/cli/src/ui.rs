@@ -1,0 +1,51 @@
+//! `kvs ui`.
+
+use clap::Args;
+use kvs_system::config::Environment;
+
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output};
+
+/// Open the web console in a browser, already signed in.
+///
+/// Runs until Ctrl-C. The browser reaches the node through this command, with the same rights as other commands, and needs
+/// no token.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs ui                              the node that runs on this machine
+  kvs ui --server https://db1         another one, with KVS_TOKEN
+  kvs ui --no-browser --port 9000     print the address and a token, for example to use with ssh -L 9000:localhost:9000")]
+pub struct Ui {
+    /// Port on this machine [default: a free one]
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    port: u16,
+
+    /// Only print the address, and a token to sign in with
+    #[arg(long)]
+    no_browser: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Ui {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let node = self.remote.console(environment)?;
+        let console = kvs_ui::Console::bind(self.port, node).await.map_err(|error| {
+            Failure::new(format!("cannot listen on port {} of this machine: {error}", self.port))
+        })?;
+        let (url, token) = (console.url(), console.token());
+        output::line(format_args!(
+            "The console is at {url}\nIts token, valid until this command ends: {token}"
+        ))?;
+        let page = if self.no_browser { None } else { Some(console.open_browser()) };
+        if let Some(Err(error)) = &page {
+            output::notice(format_args!("no browser could be opened: {error}"));
+        }
+        tokio::select! {
+            ended = console.serve() => Ok(ended?),
+            interrupted = tokio::signal::ctrl_c() => Ok(interrupted?),
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Writes keys as files of other programs. For `kvs export` and the web console.
+
+mod archive;
+mod document;
+mod variables;
+
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, Write};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kvs_client::TreeItem;
+use kvs_types::{VersionId, flags};
+
+pub use self::archive::Archive;
+use kvs_system::text::escaped;
+
+use self::document::{Document, Syntax};
+use self::variables::Variables;
+use crate::import::quoted;
+
+/// The file with the value of a key that has keys below it, and so is a folder. No key has this name.
+pub const OWN_VALUE: &str = "_";
+
+/// Formats in which all keys are one text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    Consul,
+    Json,
+    Yaml,
+    Env,
+}
+
+/// Writes keys that come in the order of their paths.
+#[derive(Debug)]
+pub struct Writer<W>(Kind<W>);
+
+#[derive(Debug)]
+enum Kind<W> {
+    Consul {
+        out: W,
+        /// Of the keys so far.
+        count: u64,
+    },
+    Document(Document<W>),
+    Env(W, Variables),
+}
+
+impl<W: Write> Writer<W> {
+    pub fn new(format: Format, out: W) -> Self {
+        Self(match format {
+            Format::Consul => Kind::Consul { out, count: 0 },
+            Format::Json => Kind::Document(Document::new(out, Syntax::Json)),
+            Format::Yaml => Kind::Document(Document::new(out, Syntax::Yaml)),
+            Format::Env => Kind::Env(out, Variables::default()),
+        })
+    }
+
+    /// Writes a key. `name` is relative to the exported key, whose own name is empty. The inner error says which key the
+    /// format cannot hold, and why.
+    pub fn add(&mut self, name: &str, item: &TreeItem) -> io::Result<Result<(), String>> {
+        let reason = |reason: &str| Err(format!("{}: {reason}", escaped(&item.key)));
+        match &mut self.0 {
+            Kind::Consul { out, count } => {
+                let separator = if *count == 0 { "[" } else { "," };
+                let (key, value) = (quoted(&item.key), STANDARD.encode(item.value.as_bytes()));
+                let flags = flags::flags(VersionId::new(item.uuid));
+                write!(out, "{separator}\n\t{{\n\t\t\"key\": {key},\n\t\t\"flags\": {flags},")?;
+                write!(out, "\n\t\t\"value\": \"{value}\"\n\t}}")?;
+                *count += 1;
+            }
+            Kind::Document(document) => match document::json(&item.value) {
+                Some(json) => document.add(name, json)?,
+                None => return Ok(reason("its value is not text")),
+            },
+            Kind::Env(out, variables) => match variables.line(name, &item.value) {
+                Ok(line) => out.write_all(line.as_bytes())?,
+                Err(error) => return Ok(reason(&error)),
+            },
+        }
+        Ok(Ok(()))
+    }
+
+    /// Completes the text, and returns what it was written to.
+    pub fn finish(self) -> io::Result<W> {
+        let mut out = match self.0 {
+            Kind::Consul { mut out, count } => {
+                out.write_all(if count == 0 { b"[]\n" } else { b"\n]\n" })?;
+                out
+            }
+            Kind::Document(document) => document.finish()?,
+            Kind::Env(out, _) => out,
+        };
+        out.flush()?;
+        Ok(out)
+    }
+}

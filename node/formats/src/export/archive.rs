@@ -1,0 +1,61 @@
+//! A ZIP file with a file for each key. Once unpacked, it is the folder that `kvs export --as dir` writes.
+
+use std::io::{self, Cursor, Write as _};
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use kvs_client::TreeItem;
+use zip::write::SimpleFileOptions;
+use zip::{DateTime, ZipWriter};
+
+use super::OWN_VALUE;
+
+#[derive(Debug)]
+pub struct Archive {
+    zip: ZipWriter<Cursor<Vec<u8>>>,
+    /// The last key, until it is known whether keys are below it.
+    last: Option<(String, TreeItem)>,
+}
+
+impl Default for Archive {
+    fn default() -> Self {
+        Self { zip: ZipWriter::new(Cursor::default()), last: None }
+    }
+}
+
+impl Archive {
+    /// Adds a key, relative to the exported one, whose own name is empty. Keys come in the order of their paths.
+    pub fn add(&mut self, name: &str, item: TreeItem) -> io::Result<()> {
+        self.write_last(name)?;
+        self.last = Some((name.to_owned(), item));
+        Ok(())
+    }
+
+    pub fn finish(mut self) -> io::Result<Vec<u8>> {
+        self.write_last("")?;
+        Ok(self.zip.finish()?.into_inner())
+    }
+
+    fn write_last(&mut self, next: &str) -> io::Result<()> {
+        let Some((name, item)) = self.last.take() else { return Ok(()) };
+        let is_folder = next.strip_prefix(&name).is_some_and(|rest| rest.starts_with('/'));
+        let path = match &*name {
+            "" => OWN_VALUE.to_owned(),
+            name if is_folder => format!("{name}/{OWN_VALUE}"),
+            _ => name,
+        };
+        let options = SimpleFileOptions::default().last_modified_time(time(item.timestamp));
+        self.zip.start_file(path, options)?;
+        self.zip.write_all(item.value.as_bytes())
+    }
+}
+
+/// A time in Unix milliseconds, in UTC. The format begins in 1980.
+fn time(millis: u64) -> DateTime {
+    let timestamp = i64::try_from(millis).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
+    let time = timestamp.unwrap_or_default().to_zoned(TimeZone::UTC).datetime();
+    let part = |part: i8| part.unsigned_abs();
+    let (year, month, day) = (time.year().unsigned_abs(), part(time.month()), part(time.day()));
+    let (hour, minute, second) = (part(time.hour()), part(time.minute()), part(time.second()));
+    DateTime::from_date_and_time(year, month, day, hour, minute, second).unwrap_or_default()
+}

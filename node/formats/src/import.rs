@@ -1,0 +1,17 @@
+//! Reads keys and values from files of other programs: recognises their formats, and says what to write. For `kvs import`
+//! and the web console.
+
+mod formats;
+mod keys;
+mod record;
+mod records;
+mod steps;
+
+#[cfg(test)]
+pub use self::formats::read_document;
+pub use self::formats::{
+    Content, Entries, Entry, Format, Found, Interrupted, Options, members, quoted,
+};
+pub use self::keys::{Keys, Rename};
+pub use self::record::{Expiry, Record, on_one_line};
+pub use self::steps::{Step, place, read, steps};

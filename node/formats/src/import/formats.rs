@@ -1,0 +1,220 @@
+//! Files of other programs, as keys and values.
+//!
+//! This needs neither a node nor files: bytes go in, [`Found`] comes out. Formats with a record for each key are read as
+//! streams, so that memory does not grow with the file, as are JSON objects of which each leaf is a key. Other documents are
+//! read whole.
+
+mod content;
+mod detect;
+mod document;
+mod exports;
+mod lines;
+mod manifest;
+mod table;
+mod variables;
+mod yaml;
+
+#[cfg(test)]
+mod tests;
+
+use std::{io, iter};
+
+use serde_json::value::RawValue;
+
+pub use self::content::{Content, members, quoted};
+use kvs_system::text::TextReader;
+
+use super::records::Records;
+
+/// The size of the entries that [`checked`] keeps in memory.
+const READ_AHEAD: usize = 4 << 20;
+
+/// A format that `kvs import` reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// The records of `kvs export`.
+    Kvs,
+    /// `consul kv export`, or the response of `/v1/kv/?recurse`.
+    Consul,
+    /// `etcdctl get --prefix --write-out=json`.
+    Etcd,
+    /// An object of all keys, from `redis-cli --json`.
+    Redis,
+    /// The response of `_all_docs?include_docs=true`.
+    CouchDb,
+    Json,
+    Yaml,
+    Toml,
+    /// Manifests of ConfigMaps and Secrets.
+    Kubernetes,
+    Env,
+    Properties,
+    Csv,
+}
+
+impl Format {
+    pub const ALL: [Self; 12] = [
+        Self::Kvs,
+        Self::Consul,
+        Self::Etcd,
+        Self::Redis,
+        Self::CouchDb,
+        Self::Json,
+        Self::Yaml,
+        Self::Toml,
+        Self::Kubernetes,
+        Self::Env,
+        Self::Properties,
+        Self::Csv,
+    ];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Kvs => "kvs",
+            Self::Consul => "consul",
+            Self::Etcd => "etcd",
+            Self::Redis => "redis",
+            Self::CouchDb => "couchdb",
+            Self::Json => "json",
+            Self::Yaml => "yaml",
+            Self::Toml => "toml",
+            Self::Kubernetes => "kubernetes",
+            Self::Env => "env",
+            Self::Properties => "properties",
+            Self::Csv => "csv",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|format| format.name() == name)
+    }
+
+    /// Recognises a format by the name of the file and the start of its text.
+    pub fn detect(name: &str, start: &str) -> Option<Self> {
+        detect::detect(name, start)
+    }
+}
+
+/// How a file is read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// Whether each leaf of a document is a key of its own.
+    pub split: bool,
+    /// The column of a table that has the keys.
+    pub key_column: Option<String>,
+}
+
+/// The next thing in a file.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Found {
+    Entry(Entry),
+    /// An entry that has no meaning here.
+    LeftOut {
+        name: String,
+        /// What it is, in the singular.
+        kind: &'static str,
+    },
+    /// What is wrong, with its position.
+    Invalid(String),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    /// Where the entry begins, counted from 1; 0 if it is unknown.
+    pub line: u64,
+    /// The name in the file, with `/` between segments. Empty if the whole file is one value.
+    pub name: String,
+    pub content: Content,
+    /// The flags of Consul, if the format has them.
+    pub flags: Option<u64>,
+}
+
+impl Found {
+    /// In memory, roughly.
+    fn size(&self) -> usize {
+        let texts = match self {
+            Self::Entry(entry) => entry.name.len() + entry.content.as_bytes().len(),
+            Self::LeftOut { name: text, .. } | Self::Invalid(text) => text.len(),
+        };
+        size_of::<Self>() + texts
+    }
+}
+
+impl Entry {
+    pub fn new(line: u64, name: impl Into<String>, content: Content) -> Self {
+        Self { line, name: name.into(), content, flags: None }
+    }
+}
+
+/// The file cannot be read from this line on.
+#[derive(Debug)]
+pub struct Interrupted {
+    pub line: u64,
+    pub error: io::Error,
+}
+
+pub type Entries<'a> = Box<dyn Iterator<Item = Result<Found, Interrupted>> + 'a>;
+
+/// Reads a file. The records of [`Format::Kvs`] are read by `super::record`.
+pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Options) -> Entries<'a> {
+    let parse: fn(&str) -> Result<Box<RawValue>, String> = match format {
+        Format::Consul => return exports::read(Records::new(text), exports::consul),
+        Format::Etcd => return exports::read(Records::within(text, "kvs"), exports::etcd),
+        Format::CouchDb => return exports::read(Records::within(text, "rows"), exports::couchdb),
+        Format::Csv => return table::read(text, options),
+        Format::Redis => return checked(document::redis(text)),
+        Format::Env => return checked(variables::env(text)),
+        Format::Properties => return checked(variables::properties(text)),
+        Format::Json if options.split && document::is_object(&mut text) => {
+            return checked(document::split(text));
+        }
+        Format::Kubernetes => {
+            return whole(text, |text| Ok(Box::new(manifest::read(text)?.into_iter().map(Ok))));
+        }
+        Format::Kvs | Format::Json => document::json,
+        Format::Yaml => document::yaml,
+        Format::Toml => document::toml,
+    };
+    whole(text, |text| document::entries(parse(text)?, options.split))
+}
+
+/// Parses a whole text. An error concerns all of it.
+fn whole(
+    text: TextReader<'_>,
+    parse: impl FnOnce(&str) -> Result<Entries<'static>, String>,
+) -> Entries<'_> {
+    let found = match text.read_to_text() {
+        Ok(text) => parse(&text),
+        Err(error) => return Box::new(iter::once(Err(Interrupted { line: 1, error }))),
+    };
+    found.unwrap_or_else(|message| Box::new(iter::once(Ok(Found::Invalid(message)))))
+}
+
+/// Drops the entries before an error, if they are few: nothing is written then of a file that cannot be read to its end.
+/// Ends after the first error.
+fn checked(mut entries: Entries<'_>) -> Entries<'_> {
+    let (mut first, mut size) = (Vec::new(), 0);
+    while size < READ_AHEAD
+        && let Some(found) = entries.next()
+    {
+        match found {
+            Ok(found) => {
+                size += found.size();
+                first.push(Ok(found));
+            }
+            Err(Interrupted { error, .. }) => {
+                return Box::new(iter::once(Err(Interrupted { line: 1, error })));
+            }
+        }
+    }
+    let mut is_over = false;
+    let rest = entries.take_while(move |found| !std::mem::replace(&mut is_over, found.is_err()));
+    Box::new(first.into_iter().chain(rest))
+}
+
+/// Reads one YAML document as JSON.
+#[cfg(test)]
+pub fn read_document(text: &str) -> Result<String, String> {
+    let mut documents = yaml::read(text)?;
+    documents.pop().map(|(_, json)| json.get().to_owned()).ok_or_else(|| "empty".to_owned())
+}

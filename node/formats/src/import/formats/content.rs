@@ -1,0 +1,108 @@
+//! The value of a key in a file.
+
+use serde_json::value::RawValue;
+
+#[derive(Clone, Debug)]
+pub enum Content {
+    /// Numbers have the digits of the file.
+    Json(Box<RawValue>),
+    /// JSON with white space around it, which stays there.
+    SpacedJson(String),
+    Text(String),
+    Bytes(Vec<u8>),
+}
+
+impl Content {
+    /// A value from a format without types. It stays the same, byte for byte, and is JSON if it can be: `5432` and `1.10` are
+    /// numbers, `01234` is text. With white space around it, only an object or array is JSON.
+    pub fn untyped(bytes: impl Into<Vec<u8>>) -> Self {
+        let text = match String::from_utf8(bytes.into()) {
+            Ok(text) if !text.contains('\0') => text,
+            Ok(text) => return Self::Bytes(text.into_bytes()),
+            Err(error) => return Self::Bytes(error.into_bytes()),
+        };
+        match serde_json::from_str::<&RawValue>(&text) {
+            Ok(json) if json.get().len() == text.len() => Self::Json(json.to_owned()),
+            Ok(json) if json.get().starts_with(['{', '[']) => Self::SpacedJson(text),
+            _ => Self::Text(text),
+        }
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::Json(json) => json.get().as_bytes(),
+            Self::SpacedJson(text) | Self::Text(text) => text.as_bytes(),
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+impl PartialEq for Content {
+    fn eq(&self, other: &Self) -> bool {
+        std::mem::discriminant(self) == std::mem::discriminant(other)
+            && self.as_bytes() == other.as_bytes()
+    }
+}
+
+/// The members of a JSON object in their order, or `None` for other JSON.
+pub fn members(json: &str) -> Option<Vec<(String, &RawValue)>> {
+    struct Members<'a>(Vec<(String, &'a RawValue)>);
+
+    impl<'de> serde::Deserialize<'de> for Members<'de> {
+        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            from.deserialize_map(MembersVisitor)
+        }
+    }
+
+    struct MembersVisitor;
+
+    impl<'de> serde::de::Visitor<'de> for MembersVisitor {
+        type Value = Members<'de>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("an object")
+        }
+
+        fn visit_map<A: serde::de::MapAccess<'de>>(
+            self,
+            mut map: A,
+        ) -> Result<Self::Value, A::Error> {
+            let mut members = Vec::new();
+            while let Some(member) = map.next_entry()? {
+                members.push(member);
+            }
+            Ok(Members(members))
+        }
+    }
+
+    serde_json::from_str::<Members<'_>>(json).ok().map(|members| members.0)
+}
+
+/// A JSON string.
+pub fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// A number of YAML or TOML as JSON with the same digits. `None` if JSON has no such number.
+pub(super) fn number(text: &str) -> Option<String> {
+    let (sign, digits) = match text.strip_prefix('-') {
+        Some(digits) => ("-", digits),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    };
+    if let Some((radix, digits)) = [("0x", 16), ("0o", 8), ("0b", 2)]
+        .into_iter()
+        .find_map(|(prefix, radix)| Some((radix, digits.strip_prefix(prefix)?)))
+    {
+        let is_unsigned = digits.starts_with(|c: char| c.is_ascii_hexdigit());
+        let number = u128::from_str_radix(digits, radix).ok().filter(|_| is_unsigned)?;
+        return Some(format!("{sign}{number}"));
+    }
+    let (mantissa, exponent) = digits.split_at(digits.find(['e', 'E']).unwrap_or(digits.len()));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let point = if fraction.is_empty() { "" } else { "." };
+    let whole = if whole.is_empty() && !fraction.is_empty() { "0" } else { whole };
+    let json = format!("{sign}{whole}{point}{fraction}{exponent}");
+    let is_number = digits.starts_with(|c: char| c.is_ascii_digit() || c == '.')
+        && serde_json::from_str::<&RawValue>(&json).is_ok_and(|raw| raw.get().len() == json.len());
+    is_number.then_some(json)
+}

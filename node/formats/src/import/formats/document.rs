@@ -1,0 +1,147 @@
+//! Documents: one value, or a key for each leaf.
+
+use std::io::Cursor;
+
+use kvs_system::text::{TextError, TextReader, escaped};
+use serde_json::value::RawValue;
+use toml::de::{DeTable, DeValue};
+
+use super::super::records::{Member, Members};
+use super::content::{number, quoted};
+use super::{Content, Entries, Entry, Found, Interrupted, yaml};
+
+/// The most segments of a key. What is nested deeper stays one value.
+const MAX_DEPTH: usize = 64;
+
+/// How much white space may precede the `{` of an object, in bytes.
+const SAMPLE: usize = 4 << 10;
+
+pub(super) fn json(text: &str) -> Result<Box<RawValue>, String> {
+    if text.trim().is_empty() {
+        return Err("the file is empty".to_owned());
+    }
+    serde_json::from_str(text).map_err(|error| format!("not one JSON value: {error}"))
+}
+
+pub(super) fn yaml(text: &str) -> Result<Box<RawValue>, String> {
+    let mut documents = yaml::read(text)?;
+    if let [_, (line, _), ..] = &documents[..] {
+        return Err(format!(
+            "line {line}: another document begins here; import each document from a file of its own"
+        ));
+    }
+    documents.pop().map(|(_, json)| json).ok_or_else(|| "the file is empty".to_owned())
+}
+
+/// An object with all keys. By convention, `:` separates the segments of keys in Redis.
+pub(super) fn redis(mut text: TextReader<'_>) -> Entries<'_> {
+    if !is_object(&mut text) {
+        let reason =
+            "not a JSON object with a member for each key; see docs/migrate.md for the command";
+        return Box::new(std::iter::once(Ok(Found::Invalid(reason.to_owned()))));
+    }
+    members(text, 1, |line, Member { name, value }| {
+        let content = match (&name, value) {
+            // An object without members.
+            (Ok(name), Ok(value)) if name.is_empty() && value.get() == "{}" => return Ok(None),
+            (Ok(_), Ok(value)) => match serde_json::from_str::<String>(value.get()) {
+                Ok(text) => Content::untyped(text),
+                Err(_) => Content::Json(value),
+            },
+            // Another encoding is not the reason: `redis-cli` prints the bytes as they are.
+            (Ok(name), Err(_)) => {
+                let reason = format!("key {}: its value is not text", escaped(name));
+                return Ok(Some(Found::Invalid(reason)));
+            }
+            (Err(_), _) => {
+                return Ok(Some(Found::Invalid(format!("line {line}: a key is not text"))));
+            }
+        };
+        Ok(Some(Found::Entry(Entry::new(0, name?.replace(':', "/"), content))))
+    })
+}
+
+pub(super) fn is_object(text: &mut TextReader<'_>) -> bool {
+    text.peek(SAMPLE).trim_ascii_start().starts_with(b"{")
+}
+
+/// A document that was read.
+pub(super) fn entries(json: Box<RawValue>, is_split: bool) -> Result<Entries<'static>, String> {
+    if is_split && json.get().starts_with('{') {
+        let text = TextReader::new(Cursor::new(String::from(Box::<str>::from(json))));
+        return Ok(split(text.map_err(|error| error.to_string())?));
+    }
+    let entry = Entry::new(0, "", Content::Json(json));
+    Ok(Box::new(std::iter::once(Ok(Found::Entry(entry)))))
+}
+
+/// The leaves of a JSON object. Lists and empty objects are leaves too.
+pub(super) fn split(text: TextReader<'_>) -> Entries<'_> {
+    members(text, MAX_DEPTH, |_, Member { name, value }| {
+        Ok(Some(Found::Entry(Entry::new(0, name?, Content::Json(value?)))))
+    })
+}
+
+/// The members of a JSON object, down to a depth, as what `read` makes of each and its line.
+fn members(
+    text: TextReader<'_>,
+    max_depth: usize,
+    read: fn(u64, Member) -> Result<Option<Found>, TextError>,
+) -> Entries<'_> {
+    let mut members = Members::new(text, max_depth);
+    let found = std::iter::from_fn(move || {
+        let member = members.next().transpose()?;
+        let line = members.line();
+        let found = member.and_then(|member| Ok(read(line, member)?));
+        Some(found.map_err(|error| Interrupted { line, error }))
+    });
+    Box::new(found.filter_map(Result::transpose))
+}
+
+/// Numbers keep their digits, and dates are strings.
+pub(super) fn toml(text: &str) -> Result<Box<RawValue>, String> {
+    let table = DeTable::parse(text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let line = before.split('\n').count();
+        format!("line {line}: not TOML: {}", error.message())
+    })?;
+    let mut json = String::new();
+    write_table(table.get_ref(), &mut json);
+    RawValue::from_string(json).map_err(|error| error.to_string())
+}
+
+fn write_table(table: &DeTable<'_>, json: &mut String) {
+    json.push('{');
+    for (index, (name, value)) in table.iter().enumerate() {
+        json.push_str(if index > 0 { "," } else { "" });
+        json.push_str(&quoted(name.get_ref()));
+        json.push(':');
+        write_value(value.get_ref(), json);
+    }
+    json.push('}');
+}
+
+/// The parser limits how deeply values are nested.
+fn write_value(value: &DeValue<'_>, json: &mut String) {
+    match value {
+        DeValue::Table(table) => write_table(table, json),
+        DeValue::Array(items) => {
+            json.push('[');
+            for (index, item) in items.iter().enumerate() {
+                json.push_str(if index > 0 { "," } else { "" });
+                write_value(item.get_ref(), json);
+            }
+            json.push(']');
+        }
+        DeValue::String(text) => json.push_str(&quoted(text)),
+        DeValue::Boolean(value) => json.push_str(if *value { "true" } else { "false" }),
+        DeValue::Datetime(time) => json.push_str(&quoted(&time.to_string())),
+        DeValue::Integer(integer) => json.push_str(&number_or_text(&integer.to_string())),
+        DeValue::Float(float) => json.push_str(&number_or_text(float.as_str())),
+    }
+}
+
+/// JSON has no infinity, and no number that is not one.
+fn number_or_text(text: &str) -> String {
+    number(text).unwrap_or_else(|| quoted(text))
+}

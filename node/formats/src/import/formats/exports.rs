@@ -1,0 +1,120 @@
+//! Exports with a record for each key: Consul, etcd, CouchDB.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kvs_system::text::escaped;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::super::records::{ReadError, Records, reason};
+use super::content::{members, quoted};
+use super::{Content, Entries, Entry, Found, Interrupted};
+
+/// Parses one record.
+type Parse = fn(&str) -> Result<Vec<Found>, String>;
+
+pub(super) fn read(mut records: Records<'_>, parse: Parse) -> Entries<'_> {
+    let next = move || match records.next() {
+        Ok(record) => record.map(|record| Ok((record.line, record.text))),
+        Err(error) => Some(Err(Interrupted { line: records.line(), error })),
+    };
+    Box::new(std::iter::from_fn(next).flat_map(move |record| match record {
+        Ok((line, text)) => found(line, text, parse).into_iter().map(Ok).collect(),
+        Err(interrupted) => vec![Err(interrupted)],
+    }))
+}
+
+fn found(line: u64, text: Result<String, ReadError>, parse: Parse) -> Vec<Found> {
+    let parsed = match text {
+        Ok(text) => parse(&text).map_err(|reason| format!("line {line}: {reason}")),
+        Err(error) => Err(error.to_string()),
+    };
+    let with_line = |found| match found {
+        Found::Entry(entry) => Found::Entry(Entry { line, ..entry }),
+        other => other,
+    };
+    match parsed {
+        Ok(found) => found.into_iter().map(with_line).collect(),
+        Err(message) => vec![Found::Invalid(message)],
+    }
+}
+
+fn parsed<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| reason(&error))
+}
+
+fn decoded(name: &str, base64: Option<&str>) -> Result<Vec<u8>, String> {
+    let decoded = STANDARD.decode(base64.unwrap_or_default());
+    decoded.map_err(|_error| format!("key {}: its value is not base64", escaped(name)))
+}
+
+/// A value, or a folder marker: an empty value whose key ends with a slash.
+fn entry(name: String, value: Vec<u8>, flags: Option<u64>) -> Found {
+    if value.is_empty() && name.ends_with('/') {
+        return Found::LeftOut { name, kind: "folder marker" };
+    }
+    Found::Entry(Entry { flags, ..Entry::new(0, name, Content::untyped(value)) })
+}
+
+/// `consul kv export` writes the names in lower case, the HTTP API as they are in Go.
+#[derive(Deserialize)]
+struct ConsulPair {
+    #[serde(alias = "Key")]
+    key: String,
+    #[serde(alias = "Value")]
+    value: Option<String>,
+    #[serde(alias = "Flags")]
+    flags: Option<u64>,
+}
+
+pub(super) fn consul(text: &str) -> Result<Vec<Found>, String> {
+    let ConsulPair { key, value, flags } = parsed(text)?;
+    let value = decoded(&key, value.as_deref())?;
+    Ok(vec![entry(key, value, Some(flags.unwrap_or_default()))])
+}
+
+/// Keys and values are base64. Empty and zero fields are missing.
+#[derive(Deserialize)]
+struct EtcdPair {
+    key: String,
+    value: Option<String>,
+    #[serde(default)]
+    lease: i64,
+}
+
+pub(super) fn etcd(text: &str) -> Result<Vec<Found>, String> {
+    let EtcdPair { key, value, lease } = parsed(text)?;
+    let name = String::from_utf8(decoded(&key, Some(&key))?);
+    let name = name.map_err(|error| {
+        let name = String::from_utf8_lossy(error.as_bytes()).into_owned();
+        format!("key {}: its name is not UTF-8", escaped(&name))
+    })?;
+    if lease != 0 {
+        // A client of etcd renews it, and none renews the key here.
+        return Ok(vec![Found::LeftOut { name, kind: "leased key" }]);
+    }
+    let value = decoded(&name, value.as_deref())?;
+    Ok(vec![entry(name, value, None)])
+}
+
+#[derive(Deserialize)]
+struct CouchRow<'a> {
+    id: String,
+    #[serde(borrow)]
+    doc: Option<&'a RawValue>,
+}
+
+/// Members whose names begin with `_` belong to CouchDB.
+pub(super) fn couchdb(text: &str) -> Result<Vec<Found>, String> {
+    let CouchRow { id, doc } = parsed(text)?;
+    if id.starts_with("_design/") {
+        return Ok(vec![Found::LeftOut { name: id, kind: "design document" }]);
+    }
+    let doc = doc.and_then(|doc| members(doc.get()));
+    let missing = || format!("{} has no `doc`: export with include_docs=true", escaped(&id));
+    let members = doc.ok_or_else(missing)?.into_iter().filter(|(name, _)| !name.starts_with('_'));
+    let members = members.map(|(name, value)| format!("{}:{}", quoted(&name), value.get()));
+    let json = format!("{{{}}}", members.collect::<Vec<_>>().join(","));
+    let content = RawValue::from_string(json).map_err(|error| error.to_string())?;
+    Ok(vec![Found::Entry(Entry::new(0, id, Content::Json(content)))])
+}

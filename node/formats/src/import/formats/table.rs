@@ -1,0 +1,243 @@
+//! CSV, as programs and spreadsheets write it.
+
+use std::collections::HashSet;
+use std::io::{self, Read};
+
+use csv::{ByteRecord, Reader, ReaderBuilder};
+use kvs_system::text::{TextReader, escaped};
+use serde_json::value::RawValue;
+
+use super::super::records::MAX_LENGTH;
+use super::content::quoted;
+use super::{Content, Entries, Entry, Found, Interrupted, Options};
+
+const DELIMITERS: [u8; 4] = *b",;\t|";
+/// The bytes at the start in which the delimiter and the header are searched.
+const SAMPLE: usize = 64 << 10;
+/// The columns with the keys, by preference, unless one is given.
+const KEY_COLUMNS: [&str; 3] = ["key", "id", "name"];
+
+pub(super) fn read<'a>(mut text: TextReader<'a>, options: &Options) -> Entries<'a> {
+    let sample = text.peek(SAMPLE);
+    let table = Layout::find(&sample).and_then(|layout| Table::new(text, &layout, options));
+    match table {
+        Ok(table) => Box::new(table),
+        Err(message) => Box::new(std::iter::once(Ok(Found::Invalid(message)))),
+    }
+}
+
+fn reader<R: Read>(source: R, delimiter: u8) -> Reader<R> {
+    ReaderBuilder::new().has_headers(false).flexible(true).delimiter(delimiter).from_reader(source)
+}
+
+/// Where the table begins: spreadsheets can have a title and empty rows above it.
+#[derive(Debug)]
+struct Layout {
+    delimiter: u8,
+    /// The rows before the header.
+    skipped: usize,
+    /// The names of the columns. Those without a name are empty.
+    columns: Vec<String>,
+    /// Whether there is a space after each delimiter, as people write lists.
+    is_spaced: bool,
+}
+
+impl Layout {
+    fn find(sample: &[u8]) -> Result<Self, String> {
+        let filled = |row: &ByteRecord| row.iter().filter(|cell| !is_blank(cell)).count();
+        let rated = DELIMITERS.into_iter().filter_map(|delimiter| {
+            let rows: Vec<_> = reader(sample, delimiter).into_byte_records().flatten().collect();
+            let width = rows.iter().map(filled).max().filter(|width| *width > 1)?;
+            let skipped = rows.iter().position(|row| filled(row) * 2 > width)?;
+            // With the wrong delimiter, the other rows have other lengths than the header.
+            let even = rows.iter().filter(|row| row.len() == rows[skipped].len()).count();
+            Some(((even * 1_000 / rows.len(), width), delimiter, skipped, rows))
+        });
+        // The first of equal ones.
+        let best = rated.reduce(|best, other| if other.0 > best.0 { other } else { best });
+        let (_, delimiter, skipped, rows) =
+            best.ok_or("no columns found: the separator is a comma, semicolon, tab or `|`")?;
+        let name = |cell: &[u8]| String::from_utf8_lossy(cell).trim().to_owned();
+        let columns: Vec<_> = rows[skipped].iter().map(name).collect();
+        let mut names = HashSet::new();
+        if let Some(twice) = columns.iter().find(|name| !name.is_empty() && !names.insert(*name)) {
+            return Err(format!("two columns have the name {}", escaped(twice)));
+        }
+        let is_spaced = rows[skipped].iter().skip(1).all(|cell| cell.starts_with(b" "));
+        Ok(Self { delimiter, skipped, columns, is_spaced })
+    }
+
+    fn key_column(&self, given: Option<&str>) -> Result<usize, String> {
+        let find =
+            |wanted: &str| self.columns.iter().position(|name| name.eq_ignore_ascii_case(wanted));
+        let names = || {
+            let names: Vec<_> = self.columns.iter().filter(|name| !name.is_empty()).collect();
+            let names = names.into_iter().map(|name| escaped(name).to_string()).collect::<Vec<_>>();
+            names.join(", ")
+        };
+        match given {
+            Some(given) => find(given)
+                .ok_or_else(|| format!("no column is named {}; there are {}", given, names())),
+            None => KEY_COLUMNS.into_iter().find_map(find).ok_or_else(|| {
+                format!(
+                    "name the column with the keys, such as --key {}; there are {}",
+                    self.columns[0],
+                    names()
+                )
+            }),
+        }
+    }
+}
+
+fn is_blank(cell: &[u8]) -> bool {
+    cell.trim_ascii().is_empty()
+}
+
+struct Table<'a> {
+    rows: Reader<Limited<'a>>,
+    columns: Vec<String>,
+    key: usize,
+    /// The column with the values, if there is no other.
+    value: Option<usize>,
+    is_spaced: bool,
+}
+
+impl<'a> Table<'a> {
+    fn new(text: TextReader<'a>, layout: &Layout, options: &Options) -> Result<Self, String> {
+        let key = layout.key_column(options.key_column.as_deref())?;
+        let columns = layout.columns.clone();
+        let mut others = (0..columns.len()).filter(|at| *at != key && !columns[*at].is_empty());
+        let is_value = |at: &usize| columns[*at].eq_ignore_ascii_case("value");
+        let value = others.next().filter(is_value).filter(|_| others.next().is_none());
+        let mut rows = reader(
+            Limited { text, left: MAX_LENGTH, is_open: false, is_over: false },
+            layout.delimiter,
+        );
+        for _ in 0..=layout.skipped {
+            rows.read_byte_record(&mut ByteRecord::new()).map_err(|error| error.to_string())?;
+        }
+        Ok(Self { rows, columns, key, value, is_spaced: layout.is_spaced })
+    }
+
+    fn entry(&self, row: &ByteRecord, line: u64) -> Result<Option<Entry>, String> {
+        if row.iter().all(is_blank) {
+            return Ok(None);
+        }
+        let source = self.rows.get_ref();
+        source.text.text(row.as_slice(), line).map_err(|error| error.to_string())?;
+        if source.is_over && source.is_open && row.as_slice().contains(&b'\n') {
+            return Err(format!("line {line}: a quotation mark in this row is not closed"));
+        }
+        let cell = |at: usize| {
+            let text = std::str::from_utf8(row.get(at).unwrap_or_default()).unwrap_or_default();
+            text.strip_prefix(' ').filter(|_| self.is_spaced).unwrap_or(text)
+        };
+        let is_extra = |at: &usize| self.columns.get(*at).is_none_or(String::is_empty);
+        let extra = (0..row.len()).filter(is_extra).find(|at| !cell(*at).trim().is_empty());
+        if let Some(extra) = extra {
+            let column = extra + 1;
+            return Err(format!(
+                "line {line}: column {column} has a value, but no name in the header"
+            ));
+        }
+        if let Some(missing) = self
+            .columns
+            .get(row.len()..)
+            .and_then(|names| names.iter().find(|name| !name.is_empty()))
+        {
+            return Err(format!(
+                "line {line}: the row ends before the column {}",
+                escaped(missing)
+            ));
+        }
+        let name = cell(self.key).trim().to_owned();
+        if name.is_empty() {
+            return Err(format!(
+                "line {line}: the key in column {} is empty",
+                self.columns[self.key]
+            ));
+        }
+        let content = match self.value {
+            Some(value) => Content::untyped(cell(value)),
+            None => self.object(cell),
+        };
+        Ok(Some(Entry::new(line, name, content)))
+    }
+
+    /// All cells but the key. Numbers, `true` and `false` stay as they are, and all else is text.
+    fn object<'b>(&self, cell: impl Fn(usize) -> &'b str) -> Content {
+        let named = self
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|(at, name)| *at != self.key && !name.is_empty());
+        let members: Vec<_> = named
+            .map(|(at, name)| {
+                let text = cell(at);
+                let is_typed = text.starts_with(['-', 't', 'f'])
+                    || text.starts_with(|c: char| c.is_ascii_digit());
+                match Content::untyped(text) {
+                    Content::Json(json) if is_typed => format!("{}:{}", quoted(name), json.get()),
+                    _ => format!("{}:{}", quoted(name), quoted(text)),
+                }
+            })
+            .collect();
+        let json = format!("{{{}}}", members.join(","));
+        RawValue::from_string(json.clone()).map_or(Content::Text(json), Content::Json)
+    }
+}
+
+impl Iterator for Table<'_> {
+    type Item = Result<Found, Interrupted>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut row = ByteRecord::new();
+        loop {
+            self.rows.get_mut().left = MAX_LENGTH;
+            let line = self.rows.position().line();
+            match self.rows.read_byte_record(&mut row) {
+                Ok(false) => return None,
+                Ok(true) => {}
+                Err(error) => {
+                    let error = match error.into_kind() {
+                        csv::ErrorKind::Io(error) => error,
+                        other => io::Error::other(format!("{other:?}")),
+                    };
+                    return Some(Err(Interrupted { line, error }));
+                }
+            }
+            let line = row.position().map_or(line, csv::Position::line);
+            match self.entry(&row, line) {
+                Ok(None) => {}
+                Ok(Some(entry)) => return Some(Ok(Found::Entry(entry))),
+                Err(message) => return Some(Ok(Found::Invalid(message))),
+            }
+        }
+    }
+}
+
+/// Ends with an error if a row has more bytes than are left: a missing quotation mark could make one row of a whole file.
+struct Limited<'a> {
+    text: TextReader<'a>,
+    left: usize,
+    /// Whether the number of quotation marks is odd.
+    is_open: bool,
+    /// Whether the end was read.
+    is_over: bool,
+}
+
+impl Read for Limited<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.left == 0 {
+            let message =
+                "the row that begins here is longer than 96 MiB; a quotation mark may be missing";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        let count = self.text.read(into)?;
+        self.left = self.left.saturating_sub(count);
+        // There is one part more than quotation marks.
+        self.is_open ^= into[..count].split(|byte| *byte == b'"').count() % 2 == 0;
+        self.is_over |= count == 0;
+        Ok(count)
+    }
+}

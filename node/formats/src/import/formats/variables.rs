@@ -1,0 +1,236 @@
+//! Files of variables: `.env` and `.properties`.
+//!
+//! No library reads them here: those for `.env` replace `$NAME` by a variable of this machine, and java-properties refuses
+//! characters beyond U+FFFF.
+
+use kvs_system::text::{TextReader, escaped};
+
+use super::super::records::MAX_LENGTH;
+use super::lines::{Lines, too_long};
+use super::{Content, Entries, Entry, Found, Interrupted};
+
+/// The white space of `.properties`.
+const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
+
+/// Reads `.env` as Docker Compose and python-dotenv do, but without replacing variables.
+pub(super) fn env(text: TextReader<'_>) -> Entries<'_> {
+    let mut variables =
+        Variables { lines: Lines::new(text), ahead: String::new(), parsed: 0, line: 1 };
+    Box::new(std::iter::from_fn(move || variables.next().transpose()))
+}
+
+struct Variables<'a> {
+    lines: Lines<'a>,
+    /// The lines that were read for the next variable, each with a line feed: a value in quotes can have several.
+    ahead: String,
+    /// The length of those before the next variable.
+    parsed: usize,
+    /// The number of the next line, counted from 1.
+    line: u64,
+}
+
+impl Variables<'_> {
+    fn next(&mut self) -> Result<Option<Found>, Interrupted> {
+        while self.parsed < self.ahead.len() || self.read_ahead(1)? {
+            let assignment = assignment(&self.ahead[self.parsed..]);
+            // The closing mark may be in a later line. Twice as much is read each time, so that long values take no longer
+            // than others.
+            let length = self.ahead.len() - self.parsed;
+            if let Err(Problem { is_unclosed: true, .. }) = &assignment
+                && self.read_ahead(length)?
+            {
+                continue;
+            }
+            let rest = &self.ahead[self.parsed..];
+            let (found, length) = match assignment {
+                Ok((None, length)) => (None, length),
+                Ok((Some((name, value)), length)) => {
+                    let entry = Entry::new(self.line, name, Content::untyped(value));
+                    (Some(Found::Entry(entry)), length)
+                }
+                Err(problem) => {
+                    let reason = format!("line {}: {}", self.line, problem.reason);
+                    (Some(Found::Invalid(reason)), rest.find('\n').map_or(rest.len(), |at| at + 1))
+                }
+            };
+            self.line += rest[..length].matches('\n').count() as u64;
+            self.parsed += length;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads lines with so many bytes. Returns `false` at the end of the file, and if a variable would be too long.
+    fn read_ahead(&mut self, length: usize) -> Result<bool, Interrupted> {
+        self.ahead.drain(..std::mem::take(&mut self.parsed));
+        let before = self.ahead.len();
+        while self.ahead.len() < (before + length).min(MAX_LENGTH)
+            && let Some(line) = self.lines.next()?
+        {
+            self.ahead.extend([&line, "\n"]);
+        }
+        Ok(self.ahead.len() > before)
+    }
+}
+
+struct Problem {
+    reason: String,
+    /// Whether a later line may close a value in quotes.
+    is_unclosed: bool,
+}
+
+impl From<String> for Problem {
+    fn from(reason: String) -> Self {
+        Self { reason, is_unclosed: false }
+    }
+}
+
+/// Parses a line, or several if a value in quotes has line breaks. Returns the variable, if there is one, and the length of
+/// the lines.
+fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> {
+    let (line, after) = text.split_once('\n').unwrap_or((text, ""));
+    let length = text.len() - after.len();
+    let line = line.trim();
+    if line.is_empty() || line.starts_with('#') {
+        return Ok((None, length));
+    }
+    let exported = line.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t']));
+    let line = exported.unwrap_or(line).trim_start();
+    let name = line.split_once('=').map(|(name, _)| name.trim());
+    // Without its text: after a forgotten quotation mark, it can be a part of a secret.
+    let name = name.ok_or_else(|| "there is no `=` and so no value".to_owned())?;
+    let is_part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '/');
+    if name.is_empty() || !name.chars().all(is_part) {
+        return Err("what is before `=` is not the name of a variable".to_owned().into());
+    }
+    let value = text.split_once('=').map_or("", |(_, value)| value);
+    let trimmed = value.trim_start_matches([' ', '\t']);
+    let Some(quote) = trimmed.chars().next().filter(|c| matches!(c, '"' | '\'' | '`')) else {
+        let value = value.split('\n').next().unwrap_or_default();
+        return Ok((Some((name.to_owned(), without_comment(value).to_owned())), length));
+    };
+    let unclosed = || Problem {
+        reason: format!("the value of {name} has no closing {quote}"),
+        is_unclosed: true,
+    };
+    let (value, rest) = unquote(&trimmed[1..], quote).ok_or_else(unclosed)?;
+    let (trailing, after) = rest.split_once('\n').unwrap_or((rest, ""));
+    let trailing = trailing.trim();
+    if !trailing.is_empty() && !trailing.starts_with('#') {
+        return Err(format!("there is text after the closing {quote} of {name}").into());
+    }
+    Ok((Some((name.to_owned(), value)), text.len() - after.len()))
+}
+
+/// A comment begins with `#` after a space: `#fff` and `pass#word` are values.
+fn without_comment(value: &str) -> &str {
+    let comment = value.match_indices('#').find(|(at, _)| value[..*at].ends_with([' ', '\t']));
+    value[..comment.map_or(value.len(), |(at, _)| at)].trim()
+}
+
+/// The value before the closing quotation mark, and the rest after it. Only double quotes have escapes besides that of the
+/// mark itself.
+fn unquote(text: &str, quote: char) -> Option<(String, &str)> {
+    let (mut value, mut characters) = (String::new(), text.char_indices());
+    while let Some((at, c)) = characters.next() {
+        if c == quote {
+            return Some((value, &text[at + 1..]));
+        }
+        if c != '\\' {
+            value.push(c);
+            continue;
+        }
+        match (characters.next()?.1, quote) {
+            ('n', '"') => value.push('\n'),
+            ('r', '"') => value.push('\r'),
+            ('t', '"') => value.push('\t'),
+            (c @ ('\\' | '$'), '"') => value.push(c),
+            (c, _) if c == quote => value.push(c),
+            (c, _) => value.extend(['\\', c]),
+        }
+    }
+    None
+}
+
+/// Reads `.properties` by the rules of `java.util.Properties.load`.
+pub(super) fn properties(text: TextReader<'_>) -> Entries<'_> {
+    let mut lines = Lines::new(text);
+    Box::new(std::iter::from_fn(move || next_property(&mut lines).transpose()))
+}
+
+fn next_property(lines: &mut Lines<'_>) -> Result<Option<Found>, Interrupted> {
+    let (mut line, mut logical) = (0, String::new());
+    while let Some(next) = lines.next()? {
+        let next = next.trim_start_matches(BLANKS);
+        if logical.is_empty() {
+            if next.is_empty() || next.starts_with(['#', '!']) {
+                continue;
+            }
+            line = lines.number();
+        }
+        if !continues(next) {
+            logical.push_str(next);
+            break;
+        }
+        logical.push_str(&next[..next.len() - 1]);
+        if logical.len() > MAX_LENGTH {
+            return Err(Interrupted { line, error: too_long(line) });
+        }
+    }
+    if logical.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(match property(&logical) {
+        Ok((name, value)) => Found::Entry(Entry::new(line, name, Content::untyped(value))),
+        Err(reason) => Found::Invalid(format!("line {line}: {reason}")),
+    }))
+}
+
+/// Whether a line ends with a backslash that is not escaped itself.
+fn continues(line: &str) -> bool {
+    (line.len() - line.trim_end_matches('\\').len()) % 2 == 1
+}
+
+fn property(line: &str) -> Result<(String, String), String> {
+    let mut is_escaped = false;
+    let ends_name = |c: char| {
+        let ends = !is_escaped && (BLANKS.contains(&c) || matches!(c, '=' | ':'));
+        is_escaped = c == '\\' && !is_escaped;
+        ends
+    };
+    let (name, rest) = line.split_at(line.find(ends_name).unwrap_or(line.len()));
+    let rest = rest.trim_start_matches(BLANKS);
+    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS);
+    Ok((unescape(name)?, unescape(value)?))
+}
+
+fn is_hex(digits: &str) -> bool {
+    digits.len() == 4 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn unescape(text: &str) -> Result<String, String> {
+    // UTF-16, since a character beyond U+FFFF has two escapes.
+    let mut units = Vec::with_capacity(text.len());
+    let mut rest = text.chars();
+    while let Some(c) = rest.next() {
+        let c = match (c, if c == '\\' { rest.next() } else { None }) {
+            (_, Some('n')) => '\n',
+            (_, Some('t')) => '\t',
+            (_, Some('r')) => '\r',
+            (_, Some('f')) => '\u{c}',
+            (_, Some('u')) => {
+                let digits: String = rest.by_ref().take(4).collect();
+                let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| is_hex(&digits));
+                let malformed = || format!("\\u{} is not \\u and four digits", escaped(&digits));
+                units.push(unit.ok_or_else(malformed)?);
+                continue;
+            }
+            (_, Some(other)) => other,
+            (c, None) => c,
+        };
+        units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
+    }
+    String::from_utf16(&units).map_err(|_error| "half of a character in \\u escapes".to_owned())
+}

@@ -1,0 +1,228 @@
+//! YAML as JSON, by the core schema of YAML 1.2. Numbers keep their digits.
+//!
+//! What JSON has no type for, such as `01234`, `1_000`, `.inf` and dates, stays text, as do `yes` and `no`.
+
+use std::collections::HashMap;
+
+use granit_parser::{Event, Options, Parser, ScalarStyle, Tag};
+use kvs_system::text::escaped;
+use serde_json::value::RawValue;
+
+use super::content::{members, number, quoted};
+
+/// The size of the largest value that a node can be configured to accept. Without a limit, aliases of aliases could expand
+/// to any size.
+const MAX_LENGTH: usize = 64 << 20;
+
+/// How many times its own length the aliases of a text may add, if that is more than [`MAX_LENGTH`].
+const MAX_GROWTH: usize = 16;
+
+/// Returns each document with the line where it begins.
+pub(super) fn read(text: &str) -> Result<Vec<(u64, Box<RawValue>)>, String> {
+    let mut options = Options::default();
+    options.emit_comments = false;
+    let left = MAX_LENGTH.max(text.len().saturating_mul(MAX_GROWTH));
+    let mut builder = Builder { left, ..Builder::default() };
+    for event in Parser::new_from_str_with_options(text, options) {
+        let (event, span) = event.map_err(|error| {
+            let (line, column) = (error.marker().line(), error.marker().col() + 1);
+            format!("line {line}, column {column}: not YAML: {}", error.info())
+        })?;
+        let line = span.start.line();
+        builder.handle(event, line).map_err(|reason| format!("line {line}: {reason}"))?;
+    }
+    Ok(builder.documents)
+}
+
+#[derive(Default)]
+struct Builder {
+    documents: Vec<(u64, Box<RawValue>)>,
+    /// The collections that are not complete, the innermost last.
+    open: Vec<Collection>,
+    /// The JSON of nodes with an anchor, by its id.
+    anchors: HashMap<usize, String>,
+    /// The bytes that anchors and aliases may still repeat, in all documents.
+    left: usize,
+    /// The line where the current document begins.
+    line: u64,
+}
+
+struct Collection {
+    anchor: usize,
+    items: Items,
+}
+
+enum Items {
+    List(Vec<String>),
+    Map {
+        members: Vec<(String, String)>,
+        /// The position of each name in `members`.
+        names: HashMap<String, usize>,
+        /// The members of `<<`, which do not replace others.
+        merged: Vec<(String, String)>,
+        /// The name whose value comes next.
+        name: Option<Name>,
+    },
+}
+
+enum Name {
+    Member(String),
+    Merge,
+}
+
+impl Builder {
+    fn handle(&mut self, event: Event<'_>, line: usize) -> Result<(), String> {
+        match event {
+            Event::DocumentStart(..) => {
+                self.line = line as u64;
+                self.anchors.clear();
+                Ok(())
+            }
+            Event::Scalar(text, style, anchor, tag) => {
+                if let Some(name) = self.awaited_name() {
+                    let is_merge = style == ScalarStyle::Plain && text == "<<";
+                    *name = Some(if is_merge { Name::Merge } else { Name::Member(text.into()) });
+                    return Ok(());
+                }
+                self.push(scalar(&text, style, tag.as_deref())?, anchor)
+            }
+            Event::Alias(id) => {
+                let json = self.anchors.get(&id).ok_or("this alias is within its own anchor")?;
+                let json = json.clone();
+                self.repeat(json.len())?;
+                self.push(json, 0)
+            }
+            Event::SequenceStart(_, anchor, tag) => {
+                self.open(anchor, tag.as_deref(), Items::List(Vec::new()))
+            }
+            Event::MappingStart(_, anchor, tag) => {
+                let (members, names, merged) = (Vec::new(), HashMap::new(), Vec::new());
+                let items = Items::Map { members, names, merged, name: None };
+                self.open(anchor, tag.as_deref(), items)
+            }
+            Event::SequenceEnd | Event::MappingEnd => {
+                let Some(Collection { anchor, items }) = self.open.pop() else { return Ok(()) };
+                self.push(items.into_json(), anchor)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The place for a name, if the next node is one.
+    fn awaited_name(&mut self) -> Option<&mut Option<Name>> {
+        match &mut self.open.last_mut()?.items {
+            Items::Map { name, .. } if name.is_none() => Some(name),
+            _ => None,
+        }
+    }
+
+    fn open(&mut self, anchor: usize, tag: Option<&Tag>, items: Items) -> Result<(), String> {
+        if self.awaited_name().is_some() {
+            return Err("a list or map cannot be a name in JSON".to_owned());
+        }
+        match tag.map(|tag| (tag.core_suffix(), tag)) {
+            None | Some((Some(_), _)) => {}
+            Some((None, tag)) => return Err(unsupported(tag)),
+        }
+        self.open.push(Collection { anchor, items });
+        Ok(())
+    }
+
+    fn repeat(&mut self, length: usize) -> Result<(), String> {
+        let left = self.left.checked_sub(length);
+        self.left = left.ok_or("the aliases expand to much more than the file")?;
+        Ok(())
+    }
+
+    /// Adds a complete node to the innermost collection, or as a document.
+    fn push(&mut self, json: String, anchor: usize) -> Result<(), String> {
+        if json.len() > MAX_LENGTH {
+            return Err("the value expands to more than 64 MiB".to_owned());
+        }
+        if anchor != 0 {
+            self.repeat(json.len())?;
+            self.anchors.insert(anchor, json.clone());
+        }
+        match self.open.last_mut().map(|collection| &mut collection.items) {
+            None => {
+                let json = RawValue::from_string(json).map_err(|error| error.to_string())?;
+                self.documents.push((self.line, json));
+                Ok(())
+            }
+            Some(Items::List(items)) => {
+                items.push(json);
+                Ok(())
+            }
+            Some(Items::Map { members, names, merged, name }) => match name.take() {
+                Some(Name::Member(name)) => {
+                    if names.insert(name.clone(), members.len()).is_some() {
+                        return Err(format!("the name {} occurs twice in its map", escaped(&name)));
+                    }
+                    members.push((name, json));
+                    Ok(())
+                }
+                Some(Name::Merge) => merge(&json, merged),
+                None => Err("a name is missing".to_owned()),
+            },
+        }
+    }
+}
+
+/// Adds the members of a map, or of each map in a list.
+fn merge(json: &str, merged: &mut Vec<(String, String)>) -> Result<(), String> {
+    let maps = match serde_json::from_str::<Vec<&RawValue>>(json) {
+        Ok(maps) => maps.into_iter().map(RawValue::get).collect(),
+        Err(_) => vec![json],
+    };
+    for map in maps {
+        let members = members(map).ok_or("`<<` needs a map, or a list of maps")?;
+        merged.extend(members.into_iter().map(|(name, value)| (name, value.get().to_owned())));
+    }
+    Ok(())
+}
+
+impl Items {
+    fn into_json(self) -> String {
+        match self {
+            Self::List(items) => format!("[{}]", items.join(",")),
+            Self::Map { mut members, mut names, merged, .. } => {
+                for (name, value) in merged {
+                    if !names.contains_key(&name) {
+                        names.insert(name.clone(), members.len());
+                        members.push((name, value));
+                    }
+                }
+                let member = |(name, value): (String, String)| format!("{}:{value}", quoted(&name));
+                let members: Vec<_> = members.into_iter().map(member).collect();
+                format!("{{{}}}", members.join(","))
+            }
+        }
+    }
+}
+
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, String> {
+    let type_name = tag.map(|tag| (tag.core_suffix(), tag));
+    match type_name {
+        None if style == ScalarStyle::Plain => Ok(plain(text)),
+        None | Some((Some("str"), _)) => Ok(quoted(text)),
+        Some((Some(_), _)) => Ok(plain(text)),
+        // `!` alone means that the text has no other type.
+        Some((None, tag)) if tag.original() == "!" => Ok(quoted(text)),
+        Some((None, tag)) => Err(unsupported(tag)),
+    }
+}
+
+fn unsupported(tag: &Tag) -> String {
+    format!("the tag {} has no meaning in JSON; remove it", escaped(&tag.original()))
+}
+
+fn plain(text: &str) -> String {
+    match text {
+        "" | "~" | "null" | "Null" | "NULL" => "null".to_owned(),
+        "true" | "True" | "TRUE" => "true".to_owned(),
+        "false" | "False" | "FALSE" => "false".to_owned(),
+        // Binary numbers belong to TOML.
+        _ if text.contains("0b") => quoted(text),
+        _ => number(text).unwrap_or_else(|| quoted(text)),
+    }
+}

@@ -1,0 +1,125 @@
+//! What to write for each part of a file.
+
+use kvs_client::{JSON_CONTENT_TYPE, Value};
+use kvs_system::text::{TextReader, escaped};
+
+use super::formats::{self, Content, Entries, Entry, Format, Found, Interrupted, Options};
+use super::keys::Keys;
+use super::record::{Expiry, Record};
+use super::records::{RawRecord, Records};
+
+/// The bytes at the start by which a format is recognised.
+const SAMPLE: usize = 64 << 10;
+
+/// What to do with the next part of a source.
+#[derive(Debug)]
+pub enum Step {
+    Write {
+        line: u64,
+        record: Record,
+        /// Of its text, in bytes.
+        length: usize,
+    },
+    LeftOut {
+        name: String,
+        kind: &'static str,
+    },
+    /// What is wrong, with its position.
+    Invalid(String),
+}
+
+/// Errors and steps of a file, in its order.
+pub(crate) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
+
+impl Format {
+    /// Recognises the format of a file by its name and its first bytes.
+    pub fn recognise(name: &str, text: &mut TextReader<'_>) -> Option<Self> {
+        Self::detect(name, &String::from_utf8_lossy(&text.peek(SAMPLE)))
+    }
+}
+
+/// Reads a file of this format. Its names become keys by the rules of `keys`.
+pub fn read(format: Format, text: TextReader<'static>, options: &Options, keys: Keys) -> Steps {
+    match format {
+        Format::Kvs => Box::new(records(text, keys)),
+        _ => Box::new(steps(formats::read(format, text, options), keys)),
+    }
+}
+
+/// The records of `kvs export`.
+fn records(
+    text: TextReader<'static>,
+    keys: Keys,
+) -> impl Iterator<Item = Result<Step, Interrupted>> {
+    let mut records = Records::new(text);
+    std::iter::from_fn(move || {
+        let raw = match records.next() {
+            Ok(raw) => raw?,
+            Err(error) => return Some(Err(Interrupted { line: records.line(), error })),
+        };
+        Some(Ok(parse(raw, &keys).unwrap_or_else(Step::Invalid)))
+    })
+}
+
+/// Parses a record, or returns a message with the position of the error.
+fn parse(raw: RawRecord, keys: &Keys) -> Result<Step, String> {
+    let text = raw.text.map_err(|error| error.to_string())?;
+    let mut record = Record::parse(&text).map_err(|error| match error.position() {
+        (below, Some(column)) => format!("line {}, column {column}: {error}", raw.line + below),
+        (below, None) => format!("line {}: {error}", raw.line + below),
+    })?;
+    // The node checks keys too, so those that are not moved stay as they are.
+    if !keys.is_identity() {
+        record.key = key(keys, &record.key, raw.line)?;
+    }
+    Ok(Step::Write { line: raw.line, record, length: text.len() })
+}
+
+/// As [`read`], for entries from elsewhere.
+pub fn steps(
+    entries: Entries<'static>,
+    keys: Keys,
+) -> impl Iterator<Item = Result<Step, Interrupted>> {
+    entries.map(move |found| {
+        Ok(match found? {
+            Found::Entry(entry) => write(entry, &keys).unwrap_or_else(Step::Invalid),
+            Found::LeftOut { name, kind } => Step::LeftOut { name, kind },
+            Found::Invalid(message) => Step::Invalid(message),
+        })
+    })
+}
+
+fn write(entry: Entry, keys: &Keys) -> Result<Step, String> {
+    let Entry { line, name, content, flags } = entry;
+    if name.is_empty() && keys.under.is_empty() {
+        return Err(
+            "this is one value: name its key with --under KEY, or make keys of its parts with \
+                    --split"
+                .to_owned(),
+        );
+    }
+    let key = key(keys, &name, line)?;
+    // As base64 in a batch.
+    let length = key.len() + content.as_bytes().len() * 4 / 3;
+    let value = match content {
+        Content::Json(json) => Value::Json(json),
+        Content::SpacedJson(text) => Value::bytes(JSON_CONTENT_TYPE, text),
+        Content::Text(text) => Value::bytes("text/plain; charset=utf-8", text),
+        Content::Bytes(bytes) => Value::bytes("application/octet-stream", bytes),
+    };
+    let record = Record { key, value, expiry: Expiry::Never, flags };
+    Ok(Step::Write { line, record, length })
+}
+
+fn key(keys: &Keys, name: &str, line: u64) -> Result<String, String> {
+    keys.key(name).map_err(|error| {
+        let advice = Keys::advice(name).map(|advice| format!("; use {advice}"));
+        format!("{}: {error}{}", place(line, name), advice.unwrap_or_default())
+    })
+}
+
+/// The position of a record in messages.
+pub fn place(line: u64, key: &str) -> String {
+    let key = escaped(key);
+    if line == 0 { format!("key {key}") } else { format!("line {line}: key {key}") }
+}

@@ -1,0 +1,283 @@
+//! Connects to other nodes.
+
+mod connection;
+
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::{Buf as _, Bytes};
+use http_body_util::Full;
+use hyper::client::conn::http2::{Builder, Connection, SendRequest};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use kvs_core::NodeId;
+use rustls::ClientConfig;
+use rustls::pki_types::{CertificateDer, DnsName, ServerName};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use webpki::KeyUsage;
+
+pub use self::connection::{PeerConnection, PeerStream};
+
+use kvs_system::listener::{Tracked, prepare};
+
+use self::connection::{Closing, root_cause};
+use super::tls::{CredentialsError, PeerName, anonymous_config, name_of, refuses_certificate};
+use super::{Credentials, PeerError, PeerLimits, PeerMetrics};
+
+/// Bytes that a peer may send on one stream before this node has read them.
+const STREAM_WINDOW: u32 = 1 << 20;
+/// The same for a connection. Larger, so that a stream that is read slowly does not block others.
+const CONNECTION_WINDOW: u32 = 16 << 20;
+
+type Body = Full<Bytes>;
+type Io = TokioIo<Prefetched<TlsStream<TcpStream>>>;
+
+#[derive(Clone, Debug)]
+pub struct PeerClient {
+    authentication: Authentication,
+    metrics: Arc<PeerMetrics>,
+    limits: PeerLimits,
+    tasks: TaskTracker,
+    /// Drops all connections once it is cancelled.
+    shutdown: CancellationToken,
+}
+
+#[derive(Clone, Debug)]
+enum Authentication {
+    Certificate(Arc<Credentials>),
+    Anonymous(Arc<ClientConfig>),
+}
+
+impl PeerClient {
+    /// Its connections are tasks on `tasks` and end at `shutdown`.
+    pub const fn new(
+        credentials: Arc<Credentials>,
+        metrics: Arc<PeerMetrics>,
+        limits: PeerLimits,
+        tasks: TaskTracker,
+        shutdown: CancellationToken,
+    ) -> Self {
+        let authentication = Authentication::Certificate(credentials);
+        Self { authentication, metrics, limits, tasks, shutdown }
+    }
+
+    /// A client of a node that has no cluster file yet. It can only request one, and only on the same
+    /// machine: it cannot authenticate the server.
+    pub fn anonymous(
+        metrics: Arc<PeerMetrics>,
+        limits: PeerLimits,
+        tasks: TaskTracker,
+        shutdown: CancellationToken,
+    ) -> Result<Self, CredentialsError> {
+        let authentication = Authentication::Anonymous(anonymous_config()?);
+        Ok(Self { authentication, metrics, limits, tasks, shutdown })
+    }
+
+    /// Connects and authenticates both sides. Fails if another node than `expected` is at the
+    /// address.
+    pub async fn connect(
+        &self,
+        address: SocketAddr,
+        expected: Option<NodeId>,
+    ) -> Result<PeerConnection, PeerError> {
+        let limit = self.limits.connect;
+        let timed_out = |_elapsed| PeerError::TimedOut { what: "connection", after: limit };
+        let connecting = self.connect_to(address, expected);
+        tokio::time::timeout(limit, connecting).await.map_err(timed_out)?
+    }
+
+    async fn connect_to(
+        &self,
+        address: SocketAddr,
+        expected: Option<NodeId>,
+    ) -> Result<PeerConnection, PeerError> {
+        let config = self.tls_config(address)?;
+        let unreachable = |source| PeerError::Unreachable { address, source };
+        let stream = TcpStream::connect(address).await.map_err(unreachable)?;
+        prepare(&stream, self.limits.ping * 2);
+        let failed = |error: io::Error| handshake_error(address, &error);
+        let mut stream = tls_handshake(config, stream).await.map_err(failed)?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let chain: Vec<_> =
+            chain.iter().map(|certificate| certificate.clone().into_owned()).collect();
+        let node = node_of(address, &chain, expected)?;
+        let first = first_bytes(&mut stream).await.map_err(failed)?;
+        let closing = Closing::new(&self.shutdown);
+        let (send, connection) = self
+            .http2_handshake(Prefetched { first, stream }, &closing)
+            .await
+            .map_err(|error| PeerError::NotANode { address, reason: error.to_string() })?;
+        self.run(connection, chain, closing.clone());
+        Ok(PeerConnection::new(node, address, send, closing, self))
+    }
+
+    fn tls_config(&self, address: SocketAddr) -> Result<Arc<ClientConfig>, PeerError> {
+        match &self.authentication {
+            Authentication::Certificate(credentials) => Ok(credentials.client_config()),
+            Authentication::Anonymous(config) if address.ip().to_canonical().is_loopback() => {
+                Ok(config.clone())
+            }
+            Authentication::Anonymous(_) => {
+                let reason =
+                    "without a cluster file, only nodes on this machine can be asked".to_owned();
+                Err(PeerError::Outsider { address, reason })
+            }
+        }
+    }
+
+    async fn http2_handshake(
+        &self,
+        stream: Prefetched<TlsStream<TcpStream>>,
+        closing: &Closing,
+    ) -> hyper::Result<(SendRequest<Body>, Connection<Io, Body, Tracked>)> {
+        let PeerLimits { ping, requests, .. } = self.limits;
+        let executor = Tracked::new(self.tasks.clone(), closing.token().clone());
+        Builder::new(executor)
+            .timer(TokioTimer::new())
+            .keep_alive_interval(ping)
+            .keep_alive_timeout(ping)
+            .keep_alive_while_idle(true)
+            .max_concurrent_streams(requests)
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .handshake(TokioIo::new(stream))
+            .await
+    }
+
+    /// Runs a connection until it ends, all its handles are dropped, or the peer's certificate is no
+    /// longer trusted.
+    fn run(
+        &self,
+        connection: Connection<Io, Body, Tracked>,
+        chain: Vec<CertificateDer<'static>>,
+        closing: Closing,
+    ) {
+        let open = self.metrics.open_connection_out();
+        let authentication = self.authentication.clone();
+        self.tasks.spawn(async move {
+            let _open = open;
+            let token = closing.token().clone();
+            let untrusted = async {
+                match &authentication {
+                    Authentication::Certificate(credentials) => {
+                        credentials.until_untrusted(&chain, KeyUsage::server_auth()).await;
+                    }
+                    Authentication::Anonymous(_) => pending().await,
+                }
+            };
+            tokio::select! {
+                ended = connection => closing.close(&match ended {
+                    Ok(()) => "the peer closed it".to_owned(),
+                    Err(error) => root_cause(&error),
+                }),
+                () = token.cancelled() => closing.close("it was closed here"),
+                () = untrusted => closing.close("the peer's certificate is no longer trusted"),
+            }
+        });
+    }
+}
+
+async fn tls_handshake(
+    config: Arc<ClientConfig>,
+    stream: TcpStream,
+) -> io::Result<TlsStream<TcpStream>> {
+    // Certificates name nodes by id, not by host name. This one is not sent.
+    let name = DnsName::try_from("peer.invalid").map_err(io::Error::other)?;
+    TlsConnector::from(config).connect(ServerName::DnsName(name), stream).await
+}
+
+fn node_of(
+    address: SocketAddr,
+    chain: &[CertificateDer<'_>],
+    expected: Option<NodeId>,
+) -> Result<NodeId, PeerError> {
+    let found = chain.first().and_then(name_of);
+    match (found, expected) {
+        (Some(PeerName::Node(node)), None) => Ok(node),
+        (Some(PeerName::Node(node)), Some(expected)) if node == expected => Ok(node),
+        (Some(found), Some(expected)) => Err(PeerError::NotExpected { address, expected, found }),
+        (_, _) => {
+            let reason = "its certificate names no node".to_owned();
+            Err(PeerError::NotANode { address, reason })
+        }
+    }
+}
+
+/// Waits for the first bytes from the server. In TLS 1.3, a client completes its handshake before
+/// the server has checked the client's certificate; what follows, HTTP/2 settings or an alert, shows
+/// whether it was accepted. This node must not send anything meanwhile: the system could then
+/// discard the alert.
+async fn first_bytes(stream: &mut TlsStream<TcpStream>) -> io::Result<Bytes> {
+    let mut buffer = [0; 256];
+    let length = stream.read(&mut buffer).await?;
+    if length == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(Bytes::copy_from_slice(buffer.get(..length).unwrap_or_default()))
+}
+
+fn handshake_error(address: SocketAddr, error: &io::Error) -> PeerError {
+    use rustls::Error as Tls;
+    let outsider = |reason: String| PeerError::Outsider { address, reason };
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<Tls>()) {
+        Some(Tls::InvalidCertificate(error)) => {
+            outsider(format!("this node does not trust its certificate: {error}"))
+        }
+        Some(Tls::AlertReceived(alert)) if refuses_certificate(*alert) => {
+            outsider(format!("it does not trust this node's certificate ({alert:?})"))
+        }
+        Some(other) => PeerError::NotANode { address, reason: other.to_string() },
+        None if error.kind() == io::ErrorKind::UnexpectedEof => {
+            PeerError::Closed("the peer closed it during the handshake".to_owned())
+        }
+        None => PeerError::Closed(error.to_string()),
+    }
+}
+
+/// A stream whose first bytes were read already.
+struct Prefetched<S> {
+    first: Bytes,
+    stream: S,
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Prefetched<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.first.is_empty() {
+            return Pin::new(&mut self.stream).poll_read(context, buffer);
+        }
+        let length = self.first.len().min(buffer.remaining());
+        buffer.put_slice(self.first.get(..length).unwrap_or_default());
+        self.first.advance(length);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Prefetched<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,243 @@
+//! Metrics of the peer port, and why connections and requests are refused there.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use kvs_system::log_throttle::LogLimiter;
+
+use super::PeerRoute;
+
+type Counters<const N: usize> = [AtomicU64; N];
+
+const fn counters<const N: usize>() -> Counters<N> {
+    [const { AtomicU64::new(0) }; N]
+}
+
+/// Bytes are those of bodies, without framing and TLS. "In" is from peers, whichever side sent the
+/// request.
+#[derive(Debug)]
+pub struct PeerMetrics {
+    bytes_in: Counters<{ PeerRoute::COUNT }>,
+    bytes_out: Counters<{ PeerRoute::COUNT }>,
+    /// Bytes of errors that were sent before the route was known.
+    bytes_out_unrouted: AtomicU64,
+    requests_in: Counters<{ PeerRoute::COUNT }>,
+    requests_out: Counters<{ PeerRoute::COUNT }>,
+    refusals: Counters<{ RefusalReason::ALL.len() }>,
+    connections_in: AtomicU64,
+    connections_out: AtomicU64,
+    refusal_log: LogLimiter,
+}
+
+impl Default for PeerMetrics {
+    fn default() -> Self {
+        Self {
+            bytes_in: counters(),
+            bytes_out: counters(),
+            bytes_out_unrouted: AtomicU64::new(0),
+            requests_in: counters(),
+            requests_out: counters(),
+            refusals: counters(),
+            connections_in: AtomicU64::new(0),
+            connections_out: AtomicU64::new(0),
+            refusal_log: LogLimiter::default(),
+        }
+    }
+}
+
+impl PeerMetrics {
+    pub fn bytes_in(&self) -> u64 {
+        PeerRoute::all().map(|route| self.route_bytes_in(route)).sum()
+    }
+
+    pub fn bytes_out(&self) -> u64 {
+        let unrouted = self.bytes_out_unrouted.load(Ordering::Relaxed);
+        PeerRoute::all().map(|route| self.route_bytes_out(route)).sum::<u64>() + unrouted
+    }
+
+    pub fn route_bytes_in(&self, route: PeerRoute) -> u64 {
+        read(&self.bytes_in, route.index())
+    }
+
+    pub fn route_bytes_out(&self, route: PeerRoute) -> u64 {
+        read(&self.bytes_out, route.index())
+    }
+
+    /// Requests of peers that reached the handler.
+    pub fn requests_in(&self, route: PeerRoute) -> u64 {
+        read(&self.requests_in, route.index())
+    }
+
+    pub fn requests_out(&self, route: PeerRoute) -> u64 {
+        read(&self.requests_out, route.index())
+    }
+
+    pub fn refusals(&self, reason: RefusalReason) -> u64 {
+        read(&self.refusals, reason as usize)
+    }
+
+    /// Open connections that peers made.
+    pub fn connections_in(&self) -> u64 {
+        self.connections_in.load(Ordering::Relaxed)
+    }
+
+    /// Open connections that this node made.
+    pub fn connections_out(&self) -> u64 {
+        self.connections_out.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn received(&self, route: PeerRoute, bytes: usize) {
+        add(&self.bytes_in, route.index(), bytes as u64);
+    }
+
+    pub(super) fn sent(&self, route: Option<PeerRoute>, bytes: usize) {
+        match route {
+            Some(route) => add(&self.bytes_out, route.index(), bytes as u64),
+            None => drop(self.bytes_out_unrouted.fetch_add(bytes as u64, Ordering::Relaxed)),
+        }
+    }
+
+    pub(super) fn count_request_in(&self, route: PeerRoute) {
+        add(&self.requests_in, route.index(), 1);
+    }
+
+    pub(super) fn count_request_out(&self, route: PeerRoute) {
+        add(&self.requests_out, route.index(), 1);
+    }
+
+    pub(super) fn open_connection_in(self: &Arc<Self>) -> OpenConnection {
+        OpenConnection::new(self.clone(), |metrics| &metrics.connections_in)
+    }
+
+    pub(super) fn open_connection_out(self: &Arc<Self>) -> OpenConnection {
+        OpenConnection::new(self.clone(), |metrics| &metrics.connections_out)
+    }
+
+    /// Counts and logs a refusal.
+    pub(super) fn refuse(
+        &self,
+        reason: RefusalReason,
+        address: SocketAddr,
+        detail: impl fmt::Display,
+    ) {
+        add(&self.refusals, reason as usize, 1);
+        if let Some(withheld) = self.refusal_log.admit() {
+            let reason = reason.name();
+            tracing::warn!(%address, reason, %detail, withheld, "refused on the peer port");
+        }
+    }
+}
+
+fn add<const N: usize>(counters: &Counters<N>, at: usize, count: u64) {
+    if let Some(counter) = counters.get(at) {
+        counter.fetch_add(count, Ordering::Relaxed);
+    }
+}
+
+fn read<const N: usize>(counters: &Counters<N>, at: usize) -> u64 {
+    counters.get(at).map_or(0, |counter| counter.load(Ordering::Relaxed))
+}
+
+/// Counts a connection as open until it is dropped.
+#[derive(Debug)]
+pub(super) struct OpenConnection {
+    metrics: Arc<PeerMetrics>,
+    gauge: fn(&PeerMetrics) -> &AtomicU64,
+}
+
+impl OpenConnection {
+    fn new(metrics: Arc<PeerMetrics>, gauge: fn(&PeerMetrics) -> &AtomicU64) -> Self {
+        gauge(&metrics).fetch_add(1, Ordering::Relaxed);
+        Self { metrics, gauge }
+    }
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        (self.gauge)(&self.metrics).fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Why a connection or request was refused on the peer port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalReason {
+    /// One of the two sides does not trust the other's certificate.
+    Outsider,
+    /// The connection does not begin with TLS.
+    NotTls,
+    /// An older TLS version, or another protocol than HTTP/2.
+    OtherTls,
+    /// The handshake took too long.
+    Slow,
+    /// The caller disconnected during the handshake or a request.
+    BrokenOff,
+    /// Too many connections without a certificate.
+    TooManyStrangers,
+    TooManyConnections,
+    /// The route needs a certificate, and the caller has none.
+    NoCertificate,
+    /// The route is not for callers of this role.
+    NotAllowed,
+    UnknownRoute,
+    /// The request exceeds the limit of its route.
+    TooLarge,
+    /// The body of the request took too long.
+    SlowBody,
+    /// The handler returned an error of the caller.
+    Declined,
+}
+
+impl RefusalReason {
+    /// In the order of the enum.
+    pub const ALL: [Self; 13] = [
+        Self::Outsider,
+        Self::NotTls,
+        Self::OtherTls,
+        Self::Slow,
+        Self::BrokenOff,
+        Self::TooManyStrangers,
+        Self::TooManyConnections,
+        Self::NoCertificate,
+        Self::NotAllowed,
+        Self::UnknownRoute,
+        Self::TooLarge,
+        Self::SlowBody,
+        Self::Declined,
+    ];
+
+    /// As in logs, metrics and error codes.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Outsider => "outsider",
+            Self::NotTls => "not-tls",
+            Self::OtherTls => "other-tls",
+            Self::Slow => "slow",
+            Self::BrokenOff => "broken-off",
+            Self::TooManyStrangers => "too-many-strangers",
+            Self::TooManyConnections => "too-many-connections",
+            Self::NoCertificate => "no-certificate",
+            Self::NotAllowed => "not-allowed",
+            Self::UnknownRoute => "unknown-route",
+            Self::TooLarge => "too-large",
+            Self::SlowBody => "slow-body",
+            Self::Declined => "declined",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_reason_has_a_counter_of_its_own() {
+        let metrics = PeerMetrics::default();
+        for (at, reason) in RefusalReason::ALL.into_iter().enumerate() {
+            assert_eq!(reason as usize, at);
+            metrics.refuse(reason, ([127, 0, 0, 1], 1).into(), "");
+            assert_eq!(metrics.refusals(reason), 1, "{}", reason.name());
+        }
+    }
+}

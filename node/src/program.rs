@@ -1,0 +1,202 @@
+//! The program `kvs`. This file lists and runs its commands. Those that run a node or open its files are in the
+//! modules below; all others are in `node/cli`.
+
+mod arguments;
+mod audit;
+mod backup;
+mod cluster;
+mod man;
+mod offline;
+mod planted_conflict;
+mod run;
+
+#[cfg(test)]
+mod tests;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use clap_complete::Shell;
+use kvs_cli::{
+    CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, edit,
+    env, export, failure, get, history, import, list, member, metadata, output, put, render,
+    session, status, systemd, token, ui, watch,
+};
+use kvs_system::config::Environment;
+
+/// Kalzu KVS, a replicated key-value store.
+#[derive(Debug, Parser)]
+#[command(
+    name = "kvs",
+    version,
+    subcommand_required = true,
+    after_help = "\
+Without a command, `kvs` is `kvs run config.yaml`, and `kvs FILE.yaml` is `kvs run FILE.yaml`.
+
+Try it:
+  kvs start                              start a node in the background, with a default config.yaml
+  kvs put home/room/socks '[\"red\"]'      write a value
+  kvs get home/room/socks                read it
+  kvs edit home/room/socks               change it in your editor
+  kvs tree                               show all keys
+  kvs ui                                 open the web console
+  kvs stop                               stop the node
+
+Commands find your own node on this machine and need no token there. For other nodes: --server and --token.
+Exit codes: 0 success, 1 failure or no such key, 2 wrong usage, 3 no node at the address, 64 invalid configuration.
+Help for one command: kvs COMMAND --help"
+)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Run(run::Run),
+    Start(background::Start),
+    Stop(background::Stop),
+    Restart(background::Restart),
+    Reload(background::Reload),
+    Status(status::Status),
+    #[command(visible_alias = "cat", alias = "read")]
+    Get(get::Get),
+    #[command(visible_alias = "set", aliases = ["write", "add"])]
+    Put(put::Put),
+    #[command(visible_alias = "rm", aliases = ["del", "remove", "unset"])]
+    Delete(delete::Delete),
+    Edit(edit::Edit),
+    #[command(name = "cp", visible_alias = "copy")]
+    Copy(copy::Copy),
+    #[command(name = "mv", visible_alias = "move", alias = "rename")]
+    Move(copy::Move),
+    #[command(visible_alias = "list", aliases = ["dir", "keys"])]
+    Ls(list::Ls),
+    Tree(list::Tree),
+    #[command(aliases = ["follow", "tail"])]
+    Watch(watch::Watch),
+    Env(env::Env),
+    Render(render::Render),
+    #[command(visible_alias = "console")]
+    Ui(ui::Ui),
+    #[command(visible_alias = "log", aliases = ["versions", "revisions"])]
+    History(history::History),
+    Diff(history::Diff),
+    Conflicts(conflicts::Conflicts),
+    #[command(visible_alias = "undo", alias = "revert")]
+    Restore(history::Restore),
+    #[command(visible_alias = "info", aliases = ["show", "metadata"])]
+    Stat(metadata::Stat),
+    Chmod(metadata::Chmod),
+    Chown(metadata::Chown),
+    Explain(metadata::Explain),
+    User(accounts::Users),
+    Group(accounts::Groups),
+    Token(token::Tokens),
+    Export(export::Export),
+    Import(import::Import),
+    Backup(backup::Backup),
+    Audit(audit::Audit),
+    Bench(bench::Bench),
+    Cluster(cluster::Cluster),
+    Member(member::Members),
+    Clock(offline::Clock),
+    ResetIdentity(offline::ResetIdentity),
+    Conflict(planted_conflict::Conflict),
+    Config(config::Config),
+    Systemd(systemd::Systemd),
+    Completions(Completions),
+    #[command(hide = true)]
+    Man(man::Man),
+}
+
+/// Print completions for a shell.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example, for this session of bash:
+  source <(kvs completions bash)")]
+struct Completions {
+    /// Name of the shell
+    shell: Shell,
+}
+
+/// Runs the program. The first argument is its own name.
+pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let environment = Environment::read();
+    let cli = match arguments::parse(arguments.into_iter().collect(), environment.home.as_deref()) {
+        Ok(cli) => cli,
+        Err(error) => return print_usage(&error),
+    };
+    let result = cli.command.run(environment);
+    session::save();
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => failure.report(),
+    }
+}
+
+/// To clap, `--help` and `--version` are errors too.
+fn print_usage(error: &clap::Error) -> ExitCode {
+    // If the output is closed, the exit code must do.
+    let _ = error.print();
+    if error.use_stderr() { failure::USAGE.into() } else { ExitCode::SUCCESS }
+}
+
+impl Command {
+    fn run(self, environment: Environment) -> CommandResult {
+        match self {
+            Self::Run(run) => run.run(environment),
+            Self::Start(start) => start.run(&environment),
+            Self::Stop(stop) => stop.run(&environment),
+            Self::Restart(restart) => restart.run(&environment),
+            Self::Reload(reload) => reload.run(&environment),
+            Self::Status(status) => block_on(status.run(&environment)),
+            Self::Get(get) => block_on(get.run(&environment)),
+            Self::Put(put) => block_on(put.run(&environment)),
+            Self::Delete(delete) => block_on(delete.run(&environment)),
+            Self::Edit(edit) => block_on(edit.run(&environment)),
+            Self::Copy(copy) => block_on(copy.run(&environment)),
+            Self::Move(moving) => block_on(moving.run(&environment)),
+            Self::Ls(ls) => block_on(ls.run(&environment)),
+            Self::Tree(tree) => block_on(tree.run(&environment)),
+            Self::Watch(watch) => block_on(watch.run(&environment)),
+            Self::Env(env) => env.run(&environment),
+            Self::Render(render) => block_on(render.run(&environment)),
+            Self::Ui(ui) => block_on(ui.run(&environment)),
+            Self::History(history) => block_on(history.run(&environment)),
+            Self::Diff(diff) => block_on(diff.run(&environment)),
+            Self::Conflicts(conflicts) => block_on(conflicts.run(&environment)),
+            Self::Restore(restore) => block_on(restore.run(&environment)),
+            Self::Stat(stat) => block_on(stat.run(&environment)),
+            Self::Chmod(chmod) => block_on(chmod.run(&environment)),
+            Self::Chown(chown) => block_on(chown.run(&environment)),
+            Self::Explain(explain) => block_on(explain.run(&environment)),
+            Self::User(user) => block_on(user.run(&environment)),
+            Self::Group(group) => block_on(group.run(&environment)),
+            Self::Token(token) => block_on(token.run(&environment)),
+            Self::Export(export) => block_on(export.run(&environment)),
+            Self::Import(import) => block_on(import.run(&environment)),
+            Self::Backup(backup) => backup.run(&environment),
+            Self::Audit(audit) => audit.run(&environment),
+            Self::Bench(bench) => bench.run(&environment),
+            Self::Cluster(cluster) => cluster.run(environment),
+            Self::Member(member) => block_on(member.run(&environment)),
+            Self::Clock(clock) => clock.run(environment),
+            Self::ResetIdentity(reset) => reset.run(environment),
+            Self::Conflict(conflict) => conflict.run(),
+            Self::Config(config) => config.run(environment),
+            Self::Systemd(systemd) => systemd.run(&environment),
+            Self::Completions(completions) => completions.run(),
+            Self::Man(man) => man.run(),
+        }
+    }
+}
+
+impl Completions {
+    fn run(self) -> CommandResult {
+        let mut script = Vec::new();
+        clap_complete::generate(self.shell, &mut arguments::program(), "kvs", &mut script);
+        output::bytes(&script)
+    }
+}

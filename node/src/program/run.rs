@@ -1,0 +1,116 @@
+//! `kvs run`.
+
+mod greeting;
+mod instance;
+mod lifecycle;
+mod reload;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use kvs_cli::config::SettingFlags;
+use kvs_cli::{CommandResult, Failure};
+use kvs_core::Format;
+use kvs_system::config::{self, Environment, Sources};
+use kvs_system::logging;
+use kvs_system::time::{Clock, SystemClock, WrongClock};
+
+use self::instance::Instance;
+use self::reload::Reload;
+
+/// Run a node in the foreground, with its log on standard output.
+///
+/// Prints the addresses and the data directory of the node once it is ready, or after 10 seconds what it waits for. Ctrl-C
+/// or SIGTERM stops it after its requests have finished.
+///
+/// On SIGHUP, and when the files change, the node reloads `log_level`, `backup_schedule`, the rate limits, the cluster
+/// file, and the certificates of `tls` and `peer_tls`; other settings need a restart. On SIGHUP a node in the background
+/// also reopens its log file.
+///
+/// Each setting is also an option (see --help) and a variable, such as `KVS__PORT`. Options take precedence over variables,
+/// and these over the file. A relative `data_dir` in the file is relative to the folder of the file.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs run                        with config.yaml in this folder, created if it does not exist
+  kvs run node1.yaml --port 0    on a free port, which it prints
+  kvs node1.yaml                 the same as kvs run node1.yaml")]
+pub(super) struct Run {
+    /// Configuration file, with or without .yaml [default: config.yaml]
+    config: Option<PathBuf>,
+
+    /// Second file, for settings that change while the node runs, such as `log_level` and `fenced`. It takes precedence
+    /// over the first, and need not exist
+    #[arg(long, value_name = "FILE")]
+    live: Option<PathBuf>,
+
+    /// Run as this instance of `kvs start`, with its pid file and log
+    #[arg(long, hide = true)]
+    instance: Option<PathBuf>,
+
+    /// The output of `kvs start` goes to a terminal
+    #[arg(long, hide = true, requires = "instance")]
+    on_terminal: bool,
+
+    /// For tests: read from this file by how many milliseconds the clock is wrong
+    #[arg(long, hide = true)]
+    clock_offset: Option<PathBuf>,
+
+    /// For tests: behave like a release that supports no later data format
+    #[arg(long, hide = true, value_parser = parse_format)]
+    newest_format: Option<Format>,
+
+    #[command(flatten)]
+    settings: SettingFlags,
+}
+
+fn parse_format(number: &str) -> Result<Format, String> {
+    let format = number.parse().ok().and_then(Format::of);
+    format.ok_or_else(|| format!("a format is a number from 1 to {}", Format::NEWEST.number()))
+}
+
+/// What a node takes from its environment, and tests replace.
+#[derive(Clone)]
+struct Platform {
+    clock: Arc<dyn Clock>,
+    newest_format: Format,
+}
+
+impl Run {
+    pub(super) fn run(self, environment: Environment) -> CommandResult {
+        let found = config::find(self.config.as_deref())?;
+        if found.created {
+            let path = found.path.display();
+            greeting::print(&format!("Created {path} with the defaults."))?;
+        }
+        let (file, live_file) = (Some(found.path), self.live);
+        let sources = Sources { file, live_file, environment, flags: self.settings.0 };
+        let effective = sources.load()?;
+        let clock: Arc<dyn Clock> = match self.clock_offset {
+            None => Arc::new(SystemClock),
+            Some(offset) => Arc::new(WrongClock(offset)),
+        };
+        let newest_format = self.newest_format.unwrap_or(Format::NEWEST);
+        let mut instance = match &self.instance {
+            Some(name) => Instance::background(name, &sources, self.on_terminal)?,
+            None => Instance::foreground(&sources),
+        };
+
+        let settings = &effective.settings;
+        let logging =
+            logging::start(settings.log_level, settings.log_format, instance.log_destination());
+        for warning in &effective.warnings {
+            tracing::warn!("{warning}");
+        }
+        let reload = Reload::new(sources, effective, logging);
+        let platform = Platform { clock, newest_format };
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        let result = runtime.block_on(lifecycle::run(reload, &platform, &mut instance));
+        if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.is_background()) {
+            tracing::error!(reason = text, "the node failed");
+        }
+        instance.release()?;
+        result
+    }
+}

@@ -1,0 +1,166 @@
+//! The data directory: locked by one process, and closed to other users.
+
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+use thiserror::Error;
+
+use crate::config::CLUSTER_FILE;
+
+/// The admin socket, which grants all rights.
+pub const SOCKET: &str = "admin.sock";
+
+/// The lock file. It contains the process id of the owner.
+const LOCK_FILE: &str = "kvs.lock";
+
+/// Permission bits of users outside the file's group.
+const OTHERS: u32 = 0o007;
+
+/// Locks a data directory until dropped. The kernel releases the lock when the process ends, however it ends.
+#[derive(Debug)]
+pub struct DataLock {
+    _file: File,
+}
+
+#[derive(Debug, Error)]
+pub enum LockError {
+    #[error("the data directory {path} is in use by process {pid}; stop that first, or choose another data_dir", path = .path.display())]
+    InUse { path: PathBuf, pid: String },
+    #[error("the data directory {path} cannot be used", path = .path.display())]
+    Io {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+}
+
+impl DataLock {
+    /// Locks the directory, after creating it if it does not exist.
+    pub fn take(data_dir: &Path) -> Result<Self, LockError> {
+        let failed = |source| LockError::Io { path: data_dir.to_owned(), source };
+        create_private(data_dir).map_err(failed)?;
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        let mut file = options.open(data_dir.join(LOCK_FILE)).map_err(failed)?;
+        let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
+        if locked == Err(Errno::WOULDBLOCK) {
+            let mut pid = String::new();
+            file.read_to_string(&mut pid).map_err(failed)?;
+            return Err(LockError::InUse { path: data_dir.to_owned(), pid: pid.trim().to_owned() });
+        }
+        locked.map_err(|error| failed(error.into()))?;
+        write_pid(&mut file).map_err(failed)?;
+        Ok(Self { _file: file })
+    }
+}
+
+/// Whether a running process has the directory. Does not touch the lock, which a node may be about to take.
+pub fn is_in_use(data_dir: &Path) -> bool {
+    let pid = fs::read_to_string(data_dir.join(LOCK_FILE)).ok();
+    let pid = pid.and_then(|text| Pid::from_raw(text.trim().parse().ok()?));
+    pid.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}
+
+/// Creates the directory for its owner only. An existing one is closed to users outside its group, since they could
+/// read every value; group access stays, as Kubernetes sets it.
+fn create_private(data_dir: &Path) -> io::Result<()> {
+    if let Some(parent) = data_dir.parent() {
+        fs::create_dir_all(parent)?;
+    }
+    match DirBuilder::new().mode(0o700).create(data_dir) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        created => return created,
+    }
+    let mode = fs::metadata(data_dir)?.permissions().mode();
+    if mode & OTHERS != 0 {
+        let path = data_dir.display();
+        if !is_dedicated(data_dir)? {
+            tracing::warn!(%path, "the data directory is accessible to all users, and has other files");
+            return Ok(());
+        }
+        match fs::set_permissions(data_dir, Permissions::from_mode(mode & !OTHERS)) {
+            Ok(()) => {
+                tracing::warn!(%path, "the data directory was accessible to all users; it no longer is");
+            }
+            Err(error) => {
+                tracing::warn!(%path, %error, "the data directory is accessible to all users");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether the directory is used by KVS only. Closing a shared one, such as `/tmp`, would break other programs.
+fn is_dedicated(dir: &Path) -> io::Result<bool> {
+    if dir.join(LOCK_FILE).exists() {
+        return Ok(true);
+    }
+    let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name()));
+    let names = names.collect::<io::Result<Vec<_>>>()?;
+    Ok(names.iter().all(|name| name == "lost+found" || name == CLUSTER_FILE))
+}
+
+fn write_pid(file: &mut File) -> io::Result<()> {
+    file.set_len(0)?;
+    file.rewind()?;
+    writeln!(file, "{}", std::process::id())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_users_cannot_access_a_data_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        let data = dir.path().join("made/data");
+        DataLock::take(&data).unwrap();
+        assert_eq!(mode(&data), 0o700);
+        for (before, after) in [(0o755, 0o750), (0o777, 0o770), (0o750, 0o750), (0o700, 0o700)] {
+            fs::set_permissions(&data, Permissions::from_mode(before)).unwrap();
+            DataLock::take(&data).unwrap();
+            assert_eq!(mode(&data), after, "{before:o}");
+        }
+    }
+
+    #[test]
+    fn a_shared_directory_keeps_its_permissions() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || fs::metadata(dir.path()).unwrap().permissions().mode() & OTHERS != 0;
+        fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
+        fs::write(dir.path().join("other-file"), "").unwrap();
+        create_private(dir.path()).unwrap();
+        assert!(open());
+        fs::remove_file(dir.path().join("other-file")).unwrap();
+        fs::write(dir.path().join(CLUSTER_FILE), "").unwrap();
+        create_private(dir.path()).unwrap();
+        assert!(!open());
+    }
+
+    #[test]
+    fn a_locked_directory_names_the_process_that_uses_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = DataLock::take(dir.path()).unwrap();
+        let error = DataLock::take(dir.path()).unwrap_err();
+        assert!(error.to_string().contains(&format!("process {}", std::process::id())), "{error}");
+        assert!(is_in_use(dir.path()));
+        drop(first);
+        DataLock::take(dir.path()).unwrap();
+    }
+
+    #[test]
+    fn a_directory_whose_process_has_ended_is_not_in_use() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(!is_in_use(dir.path()), "it has no lock file");
+        let mut ended = std::process::Command::new("true").spawn().unwrap();
+        fs::write(dir.path().join(LOCK_FILE), format!("{}\n", ended.id())).unwrap();
+        ended.wait().unwrap();
+        assert!(!is_in_use(dir.path()));
+    }
+}

@@ -1,0 +1,283 @@
+//! A node with authentication, and requests to it with several kinds of credentials.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::signature::Ed25519KeyPair;
+use axum::Router;
+use axum::body::Body;
+use bytes::Bytes;
+use http::{HeaderMap, Request, StatusCode};
+use http_body_util::BodyExt as _;
+use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
+use kvs_client::ClusterFile;
+use kvs_config::Settings;
+use kvs_core::audit::{Entry, Event};
+use kvs_core::token::Claims;
+use kvs_node::audit_log::LogReader;
+use kvs_node::http::{App, router};
+use kvs_node::running::Running;
+use kvs_node::store::Flush;
+use kvs_system::time::ManualClock;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tower::ServiceExt as _;
+
+/// The start time of the tests, 2023-11-14T22:13:20Z in Unix milliseconds.
+pub(crate) const START: u64 = 1_700_000_000_000;
+
+/// A node with authentication and a manual clock.
+pub(crate) struct SecuredNode {
+    pub(crate) running: Running,
+    pub(crate) root: String,
+    pub(crate) dir: TempDir,
+    clock: Arc<ManualClock>,
+    router: Router,
+    owner: Router,
+}
+
+/// A response with its body.
+#[derive(Debug)]
+pub(crate) struct Response {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+}
+
+impl SecuredNode {
+    pub(crate) async fn start() -> Self {
+        Self::with(|_settings| {}).await
+    }
+
+    pub(crate) async fn with(change: impl FnOnce(&mut Settings)) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let clock = Arc::new(ManualClock::at(START));
+        let mut settings = Settings {
+            data_dir: dir.path().to_owned(),
+            digest_leaves: 65_536,
+            clustering_enabled: false,
+            auth_enabled: true,
+            rate_limiting_enabled: false,
+            ..Settings::default()
+        };
+        change(&mut settings);
+        Self::on(dir, settings, clock).await
+    }
+
+    async fn on(dir: TempDir, settings: Settings, clock: Arc<ManualClock>) -> Self {
+        let running = Running::start(settings, clock.clone()).unwrap();
+        running.node.authenticator().ready().await;
+        let root = std::fs::read_to_string(dir.path().join("root-token")).unwrap_or_default();
+        let root = root.trim().to_owned();
+        let app = App::new(running.node.clone()).for_connection([10, 0, 0, 7].into());
+        let owner = router(App::new(running.node.clone()).for_admin_socket());
+        Self { running, root, dir, clock, router: router(app), owner }
+    }
+
+    pub(crate) fn advance(&self, by: Duration) {
+        self.clock.advance(by);
+    }
+
+    /// Sends `"METHOD /path"` with these headers and this body.
+    pub(crate) async fn send(
+        &self,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> Response {
+        send(&self.router, line, headers, body).await
+    }
+
+    /// Sends a request to the admin socket.
+    pub(crate) async fn by_socket(&self, line: &str, body: impl Into<Body>) -> Response {
+        send(&self.owner, line, &[], body).await
+    }
+
+    /// Sends a request with a token, or without credentials if it is empty.
+    pub(crate) async fn call(&self, token: &str, line: &str, body: impl Into<Body>) -> Response {
+        let header = format!("Bearer {token}");
+        let headers = [("authorization", header.as_str())];
+        self.send(line, if token.is_empty() { &[] } else { &headers }, body).await
+    }
+
+    /// Sends a request from another address, with a token and `X-Forwarded-For` unless they are empty.
+    pub(crate) async fn call_from(
+        &self,
+        address: &str,
+        forwarded: &str,
+        token: &str,
+        line: &str,
+    ) -> Response {
+        let app = App::new(self.running.node.clone()).for_connection(address.parse().unwrap());
+        let bearer = format!("Bearer {token}");
+        let headers = [("authorization", bearer.as_str()), ("x-forwarded-for", forwarded)];
+        let wanted = |header: &&(&str, &str)| !matches!(header.1, "" | "Bearer ");
+        let headers: Vec<_> = headers.iter().filter(wanted).copied().collect();
+        send(&router(app), line, &headers, "").await
+    }
+
+    pub(crate) async fn as_root(&self, line: &str, body: impl Into<Body>) -> Response {
+        self.call(&self.root, line, body).await
+    }
+
+    /// Creates a user with these scopes, and returns a token with all of them.
+    pub(crate) async fn user(&self, name: &str, scopes: &[&str]) -> String {
+        let body = json!({ "name": name, "scopes": scopes }).to_string();
+        self.as_root("POST /api/users", body).await.expect(201);
+        self.token(name, None).await
+    }
+
+    /// Creates a token for a user.
+    pub(crate) async fn token(&self, user: &str, scopes: Option<&[&str]>) -> String {
+        let body = json!({ "user": user, "scopes": scopes });
+        let made = self.as_root("POST /api/tokens", body.to_string()).await.expect(201);
+        made.json()["token"].as_str().unwrap().to_owned()
+    }
+
+    /// Returns all entries of the audit log.
+    pub(crate) async fn entries(&self) -> Vec<Entry> {
+        let node = self.running.node.clone();
+        let read = move || {
+            // Writes the counted login failures.
+            node.audit().maintain().unwrap();
+            // Waits until the writer has processed its queue.
+            node.writer().merge_blocking(Vec::new(), Vec::new(), Flush::Later).unwrap();
+            let snapshot = node.store().snapshot();
+            let log = LogReader::open(&*snapshot, &node.settings().data_dir).unwrap();
+            (0..log.sizes().size).map(|at| log.entry(at).unwrap().unwrap()).collect()
+        };
+        tokio::task::spawn_blocking(read).await.unwrap()
+    }
+
+    /// Returns the number of login failures in the audit log.
+    pub(crate) async fn login_failures(&self) -> u32 {
+        let count = |entry: &Entry| match entry.event {
+            Event::LoginFailures(count) => count,
+            _ => 0,
+        };
+        self.entries().await.iter().map(count).sum()
+    }
+
+    /// Waits until a request of a Consul client is held.
+    pub(crate) async fn until_held(&self) {
+        while !self.as_root("GET /metrics", "").await.text().contains("kvs_blocking_queries 1") {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns the ID of a token.
+    pub(crate) async fn id_of(&self, token: &str) -> String {
+        let whoami = self.call(token, "GET /api/whoami", "").await.expect(200);
+        whoami.json()["token"].as_str().unwrap().to_owned()
+    }
+
+    pub(crate) async fn user_id(&self, name: &str) -> String {
+        let user = self.as_root(&format!("GET /api/users/{name}"), "").await.expect(200);
+        user.json()["id"].as_str().unwrap().to_owned()
+    }
+
+    /// Sets a mode, an owner or a group as root.
+    pub(crate) async fn set(&self, key: &str, metadata: Value) {
+        let line = format!("PATCH /kv/{key}/_metadata");
+        self.as_root(&line, metadata.to_string()).await.expect(200);
+    }
+
+    /// Returns the cluster file with the first signing key.
+    pub(crate) fn secrets(&self) -> ClusterFile {
+        ClusterFile::load(&self.dir.path().join("accounts.kvs")).unwrap()
+    }
+
+    /// Returns the claims of a token.
+    pub(crate) fn claims(token: &str) -> Claims {
+        use base64::Engine as _;
+        let payload = token.split('.').nth(1).unwrap();
+        let json = base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(payload).unwrap();
+        serde_json::from_slice(&json).unwrap()
+    }
+
+    /// Signs a token with the key of this node.
+    pub(crate) fn sign(&self, claims: &Claims) -> String {
+        let secrets = self.secrets();
+        let key = secrets.signing_key();
+        sign_with(key.seed(), key.id(), claims)
+    }
+
+    /// Restarts the node.
+    pub(crate) async fn restarted(self) -> Self {
+        let settings = self.running.node.settings().clone();
+        let Self { running, router, owner, dir, clock, .. } = self;
+        drop((router, owner));
+        running.stop().await.unwrap();
+        Self::on(dir, settings, clock).await
+    }
+
+    pub(crate) async fn stop(self) {
+        let Self { running, router, owner, .. } = self;
+        drop((router, owner));
+        running.stop().await.unwrap();
+    }
+}
+
+/// Signs a token with another key.
+pub(crate) fn sign_with(seed: &[u8; 32], kid: &str, claims: &Claims) -> String {
+    let pair = Ed25519KeyPair::from_seed_unchecked(seed).unwrap();
+    let key = EncodingKey::from_ed_der(pair.to_pkcs8v1().unwrap().as_ref());
+    let header = Header { kid: Some(kid.to_owned()), ..Header::new(Algorithm::EdDSA) };
+    encode(&header, claims, &key).unwrap()
+}
+
+async fn send(
+    router: &Router,
+    line: &str,
+    headers: &[(&str, &str)],
+    body: impl Into<Body>,
+) -> Response {
+    let (method, path) = line.split_once(' ').unwrap();
+    let request = Request::builder().method(method).uri(path);
+    let request =
+        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    let response = router.clone().oneshot(request.body(body.into()).unwrap()).await.unwrap();
+    let (parts, body) = response.into_parts();
+    let is_stream =
+        parts.headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
+    // The body of a stream does not end.
+    let body = if is_stream { Bytes::new() } else { body.collect().await.unwrap().to_bytes() };
+    Response { status: parts.status, headers: parts.headers, body }
+}
+
+impl Response {
+    /// Asserts the status.
+    #[track_caller]
+    pub(crate) fn expect(self, status: u16) -> Self {
+        assert_eq!(self.status.as_u16(), status, "{}", self.text());
+        self
+    }
+
+    /// Asserts that it is a problem with this status and type.
+    #[track_caller]
+    pub(crate) fn assert_problem(&self, status: u16, kind: &str) {
+        assert_eq!((self.status.as_u16(), self.kind().as_str()), (status, kind), "{}", self.text());
+    }
+
+    /// Returns the last part of the problem type; empty if it is not a problem.
+    pub(crate) fn kind(&self) -> String {
+        let json: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        let kind = json["type"].as_str().unwrap_or_default();
+        kind.trim_start_matches("urn:kvs:problem:").to_owned()
+    }
+
+    /// Returns a header; empty if it is absent.
+    pub(crate) fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
+    }
+
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    #[track_caller]
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_slice(&self.body)
+            .unwrap_or_else(|error| panic!("{error}: {}", self.text()))
+    }
+}

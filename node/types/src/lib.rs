@@ -1,0 +1,19 @@
+//! Values that nodes, clients and the operator all handle. They are apart from the rules in `kvs-core`, which
+//! re-exports them, so that a change of a rule builds only the node again.
+
+pub mod acks;
+pub mod clock;
+pub mod flags;
+pub mod id;
+pub mod json;
+pub mod key;
+pub mod metadata;
+pub mod name;
+pub mod scope;
+
+pub use acks::RequiredAcks;
+pub use clock::{HybridClock, Timestamp, UnixMillis};
+pub use id::{GroupId, NodeId, TokenId, UserId, VersionId};
+pub use key::{Key, KeyError, Kind, Prefix, RecordId};
+pub use metadata::{Meta, Mode};
+pub use scope::{Right, Scope, ScopeSet};
