@@ -163,6 +163,16 @@ impl Cluster {
         tokio::time::timeout(timeout, sent).await.ok().flatten()
     }
 
+    /// Waits until another member has this node's last write on disk, for at most `timeout`. What was only sent is lost
+    /// if the stream ends before the member has read it. Members of the first release cannot confirm.
+    pub(crate) async fn wait_until_confirmed(&self, database: &Database, timeout: Duration) {
+        if let Some(accepted) = database.recent_writes().interval()
+            && !self.engine.latest().coverage.confirming.is_empty()
+        {
+            self.acks.wait(database, accepted.up_to, 1, timeout).await;
+        }
+    }
+
     /// Announces to other nodes that this one stops. They would find out by themselves, but later.
     pub(crate) async fn announce_stop(&self) {
         let _ = tokio::time::timeout(ANNOUNCE_TIMEOUT, self.failure_detector.leave()).await;

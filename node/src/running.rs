@@ -27,7 +27,7 @@ use crate::writer::WriterThread;
 /// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its
 /// clients.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a node that stops tries to send its last writes to another one.
+/// How long a node that stops tries to send its last writes to another one, and how long it waits for the confirmation.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A node did not start. Nothing was changed.
@@ -134,13 +134,14 @@ impl Running {
         Ok(Self { node, writer: thread, _lock: lock })
     }
 
-    /// Waits until another node was sent the last writes, ends all tasks, commits accepted writes and closes the store.
+    /// Waits until another node has the last writes, ends all tasks, commits accepted writes and closes the store.
     /// The server for clients must have ended. After an error, the next start is one after a crash: no acknowledged
     /// write is lost.
     pub async fn stop(self) -> Result<(), StoreError> {
         if let Some(cluster) = self.node.cluster.get() {
             if !cluster.is_isolated() {
                 cluster.wait_until_sent(&self.node, SEND_TIMEOUT).await;
+                cluster.wait_until_confirmed(&self.node, SEND_TIMEOUT).await;
             }
             cluster.announce_stop().await;
         }

@@ -6,7 +6,7 @@
 //!    ([`wait_for_load_balancers`]).
 //! 2. It accepts no more connections, ends streams of changes and blocking queries, and finishes requests in flight, for
 //!    at most `drain_timeout` ([`Server::serve`]). Replication goes on, also for `?acks=` of these requests.
-//! 3. It waits until another node was sent its last writes, and announces its stop ([`Running::stop`], as all below).
+//! 3. It waits until another node has its last writes, and announces its stop ([`Running::stop`], as all below).
 //! 4. Replication, backups and maintenance end.
 //! 5. The writer commits what is queued, the store is closed, and the process exits with status 0.
 
