@@ -42,7 +42,7 @@ pub(super) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         Some("yaml") => (Export::text(Format::Yaml), YAML),
         Some("env") => (Export::text(Format::Env), TEXT),
         Some("consul") => (Export::text(Format::Consul), JSON_CONTENT_TYPE),
-        Some("zip") => (Export::new(Output::Archive(Box::new(Archive::default()))), ZIP),
+        Some("zip") => (Export::new(Output::Archive(Box::default())), ZIP),
         Some(_) => {
             return Err(Problem::query("as", format!("must be one of {}", NAMES.join(", "))));
         }
