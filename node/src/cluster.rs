@@ -155,22 +155,26 @@ impl Cluster {
         self.failure_detector.view().reachable().next().is_none()
     }
 
-    /// Waits until some other node was sent everything that this one has accepted so far. Returns
-    /// which one; nothing after `timeout`.
-    pub async fn wait_until_sent(&self, database: &Database, timeout: Duration) -> Option<NodeId> {
-        let position = *database.writer().committed().borrow();
-        let sent = self.replication.wait_until_sent(position);
-        tokio::time::timeout(timeout, sent).await.ok().flatten()
-    }
-
-    /// Waits until another member has this node's last write on disk, for at most `timeout`. What was only sent is lost
-    /// if the stream ends before the member has read it. Members of the first release cannot confirm.
-    pub(crate) async fn wait_until_confirmed(&self, database: &Database, timeout: Duration) {
-        if let Some(accepted) = database.recent_writes().interval()
-            && !self.engine.latest().coverage.confirming.is_empty()
-        {
-            self.acks.wait(database, accepted.up_to, 1, timeout).await;
+    /// Waits until another member has everything that this node has accepted so far. Returns that member; `None` after
+    /// `timeout`, or at once if no other node can be reached.
+    ///
+    /// What was only sent is lost if the stream ends before the member has read it, so a member must also confirm the
+    /// last write. Members of the first release cannot: among only those, sending has to do.
+    pub async fn hand_over(&self, database: &Database, timeout: Duration) -> Option<NodeId> {
+        if self.is_isolated() {
+            return None;
         }
+        let position = *database.writer().committed().borrow();
+        let accepted = database.recent_writes().interval();
+        let handed_over = async {
+            let receiver = self.replication.wait_until_sent(position).await;
+            let can_confirm = !self.engine.latest().coverage.confirming.is_empty();
+            match accepted.filter(|_| can_confirm) {
+                Some(accepted) => self.acks.wait(database, accepted.up_to, 1, timeout).await.pop(),
+                None => receiver,
+            }
+        };
+        tokio::time::timeout(timeout, handed_over).await.ok().flatten()
     }
 
     /// Announces to other nodes that this one stops. They would find out by themselves, but later.

@@ -27,8 +27,8 @@ use crate::writer::WriterThread;
 /// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its
 /// clients.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a node that stops tries to send its last writes to another one, and how long it waits for the confirmation.
-const SEND_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node that stops waits until another one has its last writes.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node did not start. Nothing was changed.
 #[derive(Debug, Error)]
@@ -139,10 +139,7 @@ impl Running {
     /// write is lost.
     pub async fn stop(self) -> Result<(), StoreError> {
         if let Some(cluster) = self.node.cluster.get() {
-            if !cluster.is_isolated() {
-                cluster.wait_until_sent(&self.node, SEND_TIMEOUT).await;
-                cluster.wait_until_confirmed(&self.node, SEND_TIMEOUT).await;
-            }
+            cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await;
             cluster.announce_stop().await;
         }
         self.node.ending_tasks().cancel();

@@ -218,7 +218,7 @@ impl Node {
             let Some(cluster) = self.cluster() else { return 0 };
             // A request that changed nothing may be the first one.
             let Some(accepted) = self.recent_writes().interval() else { return needed };
-            cluster.acks.wait(&self.database, accepted.up_to, needed, limit).await
+            cluster.acks.wait(&self.database, accepted.up_to, needed, limit).await.len()
         };
         let (is_here, others) = tokio::join!(self.writer().make_durable(), others);
         usize::from(is_here) + others

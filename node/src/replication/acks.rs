@@ -46,21 +46,21 @@ impl Acks {
     }
 
     /// Waits until `needed` other members have everything that this node accepted up to `up_to` on disk, for at most
-    /// `limit`. Returns how many have it then.
+    /// `limit`. Returns those that have it then.
     pub async fn wait(
         self: &Arc<Self>,
         database: &Database,
         up_to: Timestamp,
         needed: usize,
         limit: Duration,
-    ) -> usize {
+    ) -> Vec<NodeId> {
         let deadline = Instant::now() + limit;
         let mut confirmed = self.confirmed.subscribe();
         loop {
             confirmed.mark_unchanged();
-            let count = self.count(up_to);
-            if count >= needed || Instant::now() >= deadline {
-                return count;
+            let members = self.members_with(up_to);
+            if members.len() >= needed || Instant::now() >= deadline {
+                return members;
             }
             for peer in self.engine.latest().coverage.confirming.iter() {
                 self.ask(database, *peer, up_to);
@@ -71,13 +71,14 @@ impl Acks {
         }
     }
 
-    fn count(&self, up_to: Timestamp) -> usize {
+    fn members_with(&self, up_to: Timestamp) -> Vec<NodeId> {
         let members = self.engine.latest().coverage.others_with_data.clone();
         let peers = self.lock();
         members
             .iter()
             .filter(|peer| peers.get(peer).is_some_and(|peer| peer.confirmed >= up_to))
-            .count()
+            .copied()
+            .collect()
     }
 
     /// Asks a member to confirm, unless it is asked already: then it is asked again afterwards.

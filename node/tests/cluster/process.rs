@@ -10,7 +10,7 @@ use std::thread;
 use kvs_client::{
     BatchItem, BatchOutcome, Client, ClientError, ClusterStatus, Problem, Stored, Value,
 };
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::value::RawValue;
 
 use crate::wait;
@@ -87,6 +87,16 @@ impl Process {
     /// Sends it SIGTERM without waiting for its end.
     pub(crate) fn terminate(&self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+    }
+
+    /// Freezes it while `during` runs. Its sockets stay open and take what is sent to them.
+    pub(crate) async fn frozen<T>(&self, during: impl Future<Output = T>) -> T {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::STOP).unwrap();
+        waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED).unwrap();
+        let result = during.await;
+        kill_process(pid, Signal::CONT).unwrap();
+        result
     }
 
     /// Waits until it exits by itself.

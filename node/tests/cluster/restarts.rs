@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::{ClientError, ClusterStatus};
+use kvs_client::{ClientError, ClusterStatus, Drained};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -86,6 +86,24 @@ async fn the_last_writes_of_a_node_that_stops_reach_another_one() {
     assert!(stopping.wait_for_exit().await.success());
     other.wait_for_value("last", "2").await;
     assert_eq!(other.text("on-both").await.as_deref(), Some("1"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_counts_only_writes_that_another_node_has_confirmed() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [draining, other] = homes.each_ref().map(Home::start);
+    all_connected(&[&draining, &other]).await;
+    let only_sent = other.frozen(async {
+        draining.put("last", "1").await;
+        draining.client().drain().await.unwrap()
+    });
+    assert_eq!(only_sent.await, Drained { flushed: false, to: None });
+
+    let confirmed = async || draining.client().drain().await.unwrap().to;
+    let (member, _) = wait::until("the other node confirms", confirmed).await;
+    assert_eq!(Some(member), other.client().health().await.unwrap().node_id);
+    assert_eq!(other.text("last").await.as_deref(), Some("1"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

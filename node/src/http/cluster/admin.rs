@@ -18,7 +18,7 @@ use crate::http::response::json;
 use crate::http::{Call, HandlerResult, Problem, health, json_body};
 use crate::node::Node;
 
-/// How long a drain waits until a peer has received all writes of this node.
+/// How long a drain waits until a peer has all writes of this node.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `POST /cluster/mode`: accepts or refuses client writes.
@@ -43,9 +43,8 @@ pub(in crate::http) fn describe_mode(operation: OperationBuilder) -> OperationBu
 pub(in crate::http) async fn drain(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     begin_drain(&call.node);
-    let others = call.node.cluster().filter(|cluster| !cluster.is_isolated());
-    let to = match others {
-        Some(cluster) => cluster.wait_until_sent(&call.node, FLUSH_TIMEOUT).await,
+    let to = match call.node.cluster() {
+        Some(cluster) => cluster.hand_over(&call.node, FLUSH_TIMEOUT).await,
         None => None,
     };
     json(&Drained { flushed: to.is_some(), to: to.map(NodeId::uuid) })
