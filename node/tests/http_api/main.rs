@@ -1,4 +1,4 @@
-//! Tests of the HTTP API without sockets: requests go directly to the router.
+//! Tests of the HTTP API. Requests go directly to the router; those in `serving` go through sockets.
 
 mod access;
 mod admin;
@@ -13,5 +13,6 @@ mod harness;
 mod history;
 mod limits;
 mod metadata;
+mod serving;
 mod sessions;
 mod values;

@@ -15,8 +15,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::served::{DEADLINE, Served, serve_on, serve_with, settings};
-use crate::tls::certify;
+use super::served::{DEADLINE, Served, serve_on, serve_with, settings};
+use super::tls::certify;
 
 /// More than fits into the buffers of two sockets, so that the node must read it.
 const LARGE: usize = 32 << 20;

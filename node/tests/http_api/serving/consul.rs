@@ -4,7 +4,7 @@ use kvs_config::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use crate::served::{Served, eventually, serve, serve_with};
+use super::served::{Served, eventually, serve, serve_with};
 
 async fn until_held(served: &Served, count: usize) {
     let line = format!("kvs_blocking_queries {count}");

@@ -13,7 +13,7 @@ use rcgen::{CertifiedKey, generate_simple_self_signed};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::served::{Served, serve_on, settings};
+use super::served::{Served, serve_on, settings};
 
 /// Writes a self-signed certificate for `localhost`.
 pub(crate) fn certify(dir: &Path) -> kvs_config::Tls {

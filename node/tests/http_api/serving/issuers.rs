@@ -11,8 +11,8 @@ use kvs_node::server::{Server, Tls};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::served::{NOW, Served, serve_on, serve_with, settings};
-use crate::tls::certify;
+use super::served::{NOW, Served, serve_on, serve_with, settings};
+use super::tls::certify;
 
 /// An issuer with its signing key.
 struct Issuer {

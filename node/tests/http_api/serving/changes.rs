@@ -8,7 +8,7 @@ use kvs_client::{
     WatchEvent,
 };
 
-use crate::served::{DEADLINE, NOW, Served, eventually, serve, serve_with};
+use super::served::{DEADLINE, NOW, Served, eventually, serve, serve_with};
 
 fn keys(page: &serde_json::Value) -> Vec<String> {
     let text = |item: &serde_json::Value| {
@@ -86,7 +86,7 @@ async fn cursors_of_another_order_are_refused_and_those_of_another_store_restart
         served.put(key, "1").await;
         other.put(key, "1").await;
     }
-    let next = async |served: &crate::served::Served, query: &str| {
+    let next = async |served: &Served, query: &str| {
         let page = served.get(&format!("/kv/_changes?limit=1{query}")).await.json();
         page["next"].as_str().unwrap().to_owned()
     };

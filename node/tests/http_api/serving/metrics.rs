@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::served::{Served, eventually, serve, serve_with};
+use super::served::{Served, eventually, serve, serve_with};
 
 /// The samples of a scrape, by name and labels.
 type Samples = BTreeMap<String, f64>;

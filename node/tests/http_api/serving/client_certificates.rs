@@ -15,8 +15,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::served::{DEADLINE, Served, serve_on, settings};
-use crate::tls::{certify, pem};
+use super::served::{DEADLINE, Served, serve_on, settings};
+use super::tls::{certify, pem};
 
 /// A certificate authority.
 struct Authority {

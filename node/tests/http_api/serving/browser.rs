@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
-use crate::served::{Served, eventually, serve_with};
+use super::served::{Served, eventually, serve_with};
 
 /// The path in Debian's package.
 const BROWSER: &str = "/usr/bin/chromium";

@@ -7,7 +7,7 @@ use kvs_node::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::served::{DEADLINE, Served, eventually, serve, serve_with, settings};
+use super::served::{DEADLINE, Served, eventually, serve, serve_with, settings};
 
 /// Sends bytes and reads until the node closes the connection.
 async fn exchange(served: &Served, bytes: &[u8]) -> String {

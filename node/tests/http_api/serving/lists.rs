@@ -3,7 +3,7 @@
 use futures_util::TryStreamExt as _;
 use kvs_client::{ListOptions, PageOptions, TreeOptions, Value};
 
-use crate::served::{NOW, Served, serve, serve_with};
+use super::served::{NOW, Served, serve, serve_with};
 
 #[tokio::test]
 async fn children_are_sorted_and_have_flags() {

@@ -1,4 +1,4 @@
-use crate::served::{NOW, serve, serve_with};
+use super::served::{NOW, serve, serve_with};
 
 #[tokio::test]
 async fn health_and_members_describe_the_node() {
