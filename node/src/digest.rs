@@ -146,31 +146,41 @@ fn item(key: &DigestKey, row_key: &[u8], value: &[u8]) -> Result<DigestItem, Sto
 }
 
 /// The root that the rows of [`Column::DigestIndex`] result in.
-pub fn of_index(read: &dyn Read, key: &DigestKey, depth: u32) -> Result<Summary, StoreError> {
-    let digest = Digest { tree: Mutex::new(DigestTree::new(depth)), ready: AtomicBool::new(false) };
-    digest.rebuild(read, key)?;
-    let root = digest.lock().root();
+pub fn of_index(read: &dyn Read, key: &DigestKey) -> Result<Summary, StoreError> {
+    let (mut index, mut root) =
+        (read.scan(Column::DigestIndex, &[], &[0xff; 9]), Summary::default());
+    while let Some((row_key, value)) = index.next()? {
+        root.add(item(key, row_key, value)?.hash);
+    }
     Ok(root)
 }
 
-/// Like [`of_index`], and checks every row of the index against its record.
-pub fn derive(read: &dyn Read, key: &DigestKey, depth: u32) -> Result<Summary, StoreError> {
-    let root = of_index(read, key, depth)?;
+/// Like [`of_index`], and checks the index against the records.
+///
+/// The two columns have different orders, so each is summed by itself: looking up one row for each of the other's would
+/// read a block for every record.
+pub fn derive(read: &dyn Read, key: &DigestKey) -> Result<Summary, StoreError> {
+    let (mut indexed, mut stored) = (Summary::default(), Summary::default());
+    let mut index = read.scan(Column::DigestIndex, &[], &[0xff; 9]);
+    while let Some((row_key, value)) = index.next()? {
+        let DigestItem { position, hash } = item(key, row_key, value)?;
+        if position != key.position(&row_key[size_of::<TreePosition>()..]) {
+            let row = row_key.escape_ascii();
+            return Err(StoreError::Damaged(format!("row {row} of hidx is in the wrong place")));
+        }
+        indexed.add(hash);
+    }
     let mut data = read.scan(Column::Data, &[], &[0xff]);
-    let mut count = 0u32;
     while let Some((row_key, value)) = data.next()? {
         let named = |error| rows::damaged(Column::Data, row_key, error);
         let (_, head) = kvs_core::codec::decode_row_head(value).map_err(named)?;
-        let position = key.position(row_key);
-        let index = read.get(Column::DigestIndex, &rows::digest_index(position, row_key))?;
-        if index.as_deref() != Some(&VersionRef::from(&head).to_bytes()) {
-            return Err(StoreError::Damaged(format!("hidx of row {}", row_key.escape_ascii())));
-        }
-        count += 1;
+        stored.add(key.item_hash(row_key, &VersionRef::from(&head)));
     }
-    if root.count == count {
-        Ok(root)
-    } else {
-        Err(StoreError::Damaged(format!("hidx has {} rows, data {count}", root.count)))
+    if indexed == stored {
+        return Ok(stored);
     }
+    Err(StoreError::Damaged(format!(
+        "hidx has {} rows with the digest {indexed}, data {} with {stored}",
+        indexed.count, stored.count
+    )))
 }

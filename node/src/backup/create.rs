@@ -17,8 +17,6 @@ use crate::store::{Column, OpenError, RocksOptions, RocksStore, StoreError};
 
 /// A folder in the data directory for the copy of the store while it is packed.
 const COPY: &str = "backup.tmp";
-/// Depth of the digest tree that describes the copy, whatever the node's own has: 65,536 leaves.
-pub(super) const DEPTH: u32 = 4;
 
 /// No backup was made. The next one removes what this one could not.
 #[derive(Debug, Error)]
@@ -85,7 +83,7 @@ impl Copy {
         // Otherwise the deleted rows would still be in the files.
         store.compact(Column::Local)?;
         let state = local::backup::inspect(&store)?;
-        let root = digest::of_index(&store, &state.identity.digest_key, DEPTH)?;
+        let root = digest::of_index(&store, &state.identity.digest_key)?;
         Ok(Content { state, root })
     }
 }

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::archive::{self, Progress};
 use super::catalog::{self, CatalogError};
-use super::create::{DEPTH, remove};
+use super::create::remove;
 use super::storage::BackupStorage;
 use super::{BackupName, Manifest};
 use crate::audit_log::archive::AuditArchives;
@@ -194,7 +194,7 @@ impl RestoreOptions<'_> {
         }
         let store = RocksStore::open(self.data_dir, &RocksOptions::SMALL)?;
         let identity = local::backup::inspect(&store)?.identity;
-        let records = digest::of_index(&store, &identity.digest_key, DEPTH)?.count.into();
+        let records = digest::of_index(&store, &identity.digest_key)?.count.into();
         let new_cluster = manifest.cluster != Some(found);
         remove(&self.data_dir.join(RESTORING)).map_err(failed(self.data_dir))?;
         Ok(Restored { manifest, node: identity.node, cluster: found, new_cluster, records })
@@ -258,7 +258,7 @@ impl<'a> Staging<'a> {
     ) -> Result<Restored, RestoreError> {
         let store = RocksStore::open(&self.path, &RocksOptions::SMALL)?;
         let Identity { node, digest_key: key, .. } = local::backup::inspect(&store)?.identity;
-        let root = digest::derive(&store, &key, DEPTH)?;
+        let root = digest::derive(&store, &key)?;
         if (root.to_string(), u64::from(root.count)) != (manifest.root.clone(), manifest.records) {
             return Err(RestoreError::Content {
                 name: options.name.clone(),
@@ -273,7 +273,7 @@ impl<'a> Staging<'a> {
         let id = cluster.file.cluster();
         local::backup::convert_to_new_node(&store, id, cluster.new, options.now)?;
         let node = add_member(&store, &self.path, options)?;
-        let records = digest::of_index(&store, &key, DEPTH)?.count.into();
+        let records = digest::of_index(&store, &key)?.count.into();
         Ok(Restored { manifest, node, cluster: id, new_cluster: cluster.new, records })
     }
 

@@ -46,7 +46,7 @@ async fn put(node: &Node, key: &str) {
 
 /// The root of the digest tree, computed from the rows on disk.
 fn derived(node: &Node) -> kvs_core::digest::Summary {
-    digest::derive(node.store(), &node.identity().digest_key, 4).unwrap()
+    digest::derive(node.store(), &node.identity().digest_key).unwrap()
 }
 
 async fn ready_root(node: &Node) -> kvs_core::digest::Summary {

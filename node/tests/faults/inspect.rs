@@ -67,7 +67,7 @@ pub(crate) async fn check_history(client: &Client, ledger: &Ledger, (key, stored
 /// Checks that the indexes of a stopped store match its records, and so does the saved digest tree.
 pub(crate) fn check_store(data_dir: &Path) {
     let store = RocksStore::open(data_dir, &RocksOptions::SMALL).unwrap();
-    let root = digest::derive(&store, &digest_key(&store), DEPTH).unwrap();
+    let root = digest::derive(&store, &digest_key(&store)).unwrap();
     let saved = Digest::open(data_dir, DEPTH, store.sequence());
     assert_eq!(saved.root(), Some(root), "the saved digest tree does not match the records");
 }

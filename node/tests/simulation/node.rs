@@ -311,8 +311,7 @@ impl Running {
     /// The root of the digest tree, after checking it against the rows.
     pub(crate) fn checked_root(&self) -> kvs_core::digest::Summary {
         let commit = &self.host.commit;
-        let derived =
-            digest::derive(&*commit.store, &self.host.identity.digest_key, DEPTH).unwrap();
+        let derived = digest::derive(&*commit.store, &self.host.identity.digest_key).unwrap();
         assert_eq!(commit.digest.root(), Some(derived), "the digest tree does not match the rows");
         derived
     }

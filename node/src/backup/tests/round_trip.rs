@@ -98,7 +98,7 @@ async fn every_row_is_restored_and_the_node_is_a_new_one() {
     let root = eventually("the tree is rebuilt", || node.digest().root()).await;
     assert_eq!(node.identity().node, restored.node);
     assert_eq!(node.identity().cluster, Some(restored.cluster));
-    let derived = crate::digest::derive(node.store(), &node.identity().digest_key, 4).unwrap();
+    let derived = crate::digest::derive(node.store(), &node.identity().digest_key).unwrap();
     assert_eq!(root, derived);
     assert_eq!(u64::from(root.count), restored.records);
     running.stop().await.unwrap();

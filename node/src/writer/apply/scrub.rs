@@ -188,6 +188,6 @@ mod tests {
         assert!((3..=4).contains(&found.rows) && found.leaves >= 1, "{found:?}");
         scrub(&fixture, &damaged);
         assert_eq!(damaged.root(), root);
-        assert_eq!(digest::derive(&fixture.store, &fixture.key, 2).ok(), root);
+        assert_eq!(digest::derive(&fixture.store, &fixture.key).ok(), root);
     }
 }

@@ -67,8 +67,7 @@ impl Fixture {
 
     /// Checks that every index has exactly the rows that the records need.
     fn check(&self) {
-        let depth = 4;
-        let root = crate::digest::derive(&self.store, &self.key, depth).unwrap();
+        let root = crate::digest::derive(&self.store, &self.key).unwrap();
         let records = usize::try_from(root.count).unwrap();
         assert_eq!(self.count(Column::Data), records);
         assert_eq!(self.count(Column::Log), records);
@@ -448,7 +447,7 @@ proptest! {
             theirs.apply(vec![write(key, Command::Merge(version))]);
         }
         theirs.check();
-        let root = |fixture: &Fixture| crate::digest::derive(&fixture.store, &ours.key, 4);
+        let root = |fixture: &Fixture| crate::digest::derive(&fixture.store, &ours.key);
         // The nodes of a cluster share one digest key, these two do not.
         let (ours_root, theirs_root) = (root(&ours).unwrap(), rehash(&theirs, &ours.key));
         prop_assert_eq!(ours_root, theirs_root);
