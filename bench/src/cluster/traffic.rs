@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 /// Routes of a sync with its repairs.
-const REPAIR: [&str; 6] = ["begin", "compare", "fetch", "push", "range", "agree"];
+const REPAIR: [&str; 7] = ["begin", "compare", "fetch", "push", "range", "scan", "agree"];
 
 /// Bytes of bodies (HTTP/2 DATA) and number of requests between a node and its peers, by route, in
 /// both directions.

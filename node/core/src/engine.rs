@@ -20,6 +20,7 @@
 
 mod admin;
 mod bootstrap;
+mod bootstrap_progress;
 mod clock_monitor;
 mod coverage;
 mod follow_logs;
@@ -42,11 +43,12 @@ use crate::watermarks::WatermarkTracker;
 use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch};
 
 pub use crate::wire::{LogPosition, Phase};
+pub use bootstrap_progress::BootstrapProgress;
 pub use clock_monitor::{ClockAhead, ClockMonitor};
 pub use coverage::Coverage;
 pub use interface::{
-    BootstrapProgress, Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now,
-    PersistedState, Report, RequestId, UpgradeError,
+    Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, Report,
+    RequestId, ScannedPage, UpgradeError,
 };
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};

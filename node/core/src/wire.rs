@@ -35,7 +35,9 @@ use crate::seen::{LogInterval, Seen};
 use crate::watermarks::Watermarks;
 
 /// The newest version of this protocol that this build supports.
-pub const PROTOCOL: u16 = 2;
+pub const PROTOCOL: u16 = 3;
+/// The first version with [`PeerRequest::Scan`].
+pub const SCAN_PROTOCOL: u16 = 3;
 /// The first version in which nodes report what they have seen ([`PeerRequest::Seen`],
 /// [`Frame::interval`]).
 pub const SEEN_PROTOCOL: u16 = 2;
@@ -55,6 +57,7 @@ pub enum PeerRequest {
     Join(Box<Hello>),
     FetchAll(Watermarks, FetchAllStart),
     Seen(Watermarks),
+    Scan(Watermarks, ScanStart),
 }
 
 impl PeerRequest {
@@ -69,6 +72,7 @@ impl PeerRequest {
             Self::Join(_) => PeerRoute::Join,
             Self::FetchAll(..) => PeerRoute::FetchAll,
             Self::Seen(_) => PeerRoute::Seen,
+            Self::Scan(..) => PeerRoute::Scan,
         }
     }
 }
@@ -89,6 +93,8 @@ pub enum PeerResponse {
     /// To any request.
     Refused(Refusal),
     Seen(Box<Seen>),
+    /// With what remains, if there is more.
+    Scanned(Watermarks, VersionBatch, Option<ScanRest>),
 }
 
 /// Why a node refuses a request or a peer. Sent by the refusing node; messages call the other one
@@ -175,6 +181,22 @@ pub struct FetchAllStart {
     pub position: TreePosition,
     /// Older revisions are not sent.
     pub revisions_since: UnixMillis,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanStart {
+    /// The least record to send, by its key on disk.
+    pub record: Vec<u8>,
+    /// Older revisions are not sent.
+    pub revisions_since: UnixMillis,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanRest {
+    /// The record to go on from.
+    pub record: Vec<u8>,
+    /// The number of records in the whole store, unless its digest tree is being rebuilt.
+    pub total: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

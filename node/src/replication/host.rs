@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvs_core::codec::{self, LocalFields};
 use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
-use kvs_core::engine::{Host, LocalStateUpdate, LogPosition};
+use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
 use kvs_core::members::{self, Member, MemberRecords};
 use kvs_core::reconciliation::{IndexRow, Replica};
 use kvs_core::seen::Interval;
@@ -175,9 +175,26 @@ impl<C: Commit> Host for NodeHost<C> {
                 return Ok((sent, Some(position)));
             }
             last = position;
-            let before = sent.len();
-            self.add_record(record, revisions_since, &mut sent)?;
-            size += sent[before..].iter().map(EncodedVersion::size).sum::<usize>();
+            if let Some(value) = self.store.get(Column::Data, &record)? {
+                size += self.add_record(&record, &value, revisions_since, &mut sent)?;
+            }
+        }
+        Ok((sent, None))
+    }
+
+    fn scan_page(
+        &self,
+        from: &[u8],
+        revisions_since: UnixMillis,
+        bytes: usize,
+    ) -> Result<ScannedPage, SubmitError> {
+        let mut data = self.store.scan(Column::Data, from, &[0xff]);
+        let (mut sent, mut size) = (Vec::new(), 0);
+        while let Some((record, value)) = data.next()? {
+            if size >= bytes {
+                return Ok((sent, Some(record.to_vec())));
+            }
+            size += self.add_record(record, value, revisions_since, &mut sent)?;
         }
         Ok((sent, None))
     }
@@ -310,24 +327,22 @@ impl<C: Commit> NodeHost<C> {
     }
 
     /// Adds a record's current version, then its revisions: they lose against it, and the receiver
-    /// keeps them as revisions too.
+    /// keeps them as revisions too. `value` is its row of [`Column::Data`]. Returns the size of what was added.
     fn add_record(
         &self,
-        record: Vec<u8>,
+        record: &[u8],
+        value: &[u8],
         revisions_since: UnixMillis,
         sent: &mut Vec<EncodedVersion>,
-    ) -> Result<(), StoreError> {
-        let Some(value) = self.store.get(Column::Data, &record)? else { return Ok(()) };
-        let damaged = |error| rows::damaged(Column::Data, &record, error);
-        let (local, _) = codec::decode_row_head(&value).map_err(damaged)?;
-        let Some(version) = codec::version_in_row_value(&value) else { return Ok(()) };
-        let older = self.revisions(&record, &local, revisions_since)?;
-        let record = Bytes::from(record);
-        sent.push(EncodedVersion { record: record.clone(), version: version.into() });
-        sent.extend(
-            older.into_iter().map(|version| EncodedVersion { record: record.clone(), version }),
-        );
-        Ok(())
+    ) -> Result<usize, StoreError> {
+        let damaged = |error| rows::damaged(Column::Data, record, error);
+        let (local, _) = codec::decode_row_head(value).map_err(damaged)?;
+        let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
+        let older = self.revisions(record, &local, revisions_since)?;
+        let (record, before) = (Bytes::copy_from_slice(record), sent.len());
+        let versions = std::iter::once(current.into()).chain(older);
+        sent.extend(versions.map(|version| EncodedVersion { record: record.clone(), version }));
+        Ok(sent[before..].iter().map(EncodedVersion::size).sum())
     }
 
     fn revisions(

@@ -81,7 +81,9 @@ async fn the_operator_can_drain_a_node_and_remove_it_but_not_read_data() {
     // A reachable member is not removed, and no route returns keys or values.
     let forget = admin(&to_first, None, Some(DutyOrder::Forget(id))).await;
     assert_eq!(forget, Err("reachable".into()));
-    for route in [PeerRoute::FetchAll, PeerRoute::Fetch, PeerRoute::Push, PeerRoute::Join] {
+    for route in
+        [PeerRoute::FetchAll, PeerRoute::Scan, PeerRoute::Fetch, PeerRoute::Push, PeerRoute::Join]
+    {
         let refused = to_first.request(route, Bytes::new()).await;
         assert!(
             matches!(refused, Err(PeerError::Refused(error)) if error.status == 403),

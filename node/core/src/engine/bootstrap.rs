@@ -4,18 +4,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::bootstrap_progress::NextPage;
 use super::peer::PeerSyncState;
 use super::{
     BootstrapProgress, Config, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer,
     Phase, RETRY, Report, choose,
 };
 use crate::clock::Timestamp;
-use crate::digest::TreePosition;
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MemberState};
+use crate::watermarks::Watermarks;
 use crate::wire::{
-    Admission, FetchAllStart, Hello, PeerRequest, PeerResponse, Refusal, VersionBatch,
+    Admission, Hello, PeerRequest, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch,
 };
 
 impl Engine {
@@ -237,21 +238,22 @@ impl Engine {
             self.next_page_at = now.uptime + RETRY;
             return Ok(());
         };
-        let from = FetchAllStart {
-            position: TreePosition(self.bootstrap.position),
-            revisions_since: now.wall.before(self.config.bootstrap_revision_age),
-        };
-        let watermarks = self.tracker.watermarks(host.clock());
-        let request_id = self.send_request(peer, PeerRequest::FetchAll(watermarks, from));
+        let request = self.bootstrap.request(
+            self.peers_in(can_scan).contains(&peer),
+            self.tracker.watermarks(host.clock()),
+            now.wall.before(self.config.bootstrap_revision_age),
+        );
+        let request_id = self.send_request(peer, request);
         self.bootstrap_request = Some((peer, request_id));
         Ok(())
     }
 
-    /// A member that serves; if there is none, one that has data.
+    /// A member that serves, if possible one that can scan; if there is none, one that has data.
     fn choose_bootstrap_source(&self, random: u64) -> Option<NodeId> {
-        let serving = self.peers_in(|hello| hello.phase == Phase::Serving);
-        choose(&serving, random)
-            .or_else(|| choose(&self.peers_in(|hello| hello.phase.has_data()), random))
+        let among = |condition: fn(&Hello) -> bool| choose(&self.peers_in(condition), random);
+        among(|hello| hello.phase == Phase::Serving && can_scan(hello))
+            .or_else(|| among(|hello| hello.phase == Phase::Serving))
+            .or_else(|| among(|hello| hello.phase.has_data()))
     }
 
     /// Whether every other member was met and is as empty as this one: the data is lost, or is what
@@ -282,16 +284,12 @@ impl Engine {
             Ok(PeerResponse::FetchedAll(watermarks, batch, next))
                 if self.phase == Phase::Bootstrapping =>
             {
-                if watermarks.replicated_up_to < self.tracker.purge_horizon() {
-                    // The peer is stale: its data may include keys whose tombstones were purged
-                    // elsewhere.
-                    self.next_page_at = now.uptime + RETRY;
-                    self.report_refusal(peer, Refusal::RefusedNodeIsStale, true);
-                    return Ok(());
-                }
-                // The page lacks what the peer has not received yet.
-                self.tracker.lower_replicated(watermarks.replicated_up_to);
-                self.apply_page(peer, &batch, next, now, host)
+                self.apply_page(peer, watermarks, &batch, next.map(NextPage::InTree), now, host)
+            }
+            Ok(PeerResponse::Scanned(watermarks, batch, rest))
+                if self.phase == Phase::Bootstrapping =>
+            {
+                self.apply_page(peer, watermarks, &batch, rest.map(NextPage::ByKey), now, host)
             }
             // Tombstones may have been purged while the data was copied: that starts anew.
             Ok(PeerResponse::Refused(
@@ -349,7 +347,7 @@ impl Engine {
         self.members = members;
         self.log_positions.clone_from(&admission.log_positions);
         let members = self.members.joined().map(|member| member.node).collect();
-        self.bootstrap = BootstrapProgress { members, ..BootstrapProgress::default() };
+        self.bootstrap = BootstrapProgress::new(members);
         let mut updates: Vec<LocalStateUpdate<'_>> = self
             .log_positions
             .iter()
@@ -366,11 +364,20 @@ impl Engine {
     fn apply_page<H: Host>(
         &mut self,
         peer: NodeId,
+        watermarks: Watermarks,
         batch: &VersionBatch,
-        next: Option<TreePosition>,
+        next: Option<NextPage>,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
+        if watermarks.replicated_up_to < self.tracker.purge_horizon() {
+            // The peer is stale: its data may include keys whose tombstones were purged elsewhere.
+            self.next_page_at = now.uptime + RETRY;
+            self.report_refusal(peer, Refusal::RefusedNodeIsStale, true);
+            return Ok(());
+        }
+        // The page lacks what the peer has not received yet.
+        self.tracker.lower_replicated(watermarks.replicated_up_to);
         let versions = match super::decode_versions(batch, now.wall, self.config.max_clock_drift) {
             Ok(versions) => versions,
             Err(refusal) => {
@@ -385,13 +392,12 @@ impl Engine {
             host.apply(versions, &[])?;
             return self.finish_bootstrap(now, host);
         };
-        let tenths = |position: u64| u32::try_from(position / (u64::MAX / 10)).unwrap_or(10);
-        let received = tenths(next.0);
-        if received > tenths(self.bootstrap.position) {
-            let versions = self.bootstrap.versions;
-            self.report(Report::BootstrapProgress { percent: 10 * received, versions });
+        let before = self.bootstrap.tenths();
+        self.bootstrap.advance(next, versions.chunk_by(|one, other| one.0 == other.0).count());
+        if self.bootstrap.tenths() > before {
+            let (percent, versions) = (10 * self.bootstrap.tenths(), self.bootstrap.versions);
+            self.report(Report::BootstrapProgress { percent, versions });
         }
-        self.bootstrap.position = next.0;
         self.next_page_at = now.uptime + self.page_delay(batch.len());
         let updates = [
             LocalStateUpdate::Bootstrap(Some(&self.bootstrap)),
@@ -446,9 +452,11 @@ impl Engine {
     }
 
     /// In [`Phase::Bootstrapping`]: the share of the data received, from 0 to 1.
-    #[expect(clippy::cast_precision_loss, reason = "a share for people needs no 64 bits")]
     pub(super) fn bootstrap_share(&self) -> Option<f64> {
-        (self.phase == Phase::Bootstrapping)
-            .then(|| self.bootstrap.position as f64 / u64::MAX as f64)
+        (self.phase == Phase::Bootstrapping).then(|| self.bootstrap.share())
     }
+}
+
+fn can_scan(hello: &Hello) -> bool {
+    hello.newest_protocol >= SCAN_PROTOCOL
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::BootstrapProgress;
 use super::ClockAhead;
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -65,17 +65,8 @@ pub struct PersistedState {
     pub seen: Seen,
 }
 
-/// How much of its cluster's data a node in [`Phase::Bootstrapping`] has copied.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BootstrapProgress {
-    /// Everything before this position of the digest tree is here.
-    pub position: u64,
-    /// Versions received.
-    pub versions: u64,
-    /// The members when this node joined. Until their records are here, nothing else names them.
-    #[serde(default)]
-    pub members: Vec<NodeId>,
-}
+/// Versions of consecutive records, and the key of the next record if there is one.
+pub type ScannedPage = (Vec<EncodedVersion>, Option<Vec<u8>>);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
@@ -268,6 +259,14 @@ pub trait Host: Replica {
         revisions_since: UnixMillis,
         bytes: usize,
     ) -> Result<(Vec<EncodedVersion>, Option<TreePosition>), Self::Error>;
+
+    /// Like [`Self::read_page`], in the order of the records' keys.
+    fn scan_page(
+        &self,
+        from: &[u8],
+        revisions_since: UnixMillis,
+        bytes: usize,
+    ) -> Result<ScannedPage, Self::Error>;
 
     /// Every member there ever was.
     fn members(&self) -> Result<MemberRecords, Self::Error>;

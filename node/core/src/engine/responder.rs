@@ -16,7 +16,7 @@ use crate::id::NodeId;
 use crate::reconciliation::{self, DigestRequest, DigestResponse, FetchList, RespondError};
 use crate::watermarks::{Staleness, Watermarks, sync_point};
 use crate::wire::{
-    EncodedVersion, HorizonId, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch,
+    EncodedVersion, HorizonId, PeerRequest, PeerResponse, Refusal, RunId, ScanRest, VersionBatch,
 };
 
 /// Whether a request must be answered by the engine: it changes the engine's state, or must not run
@@ -24,7 +24,10 @@ use crate::wire::{
 pub const fn needs_engine(request: &PeerRequest) -> bool {
     !matches!(
         request,
-        PeerRequest::Compare(..) | PeerRequest::Fetch(..) | PeerRequest::FetchAll(..)
+        PeerRequest::Compare(..)
+            | PeerRequest::Fetch(..)
+            | PeerRequest::FetchAll(..)
+            | PeerRequest::Scan(..)
     )
 }
 
@@ -231,7 +234,8 @@ pub fn serve<H: Host>(
     let watermarks = match &request {
         PeerRequest::Fetch(watermarks, ..)
         | PeerRequest::Push(watermarks, ..)
-        | PeerRequest::FetchAll(watermarks, _) => Some(*watermarks),
+        | PeerRequest::FetchAll(watermarks, _)
+        | PeerRequest::Scan(watermarks, _) => Some(*watermarks),
         _ => None,
     };
     let is_sync_step = matches!(request, PeerRequest::Compare(..));
@@ -261,6 +265,12 @@ pub fn serve<H: Host>(
             let (sent, next) =
                 host.read_page(from.position, from.revisions_since, MESSAGE_BYTES)?;
             PeerResponse::FetchedAll(check.watermarks, VersionBatch::pack(&sent), next)
+        }
+        (Ok(()), PeerRequest::Scan(_, from)) => {
+            let (sent, next) = host.scan_page(&from.record, from.revisions_since, MESSAGE_BYTES)?;
+            let total = host.is_digest_ready().then(|| host.summary(0, 0).count);
+            let rest = next.map(|record| ScanRest { record, total });
+            PeerResponse::Scanned(check.watermarks, VersionBatch::pack(&sent), rest)
         }
         (Ok(()), _) => not_served_here(),
     };

@@ -78,6 +78,10 @@ impl Host for Empty {
         Ok((Vec::new(), None))
     }
 
+    fn scan_page(&self, _: &[u8], _: UnixMillis, _: usize) -> Result<ScannedPage, Infallible> {
+        Ok((Vec::new(), None))
+    }
+
     fn members(&self) -> Result<MemberRecords, Infallible> {
         Ok(self.members.clone())
     }

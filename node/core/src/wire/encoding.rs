@@ -31,6 +31,7 @@ impl PeerRequest {
             Self::Push(watermarks, run, batch) => encode(&(watermarks, run, batch)),
             Self::ConfirmSync(watermarks, run) => encode(&(watermarks, run)),
             Self::FetchAll(watermarks, from) => encode(&(watermarks, from)),
+            Self::Scan(watermarks, from) => encode(&(watermarks, from)),
         }
     }
 
@@ -62,6 +63,10 @@ impl PeerRequest {
             PeerRoute::FetchAll => {
                 let (watermarks, from) = decode(name, bytes)?;
                 Self::FetchAll(watermarks, from)
+            }
+            PeerRoute::Scan => {
+                let (watermarks, from) = decode(name, bytes)?;
+                Self::Scan(watermarks, from)
             }
             PeerRoute::Seen => Self::Seen(decode(name, bytes)?),
             _ => return Err(WireError(name)),

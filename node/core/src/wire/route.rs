@@ -4,7 +4,7 @@
 //!
 //! | route | request and response |
 //! | --- | --- |
-//! | `Hello`, `Join`, `Begin`, `Seen`, `Compare`, `Push`, `Fetch`, `FetchAll`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
+//! | `Hello`, `Join`, `Begin`, `Seen`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
 //! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame) |
 //! | `ConfirmWrites` | timestamps: `node/src/replication/acks.rs` |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
@@ -76,6 +76,8 @@ pub enum PeerRoute {
     /// Waits until the node has what the sender accepted up to a timestamp on disk, for `?acks=`. Called `confirm` on
     /// the wire; no step of a sync session.
     ConfirmWrites,
+    /// Returns everything from a key on, for the initial sync of the sender.
+    Scan,
 }
 
 struct Row {
@@ -122,11 +124,12 @@ static TABLE: [Row; PeerRoute::COUNT] = {
         row(Is::Relay,           "relay",   Operator,         (SMALL,  MEDIUM), false),
         row(Is::Seen,            "seen",    Nodes,            (SMALL,  MEDIUM), false),
         row(Is::ConfirmWrites,   "confirm", Nodes,            (SMALL,  SMALL),  false),
+        row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE),  false),
     ]
 };
 
 impl PeerRoute {
-    pub const COUNT: usize = 17;
+    pub const COUNT: usize = 18;
 
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.route)

@@ -145,6 +145,9 @@ fn peer_request() -> impl Strategy<Value = PeerRequest> {
             )
         }),
         watermarks().prop_map(PeerRequest::Seen),
+        (watermarks(), any::<(Vec<u8>, u64)>()).prop_map(|(watermarks, (record, since))| {
+            PeerRequest::Scan(watermarks, ScanStart { record, revisions_since: UnixMillis(since) })
+        }),
     ]
 }
 
@@ -227,6 +230,12 @@ fn peer_response() -> impl Strategy<Value = PeerResponse> {
         ),
         refusal().prop_map(PeerResponse::Refused),
         seen().prop_map(PeerResponse::Seen),
+        (watermarks(), batch(), any::<Option<(Vec<u8>, Option<u32>)>>()).prop_map(
+            |(watermarks, batch, rest)| {
+                let rest = rest.map(|(record, total)| ScanRest { record, total });
+                PeerResponse::Scanned(watermarks, batch, rest)
+            }
+        ),
     ]
 }
 
