@@ -131,7 +131,7 @@ fn a_repeated_import_keeps_what_others_have_changed_since_it_began() {
     let import = ["import", "-", "--json", "--server", &node.url];
     let mut interrupted = node.machine.spawn_with_input(import);
     let mut input = interrupted.stdin.take().unwrap();
-    input.write_all(records(0..900).as_bytes()).unwrap();
+    input.write_all(records(0..1100).as_bytes()).unwrap();
     node.machine.wait_for(&node.url, "k/499", &format!("\"{:0200}\"", 499));
     interrupted.kill().unwrap();
     interrupted.wait().unwrap();
@@ -151,6 +151,22 @@ fn a_repeated_import_keeps_what_others_have_changed_since_it_began() {
     // That import is complete, so this is a new one.
     let new = node.kvs(["import", "-", "--json"]).write_stdin(records(0..1000)).assert().success();
     assert_eq!(summary(&stdout(&new)), json!({"written": 3, "unchanged": 997}));
+}
+
+#[test]
+fn the_last_record_of_a_key_counts_however_far_the_others_are() {
+    let node = OneNode::new();
+    // Batches have 500 records: the second one of a key is in the same batch, the next one, or a later one.
+    for distance in [1, 499, 500, 501, 999, 1000, 1001] {
+        let record = |number| {
+            let key = if number == distance { 0 } else { number };
+            format!("{{\"key\":\"{distance}/{key}\",\"data\":{number}}}\n")
+        };
+        let records: String = (0..=distance).map(record).collect();
+        let import = node.kvs(["import", "-", "--json"]).write_stdin(records).assert().success();
+        assert_eq!(summary(&stdout(&import)), json!({"written": distance + 1, "repeated": 1}));
+        assert_eq!(node.run(["get", &format!("{distance}/0")]), format!("{distance}\n"));
+    }
 }
 
 #[test]

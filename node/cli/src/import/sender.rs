@@ -1,7 +1,10 @@
 //! Sends records in batches. Records that would change nothing are not written.
+//!
+//! The current values of a batch are read while the batch before it is written. Writes stay in the order of the file.
 
 use std::collections::{HashSet, VecDeque};
 
+use futures_util::future::join;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kvs_client::{
     Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition,
@@ -32,15 +35,26 @@ struct QueuedRecord {
     record: Record,
 }
 
+/// Records of different keys.
+#[derive(Debug, Default)]
+struct Batch {
+    records: Vec<QueuedRecord>,
+    keys: HashSet<String>,
+    bytes: usize,
+    /// What their keys have, once that was read.
+    current: Option<Result<Vec<BatchResult>, ClientError>>,
+}
+
 #[derive(Debug)]
 pub(super) struct Sender {
     pub(super) counts: Counts,
     /// Flags that the node did not take.
     pub(super) lost_flags: u64,
     client: Client,
-    queue: Vec<QueuedRecord>,
-    queued_keys: HashSet<String>,
-    queued_bytes: usize,
+    /// The batch that is being filled.
+    queued: Batch,
+    /// The batch before it, which is written next.
+    ready: Batch,
     /// Messages about records that failed, until they are printed.
     pub(super) errors: Vec<String>,
     /// What would change, until it is printed.
@@ -64,9 +78,8 @@ impl Sender {
             counts: Counts::default(),
             lost_flags: 0,
             client,
-            queue: Vec::new(),
-            queued_keys: HashSet::new(),
-            queued_bytes: 0,
+            queued: Batch::default(),
+            ready: Batch::default(),
             errors: Vec::new(),
             changes: Vec::new(),
             journal,
@@ -74,26 +87,42 @@ impl Sender {
         }
     }
 
-    /// Queues a record, and first sends the queue if it is full or has a record of the same key. Later records of a key
-    /// overwrite earlier ones, so both cannot be in one batch.
+    /// Queues a record. Later records of a key overwrite earlier ones, so those are written before it is read again.
     pub(super) async fn add(&mut self, line: u64, record: Record, bytes: usize) -> CommandResult {
-        let is_full = self.queue.len() >= BATCH_KEYS || self.queued_bytes + bytes > BATCH_BYTES;
-        if is_full || self.queued_keys.contains(&record.key) {
+        if self.queued.keys.contains(&record.key) {
             self.flush().await?;
+        } else if self.queued.records.len() >= BATCH_KEYS || self.queued.bytes + bytes > BATCH_BYTES
+        {
+            self.advance().await?;
+        } else if self.ready.keys.contains(&record.key) {
+            self.send_ready().await?;
         }
-        self.queued_bytes += bytes;
-        self.queued_keys.insert(record.key.clone());
-        self.queue.push(QueuedRecord { line, record });
+        self.queued.bytes += bytes;
+        self.queued.keys.insert(record.key.clone());
+        self.queued.records.push(QueuedRecord { line, record });
         Ok(())
     }
 
-    /// Sends the queue. If the node refuses a batch as too large, sends its halves.
+    /// Sends all records.
     pub(super) async fn flush(&mut self) -> CommandResult {
-        self.queued_keys.clear();
-        self.queued_bytes = 0;
-        let mut batches = VecDeque::from([std::mem::take(&mut self.queue)]);
+        self.advance().await?;
+        self.send_ready().await
+    }
+
+    /// Writes the batch that is ready, and meanwhile makes the queued one ready.
+    async fn advance(&mut self) -> CommandResult {
+        let (client, next) = (self.client.clone(), std::mem::take(&mut self.queued));
+        let (sent, current) = join(self.send_ready(), read(&client, &next.records)).await;
+        self.ready = Batch { current: Some(current), ..next };
+        sent
+    }
+
+    /// If the node refuses the batch as too large, sends its halves.
+    async fn send_ready(&mut self) -> CommandResult {
+        let Batch { records, mut current, .. } = std::mem::take(&mut self.ready);
+        let mut batches = VecDeque::from([records]);
         while let Some(mut batch) = batches.pop_front() {
-            match self.send(&batch).await {
+            match self.send(&batch, current.take()).await {
                 Ok(()) => {}
                 Err(error) if is_too_large(&error) && batch.len() > 1 => {
                     let second = batch.split_off(batch.len() / 2);
@@ -111,14 +140,17 @@ impl Sender {
         Ok(())
     }
 
-    /// Reads the current values, and writes the records that differ from them.
-    async fn send(&mut self, batch: &[QueuedRecord]) -> Result<(), ClientError> {
-        if batch.is_empty() {
-            return Ok(());
-        }
+    /// Writes the records that differ from the current values, which it reads unless they are given.
+    async fn send(
+        &mut self,
+        batch: &[QueuedRecord],
+        current: Option<Result<Vec<BatchResult>, ClientError>>,
+    ) -> Result<(), ClientError> {
+        let current = match current {
+            Some(current) => current?,
+            None => read(&self.client, batch).await?,
+        };
         let mut counts = self.counts;
-        let reads = batch.iter().map(|queued| BatchItem::get(&queued.record.key)).collect();
-        let current = self.client.batch(reads).await?;
         let authors = self.authors(&current);
         let (mut writes, mut written) = (Vec::new(), Vec::new());
         for ((queued, current), author) in batch.iter().zip(&current).zip(authors) {
@@ -227,6 +259,13 @@ impl Sender {
         self.errors.push(format!("{}: {reason}", place(*line, &record.key)));
         self.counts.failed += 1;
     }
+}
+
+async fn read(client: &Client, batch: &[QueuedRecord]) -> Result<Vec<BatchResult>, ClientError> {
+    if batch.is_empty() {
+        return Ok(Vec::new());
+    }
+    client.batch(batch.iter().map(|queued| BatchItem::get(&queued.record.key)).collect()).await
 }
 
 /// Who wrote or deleted a key last.
