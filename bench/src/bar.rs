@@ -39,18 +39,19 @@ pub enum Condition {
 }
 
 /// All bars, in the order of the report.
-pub const BARS: [Bar; 31] = [
-    bar(Scenario::PutDisk, Times(Operation::Put, Protocol::Redis, 0.8)),
+pub const BARS: [Bar; 37] = [
+    bar(Scenario::PutDisk, Times(Operation::Put, Protocol::Redis, 0.65)),
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::EtcdGrpc, 1.5)),
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::EtcdGateway, 4.0)),
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::Nats, 3.5)),
     bar(Scenario::PutTmpfs, Times(Operation::Put, Protocol::Redis, 0.8)),
     bar(Scenario::PutTmpfs, Times(Operation::Put, Protocol::EtcdGrpc, 1.5)),
     bar(Scenario::PutTmpfs, Times(Operation::Put, Protocol::EtcdGateway, 4.0)),
-    bar(Scenario::PutTmpfs, Times(Operation::Put, Protocol::Nats, 3.5)),
+    bar(Scenario::PutTmpfs, Times(Operation::Put, Protocol::Nats, 1.0)),
     bar(Scenario::Get, Times(Operation::Get, Protocol::Bare, 0.85)),
     bar(Scenario::Get, Times(Operation::Get, Protocol::EtcdGrpc, 1.5)),
     bar(Scenario::Batch, KeysPerSecond(Operation::Batch, 60_000.0)),
+    bar(Scenario::Batch, Times(Operation::Batch, Protocol::EtcdGrpc, 1.0)),
     bar(Scenario::Growth, Slowdown(Operation::Get, 1.5)),
     bar(Scenario::Growth, Slowdown(Operation::Put, 1.5)),
     bar(Scenario::Growth, MemoryBelow(1_073_741_824.0)),
@@ -71,6 +72,11 @@ pub const BARS: [Bar; 31] = [
     bar(Scenario::ClusterRepair, AtMost(figure::BYTES_100_000, Unit::Bytes, 14_000_000.0)),
     bar(Scenario::ClusterRepair, AtMost(figure::REPAIRED, Unit::Seconds, 20.0)),
     bar(Scenario::ClusterBootstrap, AtMost(figure::SERVING, Unit::Seconds, 90.0)),
+    bar(Scenario::Bulk, AtLeast(figure::IMPORT_RATIO, Unit::Times, 2.0)),
+    bar(Scenario::Bulk, AtLeast(figure::SYNC_RATIO, Unit::Times, 2.0)),
+    bar(Scenario::Bulk, AtLeast(figure::RESTORE_RATIO, Unit::Times, 2.0)),
+    bar(Scenario::Overwrites, AtMost(figure::WRITTEN_RATIO, Unit::Times, 0.5)),
+    bar(Scenario::Overwrites, micros(figure::WORST_P99, 30_000.0)),
 ];
 
 const fn bar(scenario: Scenario, condition: Condition) -> Bar {

@@ -42,7 +42,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 pub struct RunArgs {
     /// Scenario to run, or a group such as `cluster`, which means all `cluster-*` (repeatable;
-    /// default: all)
+    /// default: all but `overwrites`)
     #[arg(long, value_name = "SCENARIO")]
     pub only: Vec<Only>,
     /// Fails if a bar of these scenarios is missed
@@ -65,6 +65,9 @@ pub struct Effort {
     /// Seconds per server and round, after a warm-up of a quarter of that
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=60))]
     pub seconds: u64,
+    /// Minutes for each build in the scenario `overwrites`
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_440))]
+    pub minutes: u64,
     /// Threads of the load generator
     #[arg(long, default_value_t = default_threads(), value_parser = threads)]
     pub threads: usize,
@@ -79,7 +82,7 @@ pub struct Programs {
     /// Path of `kvs` (default: that of `make build`, else the last release build)
     #[arg(long)]
     pub kvs: Option<PathBuf>,
-    /// Path of another build of `kvs`, for the scenario `baseline` (default: ~/.cache/kvs/peers/kvs)
+    /// Path of another build of `kvs`, for the scenarios that compare two (default: ~/.cache/kvs/peers/kvs)
     #[arg(long)]
     pub baseline: Option<PathBuf>,
     /// Folder of the other servers (default: ~/.cache/kvs/peers)

@@ -30,6 +30,14 @@ pub enum ClusterError {
     /// A node exited.
     #[error("a node exited: {0}")]
     Exited(String),
+    /// A command of the program failed.
+    #[error("kvs {arguments} failed: {message}")]
+    Command {
+        /// Its arguments.
+        arguments: String,
+        /// What it printed.
+        message: String,
+    },
     /// A request to a node failed.
     #[error(transparent)]
     Target(#[from] TargetError),

@@ -117,7 +117,8 @@ async fn measure(arguments: &RunArgs) -> Result<(), CommandError> {
 
 fn chosen(only: &[Only]) -> Vec<Scenario> {
     if only.is_empty() {
-        return <Scenario as clap::ValueEnum>::value_variants().to_vec();
+        let all = <Scenario as clap::ValueEnum>::value_variants().iter().copied();
+        return all.filter(|scenario| *scenario != Scenario::Overwrites).collect();
     }
     only.iter().flat_map(|only| only.0.iter().copied()).collect()
 }
@@ -141,7 +142,8 @@ fn write_report(results: &Results, paths: &Paths) -> Result<(), CommandError> {
 
 async fn smoke(programs: &Programs) -> Result<(), CommandError> {
     let threads = default_threads();
-    let settings = settings(programs, Effort { rounds: 1, seconds: 2, threads, keys: None })?;
+    let settings =
+        settings(programs, Effort { rounds: 1, seconds: 2, minutes: 1, threads, keys: None })?;
     Ok(smoke::run(&settings).await?)
 }
 
@@ -154,6 +156,7 @@ fn settings(programs: &Programs, effort: Effort) -> io::Result<Settings> {
     Ok(Settings {
         rounds: usize::try_from(effort.rounds).unwrap_or(1),
         length: Duration::from_secs(effort.seconds),
+        minutes: effort.minutes,
         threads: effort.threads,
         keys: effort.keys,
         programs: server::Programs {

@@ -75,6 +75,12 @@ pub fn resident_bytes(process: u32) -> Option<u64> {
     kibibytes.trim_end_matches("kB").trim().parse::<u64>().ok().map(|kibibytes| kibibytes * 1024)
 }
 
+/// Bytes that a process has written to disks.
+pub fn written_bytes(process: u32) -> Option<u64> {
+    let counters = fs::read_to_string(format!("/proc/{process}/io")).ok()?;
+    value_of(&counters, "write_bytes", ':').parse().ok()
+}
+
 /// Load average of the last minute.
 pub fn load_average() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()

@@ -72,6 +72,10 @@ pub enum Scenario {
     ClusterRepair,
     /// Initial sync of an empty node from one under writes.
     ClusterBootstrap,
+    /// Import, initial sync and restore beside another build of KVS.
+    Bulk,
+    /// Bytes written and latency during long overwrites, beside another build. Runs only if it is named.
+    Overwrites,
 }
 
 impl From<TargetError> for ScenarioError {
@@ -94,6 +98,8 @@ pub struct Settings {
     pub rounds: usize,
     /// Duration per server and round.
     pub length: Duration,
+    /// Duration of the overwrites of each build.
+    pub minutes: u64,
     /// Threads of the load generator.
     pub threads: usize,
     /// Number of keys in full stores of cluster scenarios, unless it is the one that bars apply to.
@@ -154,6 +160,8 @@ pub async fn run(scenario: Scenario, settings: &Settings) -> Result<Section, Sce
         Scenario::ClusterClients => cluster::measure_clients(settings).await,
         Scenario::ClusterRepair => cluster::measure_repair(settings).await,
         Scenario::ClusterBootstrap => cluster::measure_bootstrap(settings).await,
+        Scenario::Bulk => cluster::measure_bulk(settings).await,
+        Scenario::Overwrites => cluster::measure_overwrites(settings).await,
     }
 }
 

@@ -18,7 +18,7 @@ use tokio::{
 
 use super::{ClusterError, POLL_INTERVAL, Status, Traffic};
 use crate::{
-    machine::resident_bytes,
+    machine::{resident_bytes, written_bytes},
     target::{Endpoint, HttpConnection, KvsSession, Protocol, TargetError},
 };
 
@@ -114,6 +114,30 @@ impl Node {
         resident_bytes(self.child.as_ref()?.id()?)
     }
 
+    /// Bytes that it has written to disks.
+    pub fn written_bytes(&self) -> Option<u64> {
+        written_bytes(self.child.as_ref()?.id()?)
+    }
+
+    /// Runs a command of its program against it, in its folder; returns the time that took.
+    pub async fn command(&self, arguments: &[&str]) -> Result<Duration, ClusterError> {
+        let mut command = Command::new(&self.program);
+        command.args(arguments).current_dir(self.folder.path()).env("HOME", self.folder.path());
+        command.env("KVS_SERVER", format!("http://{}", self.endpoint().address)).kill_on_drop(true);
+        let start = Instant::now();
+        let output = command.output().await?;
+        if output.status.success() {
+            return Ok(start.elapsed());
+        }
+        let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(ClusterError::Command { arguments: arguments.join(" "), message })
+    }
+
+    /// The folder of its backups.
+    pub fn backups(&self) -> PathBuf {
+        self.folder.path().join("backups")
+    }
+
     async fn is_ready(&self) -> Result<(), TargetError> {
         KvsSession::connect(self.endpoint().address).await?.ready().await
     }
@@ -135,10 +159,12 @@ impl Node {
     fn settings(&self, seed: Option<&Self>) -> String {
         let Self { clients, peers, folder, .. } = self;
         let data = folder.path().join("data").display().to_string();
+        let backups = self.backups().display().to_string();
         let seeds =
             seed.map(|seed| format!("\"peer://127.0.0.1:{}\"", seed.peers)).unwrap_or_default();
         format!(
             "port: {clients}\npeer_port: {peers}\nbind_address: 127.0.0.1\ndata_dir: {data}\n\
+             backup_target: {backups}\n\
              durability: sync\nauth_enabled: false\ntamper_logging_enabled: false\nseed_nodes: [{seeds}]\n"
         )
     }

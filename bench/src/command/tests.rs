@@ -24,7 +24,7 @@ fn the_error_for_an_invalid_url_lists_the_protocols() {
 }
 
 #[test]
-fn without_a_choice_all_scenarios_are_run() {
-    assert_eq!(chosen(&[]).len(), 15);
+fn without_a_choice_all_scenarios_but_the_longest_are_run() {
+    assert_eq!(chosen(&[]).len(), 16);
     assert_eq!(chosen(&[Only(vec![Scenario::Get])]), [Scenario::Get]);
 }

@@ -64,7 +64,9 @@ fn chapter(scenario: Scenario, section: &Section, plots: &[Plot]) -> String {
         | Scenario::ClusterThroughput
         | Scenario::ClusterClients
         | Scenario::ClusterRepair
-        | Scenario::ClusterBootstrap => readings(section),
+        | Scenario::ClusterBootstrap
+        | Scenario::Bulk
+        | Scenario::Overwrites => readings(section),
         Scenario::Baseline => comparison(section, |one| {
             format!("{}: {}", one.protocol.name(), crate::bar::verb(one.operation))
         }),
@@ -91,6 +93,8 @@ fn title(scenario: Scenario) -> &'static str {
         Scenario::ClusterClients => "Three nodes: sessions and acknowledgements",
         Scenario::ClusterRepair => "Three nodes: repair",
         Scenario::ClusterBootstrap => "Initial sync of an empty node",
+        Scenario::Bulk => "Import, initial sync and restore",
+        Scenario::Overwrites => "Overwrites of a large store",
     }
 }
 

@@ -1,8 +1,8 @@
-//! Scenarios with clusters: replication, throughput, repair and initial sync.
+//! Scenarios whose nodes can form clusters: replication, throughput, repair, and filling or overwriting a store.
 
-use std::time::Duration;
+use std::{fs, path::PathBuf, time::Duration};
 
-use super::{Section, Settings};
+use super::{ScenarioError, Section, Settings};
 use crate::{
     cluster::{ClusterError, Node, wait_until_equal},
     console::note,
@@ -11,13 +11,17 @@ use crate::{
 };
 
 mod bootstrap;
+mod bulk;
 mod clients;
+mod overwrites;
 mod repair;
 mod throughput;
 mod visible;
 
 pub(super) use bootstrap::measure_bootstrap;
+pub(super) use bulk::measure_bulk;
 pub(super) use clients::measure_clients;
+pub(super) use overwrites::measure_overwrites;
 pub(super) use repair::measure_repair;
 pub(super) use throughput::measure_throughput;
 pub(super) use visible::measure_visibility;
@@ -53,10 +57,23 @@ pub(crate) mod figure {
     pub(crate) const REPAIRED: &str = "100,000 keys of 256 B differ: until equal";
     /// Time until an empty node is ready.
     pub(crate) const SERVING: &str = "an empty node: until it serves";
+    /// Time of an import with the baseline, divided by that of this build.
+    pub(crate) const IMPORT_RATIO: &str = "import: speed beside the baseline";
+    /// The same for an initial sync.
+    pub(crate) const SYNC_RATIO: &str = "initial sync: speed beside the baseline";
+    /// The same for a restore.
+    pub(crate) const RESTORE_RATIO: &str = "restore: speed beside the baseline";
+    /// Bytes that overwrites write to the disk, divided by those of the baseline.
+    pub(crate) const WRITTEN_RATIO: &str = "bytes written beside the baseline";
+    /// The greatest p99 of any round of overwrites.
+    pub(crate) const WORST_P99: &str = "p99 of GET or PUT in the worst round";
 }
 
 /// Timeout of steps that are not measured.
 const TIMEOUT: Duration = Duration::from_mins(10);
+
+/// Name and program of a build of KVS.
+type Build = (&'static str, PathBuf);
 
 /// Collects readings round by round.
 #[derive(Default)]
@@ -88,6 +105,20 @@ impl Settings {
     fn cluster_section(&self, asked: String) -> Section {
         let servers = vec![self.about(Product::Kvs)];
         Section { servers, ..self.bare_section(asked, &self.disk) }
+    }
+
+    /// Names and programs of this build and the baseline, and their results, still without readings.
+    fn two_builds(&self, asked: String) -> Result<([Build; 2], Section), ScenarioError> {
+        let products = [Product::Kvs, Product::KvsBaseline];
+        for product in products {
+            self.programs
+                .check(product)
+                .map_err(|error| ScenarioError::NoKvs(error.to_string()))?;
+        }
+        fs::create_dir_all(&self.disk)?;
+        let servers = products.map(|product| self.about(product)).into();
+        let builds = products.map(|product| (product.name(), self.programs.path(product)));
+        Ok((builds, Section { servers, ..self.bare_section(asked, &self.disk) }))
     }
 
     fn node(&self, seed: Option<&Node>) -> Result<Node, ClusterError> {

@@ -149,7 +149,7 @@ impl Programs {
     }
 
     /// Fails with the reason if the program of a product does not exist.
-    pub(super) fn check(&self, product: Product) -> Result<(), ServerError> {
+    pub(crate) fn check(&self, product: Product) -> Result<(), ServerError> {
         let program = self.path(product);
         if program.exists() {
             return Ok(());
