@@ -83,7 +83,7 @@ impl Stop {
         let name = &target.name;
         match target.state(&registry)? {
             State::Running { pid, record } => stop(&registry, name, pid, record.as_ref()),
-            State::Absent => Err(not_running(name)),
+            State::Absent => Err(not_running(name, environment)),
             State::Crashed { .. } => {
                 registry.remove(name)?;
                 let log = registry.log_file(name);
@@ -115,14 +115,22 @@ impl Reload {
         let target = Target::new(self.config.as_deref())?;
         let name = &target.name;
         let State::Running { pid, .. } = target.state(&registry)? else {
-            return Err(not_running(name));
+            return Err(not_running(name, environment));
         };
         registry.signal(name, pid, Signal::HUP)?;
         output::line(format_args!("{name} reloads its configuration"))
     }
 }
 
-fn not_running(name: &InstanceName) -> Failure {
+fn not_running(name: &InstanceName, environment: &Environment) -> Failure {
+    let has_name = |file: &str| InstanceName::of(Path::new(file)).is_ok_and(|other| other == *name);
+    let mut running = local_nodes::running(environment).into_iter();
+    if let Some(node) = running.find(|node| has_name(&node.name)) {
+        let url = node.url;
+        return Failure::not_running(format!(
+            "{name} is not running in the background, but in the foreground at {url}; Ctrl-C stops it there"
+        ));
+    }
     let hint = if local_nodes::has_service() { "; systemctl controls the service kvs" } else { "" };
     Failure::not_running(format!("{name} is not running{hint}"))
 }

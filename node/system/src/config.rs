@@ -109,12 +109,18 @@ pub fn aws_variables() -> Vec<(String, String)> {
     variables.filter(|(name, _)| name.starts_with("AWS_")).collect()
 }
 
+/// The file to create for a configuration that is named with or without an extension.
+fn file_for(named: &Path) -> PathBuf {
+    if named.extension().is_some() { named.to_owned() } else { named.with_extension("yaml") }
+}
+
 /// Why the configuration cannot be loaded.
 #[derive(Debug, Error)]
 pub enum LoadError {
     #[error(
-        "there is no configuration {path}; `kvs config default > {path}` writes one",
-        path = .0.display()
+        "there is no configuration {path}; `kvs config default > {file}` writes one",
+        path = .0.display(),
+        file = file_for(.0).display()
     )]
     Absent(PathBuf),
     #[error("cannot read the configuration {path}", path = .path.display())]

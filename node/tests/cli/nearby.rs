@@ -45,6 +45,14 @@ fn commands_find_the_only_node_and_its_owner_needs_no_token() {
 }
 
 #[test]
+fn the_hint_for_a_missing_configuration_names_a_yaml_file() {
+    for named in ["node1", "node1.yaml"] {
+        let refused = Machine::new().kvs(["run", named]).assert().code(64);
+        one_line(&refused, ["`kvs config default > node1.yaml`"]);
+    }
+}
+
+#[test]
 fn the_commands_that_a_node_in_the_foreground_prints_work_in_another_terminal() {
     let machine = Machine::new();
     let (mut node, greeting) = foreground(&machine, "node1");
@@ -61,6 +69,8 @@ fn the_commands_that_a_node_in_the_foreground_prints_work_in_another_terminal() 
     }
     let status = machine.run(["status"]);
     assert!(status.contains("In the foreground: http://127.0.0.1:"), "{status}");
+    let stop = machine.kvs(["stop", "node1"]).assert().code(3);
+    one_line(&stop, ["in the foreground at http://127.0.0.1:", "Ctrl-C"]);
     node.stop(Signal::TERM);
     let entries = std::fs::read_dir(machine.path("home/.kvs/foreground")).unwrap();
     assert_eq!(entries.count(), 0, "a node that has ended is not found");
