@@ -164,6 +164,25 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_wrong_or_misplaced_row_fails_the_check_of_a_whole_store() {
+        for damage in ["missing", "wrong", "misplaced"] {
+            let (fixture, _) = filled();
+            let (mut row_key, mut value) =
+                fixture.store.last(Column::DigestIndex).unwrap().unwrap();
+            let mut batch = Batch::default();
+            batch.delete(Column::DigestIndex, &row_key);
+            let changed = if damage == "wrong" { &mut value } else { &mut row_key };
+            changed[7] ^= 1;
+            if damage != "missing" {
+                batch.put(Column::DigestIndex, &row_key, &value);
+            }
+            fixture.store.write(&batch, Flush::Later).unwrap();
+            let error = digest::derive(&fixture.store, &fixture.key).unwrap_err();
+            assert!(error.is_damage() && error.to_string().contains("hidx"), "{damage}: {error}");
+        }
+    }
+
+    #[test]
     fn missing_wrong_and_orphaned_rows_are_repaired_and_so_is_the_tree() {
         let (fixture, digest) = filled();
         let root = digest.root();
