@@ -23,7 +23,7 @@ fn assert_line(line: &str) {
 #[test]
 fn bars_are_listed_with_their_results() {
     assert_line("| get: GET at least 0.85 × bare axum handler | 1.00 × (0.90 × – 1.10 ×) | met |");
-    assert_line("| put-disk: durable PUT at least 0.8 × Redis | not measured | — |");
+    assert_line("| put-disk: durable PUT at least 0.65 × Redis | not measured | — |");
 }
 
 #[test]
