@@ -20,8 +20,9 @@ fuzz_target!(|data: &[u8]| {
     }
     if let Ok(response) = PeerResponse::decode(data) {
         assert_eq!(PeerResponse::decode(&response.encode()).as_ref(), Ok(&response));
-        if let PeerResponse::Fetched(_, batch, _) | PeerResponse::FetchedAll(_, batch, _) =
-            &response
+        if let PeerResponse::Fetched(_, batch, _)
+        | PeerResponse::FetchedAll(_, batch, _)
+        | PeerResponse::Scanned(_, batch, _) = &response
         {
             unpack(batch);
         }
