@@ -185,8 +185,8 @@ impl Repair<'_> {
             let encoded = codec::encode(&version, self.format);
             let id = RevisionId { timestamp: version.timestamp, uuid: version.uuid };
             batch.delete(Column::Revisions, &row_key);
-            let value = rows::revision_value(reason, &encoded);
-            batch.put(Column::Revisions, &rows::revision(key, id.timestamp, id.uuid), &value);
+            let row_key = rows::revision(key, id.timestamp, id.uuid);
+            rows::put_revision(batch, &row_key, reason, [&encoded, &[]]);
             kept.insert(0, id);
         }
         Ok(kept)

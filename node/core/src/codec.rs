@@ -157,12 +157,13 @@ pub fn decode_row_head(bytes: &[u8]) -> Result<(LocalFields, Head), DecodeError>
 
 /// The version in the value of a row of `data`, as [`encode`] returns it; nothing if it is truncated.
 pub fn version_in_row_value(value: &[u8]) -> Option<Vec<u8>> {
+    version_parts(value).map(|parts| parts.concat())
+}
+
+/// Like [`version_in_row_value`] without a copy: what precedes the local fields, and what follows them.
+pub fn version_parts(value: &[u8]) -> Option<[&[u8]; 2]> {
     let kept = usize::from(*value.get(9)?);
-    let version = value.get(10 + REVISION * kept..)?;
-    let mut out = Vec::with_capacity(1 + version.len());
-    out.push(value[0]);
-    out.extend(version);
-    Some(out)
+    Some([&value[..1], value.get(10 + REVISION * kept..)?])
 }
 
 fn body_len(body: &Body) -> usize {

@@ -34,7 +34,17 @@ impl<'a> Change<'a> {
 }
 
 impl Batch {
+    /// An empty batch with room for keys and values of this total size.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { buffer: Vec::with_capacity(bytes), ..Self::default() }
+    }
+
     pub fn put(&mut self, column: Column, key: &[u8], value: &[u8]) {
+        self.put_parts(column, &[key], &[value]);
+    }
+
+    /// Like [`Self::put`], for a key and a value that are concatenated from parts.
+    pub fn put_parts(&mut self, column: Column, key: &[&[u8]], value: &[&[u8]]) {
         let key = self.store(key);
         let value = Some(self.store(value));
         self.changes[column as usize].push(Slots { key, value });
@@ -42,12 +52,17 @@ impl Batch {
 
     /// Deletes a row, which must exist if its column is [`Column::is_written_once`].
     pub fn delete(&mut self, column: Column, key: &[u8]) {
+        self.delete_parts(column, &[key]);
+    }
+
+    /// Like [`Self::delete`], for a key that is concatenated from parts.
+    pub fn delete_parts(&mut self, column: Column, key: &[&[u8]]) {
         let key = self.store(key);
         self.changes[column as usize].push(Slots { key, value: None });
     }
 
     /// The changes to a column, in their order.
-    pub fn changes(&self, column: Column) -> impl Iterator<Item = Change<'_>> {
+    pub fn changes(&self, column: Column) -> impl ExactSizeIterator<Item = Change<'_>> {
         self.changes[column as usize].iter().map(|slots| {
             let key = &self.buffer[slots.key.clone()];
             match &slots.value {
@@ -66,9 +81,11 @@ impl Batch {
         self.buffer.len()
     }
 
-    fn store(&mut self, bytes: &[u8]) -> Range<usize> {
+    fn store(&mut self, parts: &[&[u8]]) -> Range<usize> {
         let start = self.buffer.len();
-        self.buffer.extend_from_slice(bytes);
+        for part in parts {
+            self.buffer.extend_from_slice(part);
+        }
         start..self.buffer.len()
     }
 }

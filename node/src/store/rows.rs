@@ -1,7 +1,7 @@
 //! The columns, and the format of their rows. Integers in keys are big-endian, so that keys sort by them.
 
 use kvs_core::codec::{self, DecodeError};
-use kvs_core::digest::TreePosition;
+use kvs_core::digest::{TreePosition, VersionRef};
 use kvs_core::seen::Interval;
 use kvs_core::{Head, Key, RecordId, Superseded, Timestamp, Version, VersionId};
 
@@ -84,10 +84,11 @@ pub fn log_sequence(row_key: &[u8]) -> Option<u64> {
 
 /// Key in [`Column::ByTime`] or [`Column::ByAbsenceTime`].
 pub fn timed(timestamp: Timestamp, record: &[u8]) -> Vec<u8> {
-    let mut row_key = Vec::with_capacity(8 + record.len());
-    row_key.extend(timestamp.bits().to_be_bytes());
-    row_key.extend(record);
-    row_key
+    [&time(timestamp), record].concat()
+}
+
+const fn time(timestamp: Timestamp) -> [u8; 8] {
+    timestamp.bits().to_be_bytes()
 }
 
 /// Reads a key of [`Column::ByTime`] or [`Column::ByAbsenceTime`].
@@ -100,10 +101,18 @@ pub fn read_timed(column: Column, row_key: &[u8]) -> Result<(Timestamp, RecordId
 
 /// Key in [`Column::DigestIndex`].
 pub fn digest_index(position: TreePosition, record: &[u8]) -> Vec<u8> {
-    let mut row_key = Vec::with_capacity(8 + record.len());
-    row_key.extend(position.0.to_be_bytes());
-    row_key.extend(record);
-    row_key
+    [&position.0.to_be_bytes(), record].concat()
+}
+
+/// Adds or overwrites a record's row in [`Column::DigestIndex`].
+pub(crate) fn put_digest_index(
+    batch: &mut Batch,
+    position: TreePosition,
+    record: &[u8],
+    version: VersionRef,
+) {
+    let key = [&position.0.to_be_bytes(), record];
+    batch.put_parts(Column::DigestIndex, &key, &[&version.to_bytes()]);
 }
 
 /// The half-open range of a key's rows in [`Column::Revisions`].
@@ -120,22 +129,26 @@ pub fn revisions_of(key: &Key) -> (Vec<u8>, Vec<u8>) {
 
 /// Key in [`Column::Revisions`]. The newest version sorts first.
 pub fn revision(key: &Key, timestamp: Timestamp, uuid: VersionId) -> Vec<u8> {
-    let (mut row_key, _) = revisions_of(key);
+    let mut row_key = Vec::with_capacity(key.as_str().len() + 1 + 8 + 16);
+    key.encode_into(&mut row_key);
     row_key.extend((!timestamp.bits()).to_be_bytes());
     row_key.extend(uuid.as_bytes());
     row_key
 }
 
-/// Value in [`Column::Revisions`]: the reason, then the version.
-pub fn revision_value(reason: Superseded, version: &[u8]) -> Vec<u8> {
-    let mut value = Vec::with_capacity(1 + version.len());
-    value.push(match reason {
+/// Adds a row to [`Column::Revisions`]. Its value is the reason, then the encoded version, which comes in two parts.
+pub(crate) fn put_revision(
+    batch: &mut Batch,
+    row_key: &[u8],
+    reason: Superseded,
+    [start, rest]: [&[u8]; 2],
+) {
+    let reason = match reason {
         Superseded::Older => 0,
         Superseded::YoungerOrigin => 1,
         Superseded::Uuid => 2,
-    });
-    value.extend(version);
-    value
+    };
+    batch.put_parts(Column::Revisions, &[row_key], &[&[reason], start, rest]);
 }
 
 /// Reads a row of [`Column::Revisions`].
@@ -155,18 +168,18 @@ pub fn read_revision(row_key: &[u8], value: Vec<u8>) -> Result<(Superseded, Vers
 /// the same for all versions, so that the next one overwrites it.
 pub(crate) fn put_index(batch: &mut Batch, record: &[u8], head: &Head, sequence: u64) {
     batch.put(Column::Log, &log(sequence), record);
-    batch.put(Column::ByTime, &timed(head.timestamp, record), &[]);
+    batch.put_parts(Column::ByTime, &[&time(head.timestamp), record], &[]);
     if let Some(timestamp) = head.absent_from() {
-        batch.put(Column::ByAbsenceTime, &timed(timestamp, record), &[]);
+        batch.put_parts(Column::ByAbsenceTime, &[&time(timestamp), record], &[]);
     }
 }
 
 /// Deletes what [`put_index`] added.
 pub(crate) fn delete_index(batch: &mut Batch, record: &[u8], head: &Head, sequence: u64) {
     batch.delete(Column::Log, &log(sequence));
-    batch.delete(Column::ByTime, &timed(head.timestamp, record));
+    batch.delete_parts(Column::ByTime, &[&time(head.timestamp), record]);
     if let Some(timestamp) = head.absent_from() {
-        batch.delete(Column::ByAbsenceTime, &timed(timestamp, record));
+        batch.delete_parts(Column::ByAbsenceTime, &[&time(timestamp), record]);
     }
 }
 

@@ -9,6 +9,7 @@ mod staging;
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use kvs_core::account::AccountPath;
 use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
 use kvs_core::decide::WriteContext;
@@ -34,6 +35,9 @@ use crate::store::{Batch, Column, DiskSpace, Flush, OwnedRow, Read, Store, Store
 /// How far ahead the clock's floor is written, so that not every group has to write it.
 const CLOCK_STEP: Duration = Duration::from_secs(1);
 
+/// Size of the rows of a small overwrite, for the initial capacity of a batch.
+const TYPICAL_ROWS_BYTES: usize = 1_024;
+
 /// Turns commands into rows.
 #[derive(Debug)]
 pub struct Applier {
@@ -50,6 +54,8 @@ pub struct Applier {
     format: Format,
     /// What this node has accepted since its start.
     accepted: Option<Interval>,
+    /// Room for the next accepted versions.
+    chunk: BytesMut,
     /// `None` while the tamper-evident log is disabled.
     audit: Option<Appender>,
 }
@@ -81,6 +87,7 @@ impl Applier {
             purge_horizon: state.purge_horizon,
             format: state.format,
             accepted: None,
+            chunk: BytesMut::new(),
             audit: None,
         }
     }
@@ -179,11 +186,14 @@ impl Applier {
         if !events.is_empty() && !space.allows_writes() {
             return Err(space.error());
         }
-        let mut batch = Batch::default();
+        let writes = writes.into_iter();
+        let (count, _) = writes.size_hint();
+        let mut batch = Batch::with_capacity(count * TYPICAL_ROWS_BYTES);
         for (name, value) in local_rows {
             batch.put(Column::Local, name, value);
         }
         let mut group = Group { space, ..self.group(store, now, batch) };
+        group.overlay.reserve(count);
         for event in events {
             self.log_event(&mut group, event);
         }
@@ -329,7 +339,7 @@ impl Applier {
                 }
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {
-                    Self::list_accepted(group, &key, &current, from_peer);
+                    self.list_accepted(group, &key, &current, from_peer);
                 }
                 self.log_commit(group, &write.record, from_peer, &current.head);
                 (Ok(Applied::Committed(receipt)), Some(current))

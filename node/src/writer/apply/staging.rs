@@ -1,6 +1,6 @@
 //! The rows that a committed version adds, and those that it replaces.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kvs_core::codec::{self, LocalFields, RevisionId};
 use kvs_core::conflict::Conflict;
 use kvs_core::digest::{DigestItem, VersionRef};
@@ -10,6 +10,9 @@ use kvs_core::{Format, Head, Kind, RecordId, Superseded, UnixMillis, Version};
 use super::{AcceptedVersion, Applier, Group};
 use crate::audit_log::EntryContent;
 use crate::store::{Column, StoreError, rows};
+
+/// Size of an allocation for accepted versions.
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// The current version of a record.
 pub(super) struct Current {
@@ -40,9 +43,8 @@ impl Applier {
             if group.space.allows_writes() {
                 revisions = old.local_fields.revisions;
                 let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
-                self.add_revision(group, record, &mut revisions, id, reason, || {
-                    codec::version_in_row_value(&old.value)
-                });
+                let encoded = codec::version_parts(&old.value);
+                self.add_revision(group, record, &mut revisions, id, reason, encoded);
             } else {
                 // On a full disk, writes are only accepted to free space. The history would take it again.
                 group.delete_revisions(record, &old.local_fields);
@@ -52,8 +54,7 @@ impl Applier {
         let local_fields = LocalFields { sequence: self.next_sequence, revisions };
         self.next_sequence += 1;
         rows::put_index(&mut group.batch, key, &head, local_fields.sequence);
-        let entry = VersionRef::from(&head).to_bytes();
-        group.batch.put(Column::DigestIndex, &rows::digest_index(item.position, key), &entry);
+        rows::put_digest_index(&mut group.batch, item.position, key, VersionRef::from(&head));
         group.outcome.added.push(item);
         let value = codec::encode_row_value(&local_fields, version, self.format);
         group.batch.put(Column::Data, key, &value);
@@ -97,7 +98,7 @@ impl Applier {
             let timestamp = self.clock.tick(UnixMillis(0), None);
             let version = conflict.version(timestamp, self.origin);
             let written = self.stage_version(group, &record, &row_key, &version, None);
-            Self::list_accepted(group, &row_key, &written, false);
+            self.list_accepted(group, &row_key, &written, false);
             group.outcome.conflicts.push(reason);
             current = Some(written);
         }
@@ -108,6 +109,7 @@ impl Applier {
     /// Adds a committed version that this node accepted to the outcome. With `from_peer`, the node had lost the version
     /// and got it back.
     pub(super) fn list_accepted(
+        &mut self,
         group: &mut Group<'_>,
         key: &[u8],
         current: &Current,
@@ -118,13 +120,26 @@ impl Applier {
             let interval = group.outcome.accepted_interval.get_or_insert(Interval::of(timestamp));
             interval.up_to = timestamp;
         }
-        let version = codec::version_in_row_value(&current.value).unwrap_or_default();
+        let version = codec::version_parts(&current.value).unwrap_or_default();
         group.outcome.accepted.push(AcceptedVersion {
             sequence: current.local_fields.sequence,
-            record: Bytes::copy_from_slice(key),
-            version: version.into(),
+            record: self.copy_to_chunk(&[key]),
+            version: self.copy_to_chunk(&version),
             timestamp,
         });
+    }
+
+    /// Concatenates the parts behind the previous copy. Accepted versions are freed in the order of their commits, so they
+    /// can share an allocation.
+    fn copy_to_chunk(&mut self, parts: &[&[u8]]) -> Bytes {
+        let length = parts.iter().map(|part| part.len()).sum();
+        if self.chunk.capacity() < length {
+            self.chunk = BytesMut::with_capacity(CHUNK_BYTES.max(length));
+        }
+        for part in parts {
+            self.chunk.extend_from_slice(part);
+        }
+        self.chunk.split().freeze()
     }
 
     /// Keeps a version that lost against the current one as a revision of it.
@@ -147,8 +162,8 @@ impl Applier {
             codec::decode_row_value(&Bytes::from(current.value.clone())).map_err(named)?;
         group.outcome.superseded.push(reason);
         let mut revisions = current.local_fields.revisions.clone();
-        let encode = || Some(codec::encode(lost, self.format));
-        self.add_revision(group, record, &mut revisions, id, reason, encode);
+        let encoded = codec::encode(lost, self.format);
+        self.add_revision(group, record, &mut revisions, id, reason, Some([&encoded, &[]]));
         if revisions != current.local_fields.revisions {
             current.local_fields.revisions = revisions;
             current.value = codec::encode_row_value(&current.local_fields, &version, self.format);
@@ -166,7 +181,7 @@ impl Applier {
         revisions: &mut Vec<RevisionId>,
         id: RevisionId,
         reason: Superseded,
-        encoded: impl FnOnce() -> Option<Vec<u8>>,
+        encoded: Option<[&[u8]; 2]>,
     ) {
         if record.kind != Kind::Value || record.key.is_system() {
             return;
@@ -176,10 +191,10 @@ impl Applier {
         revisions.insert(at, id);
         let kept = self.revision_limits.keeps(revisions, group.now);
         if at < kept
-            && let Some(version) = encoded()
+            && let Some(version) = encoded
         {
             let key = rows::revision(&record.key, id.timestamp, id.uuid);
-            group.batch.put(Column::Revisions, &key, &rows::revision_value(reason, &version));
+            rows::put_revision(&mut group.batch, &key, reason, version);
         }
         for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id) {
             let key = rows::revision(&record.key, dropped.timestamp, dropped.uuid);
