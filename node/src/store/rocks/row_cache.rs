@@ -16,6 +16,9 @@ use crate::store::{Batch, Cached, Change, Column, StoreError};
 
 /// Larger rows are left to the block cache, since one of them would evict hundreds.
 const MAX_ROW: usize = 32 << 10;
+/// A batch with this many rows only updates those that are cached. An import or an initial sync would otherwise spend a
+/// sixth of the writer's time on rows that the next ones evict.
+const BULK_ROWS: usize = 256;
 /// Memory that an entry takes beside its key and value.
 const OVERHEAD: usize = 96;
 /// Typical size of a row, for the initial capacity.
@@ -69,9 +72,12 @@ impl RowCache {
 
     /// Applies a batch that was written. Must precede its acknowledgement.
     pub(super) fn update(&self, batch: &Batch) {
-        for change in batch.changes(Column::Data) {
+        let changes = batch.changes(Column::Data);
+        let is_bulk = changes.len() >= BULK_ROWS;
+        let is_wanted = |key: &[u8]| !is_bulk || self.0.contains_key(key);
+        for change in changes {
             match change {
-                Change::Put(key, value) if value.len() <= MAX_ROW => {
+                Change::Put(key, value) if value.len() <= MAX_ROW && is_wanted(key) => {
                     self.0.insert(key.to_vec(), Some(Bytes::copy_from_slice(value)));
                 }
                 Change::Put(key, _) | Change::Delete(key) => {
@@ -167,6 +173,23 @@ mod tests {
         cache.update(&batch(b"k", Some(b"small")));
         cache.update(&batch(b"k", Some(&vec![0; MAX_ROW + 1])));
         assert_eq!(cache.get(b"k", || Ok(Cached::OnDisk)).unwrap(), Cached::OnDisk);
+    }
+
+    #[test]
+    fn a_bulk_write_updates_cached_rows_and_adds_none() {
+        let cache = RowCache::new(1 << 20);
+        let mut bulk = Batch::default();
+        for number in 0..BULK_ROWS {
+            bulk.put(Column::Data, number.to_string().as_bytes(), b"new");
+        }
+        cache.update(&batch(b"1", Some(b"old")));
+        let read_meanwhile = || {
+            cache.update(&bulk);
+            Ok(known(b"old"))
+        };
+        cache.get(b"2", read_meanwhile).unwrap();
+        let found = [b"1", b"2", b"3"].map(|key| cache.find(key));
+        assert_eq!(found, [known(b"new"), Cached::OnDisk, Cached::OnDisk]);
     }
 
     #[test]
