@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use kvs_core::Timestamp;
 use kvs_system::log_throttle::LogThrottle;
+use kvs_system::time::monotonic;
 use tokio::time::MissedTickBehavior;
 
 use super::Database;
 use crate::writer::{ScrubPosition, Scrubbed, SubmitError};
 
-/// Interval between scrubs, each of 16 leaves and 64 rows. A million keys take half an hour, and the writer loses a
-/// three-hundredth of its time.
-const SCRUB_EVERY: Duration = Duration::from_millis(100);
+/// The shortest and the longest pause between scrubs, each of 16 leaves and 64 rows.
+const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+/// A pause is this many times as long as the scrub before it. Writes wait for a scrub, which takes milliseconds in a
+/// large store: this way, fewer than one in a hundred do. A million keys take some hours.
+const SCRUB_PAUSE_FACTOR: u32 = 200;
 /// Interval between checks of the store. After an error in the background, writes fail until the next check while
 /// `/readyz` still answers 200.
 const CHECK_STORE_EVERY: Duration = Duration::from_millis(250);
@@ -60,11 +63,12 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
 
 /// Checks and repairs the digest index, which nodes compare, all the time.
 pub(crate) async fn scrub(database: Arc<Database>) {
-    let mut ticks = tokio::time::interval(SCRUB_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut at = ScrubPosition::default();
-    while database.ending_tasks.run_until_cancelled(ticks.tick()).await.is_some() {
-        match database.writer.scrub(at.clone()).await {
+    let (mut at, mut pause) = (ScrubPosition::default(), Duration::ZERO);
+    while database.ending_tasks.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+        let began = monotonic();
+        let scrubbed = database.writer.scrub(at.clone()).await;
+        pause = ((monotonic() - began) * SCRUB_PAUSE_FACTOR).clamp(SCRUB_PAUSE.0, SCRUB_PAUSE.1);
+        match scrubbed {
             Ok((found, next)) => {
                 if found != Scrubbed::default() {
                     let Scrubbed { rows, leaves } = found;
