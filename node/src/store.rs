@@ -113,6 +113,11 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
     /// Reads a row without waiting for the disk.
     fn get_cached(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError>;
 
+    /// Adjusts the size of compactions to the free space. Blocks.
+    fn tune_compactions(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// A number that grows with every change and survives a restart.
     fn sequence(&self) -> u64;
 

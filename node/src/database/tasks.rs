@@ -40,22 +40,23 @@ pub(crate) async fn reopen_failed_store(database: Arc<Database>) {
     }
 }
 
-/// Frees the space of deleted data while the disk is full.
+/// Keeps compactions within the free space, and frees the space of deleted data while the disk is full.
 pub(crate) async fn reclaim_space(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(RECLAIM_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while database.ending_tasks.run_until_cancelled(ticks.tick()).await.is_some() {
         let reclaiming = database.clone();
         let reclaim = move || {
+            let tuned = reclaiming.store.tune_compactions();
             if !reclaiming.is_disk_full() {
-                return Ok(());
+                return tuned;
             }
             reclaiming.store.reclaim(&|| reclaiming.ending_tasks.is_cancelled())
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(reclaim).await {
             static FAILURES: LogThrottle<()> = LogThrottle::new();
             if let Some(withheld) = FAILURES.admit(()) {
-                tracing::warn!(%error, withheld, "cannot free the space of deleted data");
+                tracing::warn!(%error, withheld, "cannot compact the store");
             }
         }
     }

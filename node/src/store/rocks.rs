@@ -1,5 +1,6 @@
 //! The store on disk. Only this file and the ones in `rocks/` use RocksDB.
 
+mod compaction;
 mod options;
 mod reclaim;
 mod row_cache;
@@ -8,6 +9,7 @@ use std::fmt;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -17,6 +19,7 @@ use rocksdb::{
     DBRawIterator, ErrorKind, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 
+use self::compaction::Size;
 pub use self::options::RocksOptions;
 use self::row_cache::RowCache;
 use super::{
@@ -34,7 +37,8 @@ pub struct RocksStore {
     block_cache: Cache,
     row_cache: RowCache,
     health: Health,
-    disk_reserve: u64,
+    options: RocksOptions,
+    compactions: Mutex<Size>,
 }
 
 impl RocksStore {
@@ -68,6 +72,7 @@ impl RocksStore {
     ) -> Result<Self, OpenError> {
         let path = Self::directory(data_dir);
         check_log(&path)?;
+        compaction::start_thread();
         let row_cache = RowCache::new(options.block_cache / 4);
         // With 0, RocksDB estimates the size of an entry itself.
         let block_cache = Cache::new_hyper_clock_cache(options.block_cache / 4 * 3, 0);
@@ -75,8 +80,8 @@ impl RocksStore {
             ColumnFamilyDescriptor::new(column.name(), options.column(column, &block_cache))
         });
         let db = open(&path, columns.collect()).map_err(|error| open_error(&path, error))?;
-        let (health, disk_reserve) = (Health::default(), options.disk_reserve);
-        Ok(Self { db, path, block_cache, row_cache, health, disk_reserve })
+        let (health, compactions) = (Health::default(), Mutex::new(Size::Small));
+        Ok(Self { db, path, block_cache, row_cache, health, options: *options, compactions })
     }
 
     /// Whether a data directory has a store.
@@ -129,7 +134,7 @@ impl RocksStore {
     fn write_error(&self, error: rocksdb::Error) -> StoreError {
         let text = error.to_string();
         if text.contains("No space left") {
-            return StoreError::Full { free: 0, reserve: self.disk_reserve };
+            return StoreError::Full { free: 0, reserve: self.options.disk_reserve };
         }
         read_error(error)
     }
@@ -227,7 +232,7 @@ impl Store for RocksStore {
     /// Callers refuse writes before RocksDB runs into a full disk, since it takes up to five seconds to notice that
     /// there is space again.
     fn disk_space(&self) -> Result<DiskSpace, StoreError> {
-        DiskSpace::of(&self.path, self.disk_reserve).map_err(|error| {
+        DiskSpace::of(&self.path, self.options.disk_reserve).map_err(|error| {
             StoreError::Failed(format!("cannot determine the free space: {error}"))
         })
     }
@@ -280,6 +285,10 @@ impl Store for RocksStore {
         } else {
             self.find_in_memory(column, key)
         }
+    }
+
+    fn tune_compactions(&self) -> Result<(), StoreError> {
+        self.tune_for(self.disk_space()?)
     }
 
     fn sequence(&self) -> u64 {

@@ -6,6 +6,7 @@ use rocksdb::{
     DEFAULT_COLUMN_FAMILY_NAME, DataBlockIndexType, LogLevel, Options, WriteBufferManager,
 };
 
+use super::compaction::Limits;
 use crate::store::Column;
 
 /// Bits per key in Bloom filters: one lookup of an absent key in a hundred reads a block in vain.
@@ -19,10 +20,6 @@ const ZSTD_LEVEL: i32 = 1;
 
 /// Twice RocksDB's default of 4 KiB, which halves the index.
 const BLOCK_SIZE: usize = 8 << 10;
-
-/// Bounds for the size of a file, which depends on `disk_reserve`.
-const SMALLEST_FILE: u64 = 4 << 20;
-const LARGEST_FILE: u64 = 64 << 20;
 
 /// Limits for memory and disk, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +53,8 @@ impl RocksOptions {
         database.set_max_open_files(OpenFiles::current().tables());
         // Syncs files while they are written, so that no flush waits for a whole one.
         database.set_bytes_per_sync(1 << 20);
+        // Otherwise a read or write that is the last to use a file deletes it, and waits for the disk.
+        database.set_avoid_unnecessary_blocking_io(true);
         database.set_keep_log_file_num(4);
         database.set_log_level(LogLevel::Warn);
         database
@@ -91,11 +90,10 @@ impl RocksOptions {
         family.set_write_buffer_size(self.write_buffer / parts);
         family.set_min_write_buffer_number_to_merge(merged);
         family.set_max_write_buffer_number(2 * merged);
-        // The output of a compaction must fit into `disk_reserve`, half of which deletes may use.
-        let part = self.disk_reserve / 4;
-        family.set_target_file_size_base(part.clamp(SMALLEST_FILE, LARGEST_FILE));
-        family.set_max_compaction_bytes(part.clamp(SMALLEST_FILE, 25 * LARGEST_FILE));
-        family.set_max_bytes_for_level_base(part.clamp(SMALLEST_FILE, 4 * LARGEST_FILE));
+        let Limits { file, input, first_level, .. } = Limits::small(self);
+        family.set_target_file_size_base(file);
+        family.set_max_compaction_bytes(input);
+        family.set_max_bytes_for_level_base(first_level);
         family.set_compression_type(DBCompressionType::Lz4);
         family.set_bottommost_compression_type(DBCompressionType::Zstd);
         // The other numbers are RocksDB's defaults: zlib's window and strategy, and no dictionary.
