@@ -1,5 +1,6 @@
 //! `kvs import`.
 
+mod batches;
 mod journal;
 mod sender;
 mod source;
@@ -11,16 +12,16 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use kvs_client::Client;
-use kvs_formats::import::{Expiry, Format, Keys, Options, Rename, Step};
+use kvs_formats::import::{Format, Keys, Options, Rename};
 use kvs_system::config::Environment;
-use kvs_system::text::escaped;
 use serde::Serialize;
 
+use self::batches::{Batches, Skipped};
 use self::journal::Journal;
 use self::sender::{Mode, Sender};
 use self::source::{Reading, Source};
 use crate::failure::FAILED;
-use crate::format::{self, counted};
+use crate::format::counted;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
 
@@ -178,17 +179,20 @@ impl Import {
         let keys = Keys { under, renames: rename };
         keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
         let reading = Reading { format: from, options: Options { split, key_column: key }, keys };
-        let mut source = Source::open(file.as_deref(), reading)?;
+        let open = move || Source::open(file.as_deref(), reading);
+        let (mut batches, progress) = Batches::start(open).await?;
         let mode = Mode { dry_run, overwrite, prints_changes: dry_run && !remote.json };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
-        let mut sender = Sender::new(client, journal, mode);
-        let result = import(&mut source, &mut sender).await;
-        source.finish();
-        let mut left_out = result?;
+        let mut sender = Sender::new(client, journal, mode, progress.clone());
+        let sent = sender.send_all(&mut batches).await;
+        progress.finish();
+        sent?;
+        let Skipped { invalid, mut left_out } = batches.skipped().await?;
         if sender.lost_flags > 0 {
             left_out.insert("flag", sender.lost_flags);
         }
-        let counts = sender.finish()?;
+        let mut counts = sender.finish()?;
+        counts.failed += invalid;
         counts.explain();
         let summary = Summary { counts, left_out, dry_run };
         if remote.json { output::json(&summary) } else { output::line(summary) }?;
@@ -201,48 +205,4 @@ async fn cluster(client: &Client) -> String {
     let can_read = client.health().await.is_ok_and(|health| health.node_id.is_some());
     let status = if can_read { client.cluster().await.ok() } else { None };
     status.map_or_else(|| client.base_url().to_string(), |status| status.cluster.to_string())
-}
-
-/// Returns the numbers of entries that were left out, by kind.
-async fn import(
-    source: &mut Source,
-    sender: &mut Sender,
-) -> Result<BTreeMap<&'static str, u64>, Failure> {
-    let (mut left_out, mut warned_of_seconds) = (BTreeMap::new(), false);
-    loop {
-        match source.next() {
-            Ok(None) => break,
-            Ok(Some(Step::Write { line, record, length })) => {
-                if let Expiry::At { millis, from_seconds: true } = record.expiry
-                    && !std::mem::replace(&mut warned_of_seconds, true)
-                {
-                    let time = format::utc(millis);
-                    let reading = format!("`expires` is taken as seconds, until {time}");
-                    source.report(&format!("line {line}: {reading}"));
-                }
-                sender.add(line, record, length).await?;
-            }
-            Ok(Some(Step::LeftOut { name, kind })) => {
-                let count = left_out.entry(kind).or_insert(0_u64);
-                *count += 1;
-                if *count == 1 {
-                    source.report(&format!("left out: {} ({kind})", escaped(&name)));
-                }
-            }
-            Ok(Some(Step::Invalid(message))) => {
-                source.report(&message);
-                sender.counts.failed += 1;
-            }
-            Err(message) => {
-                source.report(&message);
-                sender.counts.failed += 1;
-                break;
-            }
-        }
-        source.show_progress(&sender.counts);
-        source.print(sender)?;
-    }
-    sender.flush().await?;
-    source.print(sender)?;
-    Ok(left_out)
 }

@@ -131,7 +131,7 @@ fn a_repeated_import_keeps_what_others_have_changed_since_it_began() {
     let import = ["import", "-", "--json", "--server", &node.url];
     let mut interrupted = node.machine.spawn_with_input(import);
     let mut input = interrupted.stdin.take().unwrap();
-    input.write_all(records(0..1100).as_bytes()).unwrap();
+    input.write_all(records(0..900).as_bytes()).unwrap();
     node.machine.wait_for(&node.url, "k/499", &format!("\"{:0200}\"", 499));
     interrupted.kill().unwrap();
     interrupted.wait().unwrap();

@@ -2,9 +2,9 @@
 //!
 //! The current values of a batch are read while the batch before it is written. Writes stay in the order of the file.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 
-use futures_util::future::join;
+use futures_util::future::try_join;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kvs_client::{
     Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition,
@@ -17,50 +17,30 @@ use kvs_types::{Key, VersionId, flags};
 use uuid::Uuid;
 
 use super::Counts;
+use super::batches::{Batch, Batches, QueuedRecord};
 use super::journal::Journal;
+use super::source::Progress;
 use crate::failure::with_cause;
 use crate::format::{MIN_TTL, excerpt};
 use crate::{CommandResult, Failure};
 
-/// Limits of a batch, below the default limits of a node.
-const BATCH_KEYS: usize = 500;
-const BATCH_BYTES: usize = 4 << 20;
 /// Values with flags that are written at the same time.
 const CONCURRENT_WRITES: usize = 32;
 
-#[derive(Debug)]
-struct QueuedRecord {
-    /// Where the record begins in the file.
-    line: u64,
-    record: Record,
-}
-
-/// Records of different keys.
-#[derive(Debug, Default)]
-struct Batch {
-    records: Vec<QueuedRecord>,
-    keys: HashSet<String>,
-    bytes: usize,
-    /// What their keys have, once that was read.
-    current: Option<Result<Vec<BatchResult>, ClientError>>,
-}
+/// What the keys of a batch have, if that was read already.
+type Current = Option<Result<Vec<BatchResult>, ClientError>>;
 
 #[derive(Debug)]
 pub(super) struct Sender {
-    pub(super) counts: Counts,
+    counts: Counts,
     /// Flags that the node did not take.
     pub(super) lost_flags: u64,
     client: Client,
-    /// The batch that is being filled.
-    queued: Batch,
-    /// The batch before it, which is written next.
-    ready: Batch,
-    /// Messages about records that failed, until they are printed.
-    pub(super) errors: Vec<String>,
     /// What would change, until it is printed.
-    pub(super) changes: Vec<String>,
+    changes: Vec<String>,
     journal: Journal,
     mode: Mode,
+    progress: Progress,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -73,53 +53,34 @@ pub(super) struct Mode {
 }
 
 impl Sender {
-    pub(super) fn new(client: Client, journal: Journal, mode: Mode) -> Self {
-        Self {
-            counts: Counts::default(),
-            lost_flags: 0,
-            client,
-            queued: Batch::default(),
-            ready: Batch::default(),
-            errors: Vec::new(),
-            changes: Vec::new(),
-            journal,
-            mode,
-        }
+    pub(super) fn new(client: Client, journal: Journal, mode: Mode, progress: Progress) -> Self {
+        let (counts, changes) = Default::default();
+        Self { counts, lost_flags: 0, client, changes, journal, mode, progress }
     }
 
-    /// Queues a record. Later records of a key overwrite earlier ones, so those are written before it is read again.
-    pub(super) async fn add(&mut self, line: u64, record: Record, bytes: usize) -> CommandResult {
-        if self.queued.keys.contains(&record.key) {
-            self.flush().await?;
-        } else if self.queued.records.len() >= BATCH_KEYS || self.queued.bytes + bytes > BATCH_BYTES
-        {
-            self.advance().await?;
-        } else if self.ready.keys.contains(&record.key) {
-            self.send_ready().await?;
+    pub(super) async fn send_all(&mut self, batches: &mut Batches) -> CommandResult {
+        let client = self.client.clone();
+        let mut ready = batches.next().await.map(|batch| (batch.records, None));
+        while let Some((records, current)) = ready {
+            let next = async {
+                let Some(Batch { records, repeats_keys }) = batches.next().await else {
+                    return Ok(None);
+                };
+                // Later records of a key overwrite earlier ones, so those are written before it is read again.
+                let current = if repeats_keys { None } else { Some(read(&client, &records).await) };
+                Ok(Some((records, current)))
+            };
+            ((), ready) = try_join(self.send_batch(records, current), next).await?;
         }
-        self.queued.bytes += bytes;
-        self.queued.keys.insert(record.key.clone());
-        self.queued.records.push(QueuedRecord { line, record });
         Ok(())
     }
 
-    /// Sends all records.
-    pub(super) async fn flush(&mut self) -> CommandResult {
-        self.advance().await?;
-        self.send_ready().await
-    }
-
-    /// Writes the batch that is ready, and meanwhile makes the queued one ready.
-    async fn advance(&mut self) -> CommandResult {
-        let (client, next) = (self.client.clone(), std::mem::take(&mut self.queued));
-        let (sent, current) = join(self.send_ready(), read(&client, &next.records)).await;
-        self.ready = Batch { current: Some(current), ..next };
-        sent
-    }
-
     /// If the node refuses the batch as too large, sends its halves.
-    async fn send_ready(&mut self) -> CommandResult {
-        let Batch { records, mut current, .. } = std::mem::take(&mut self.ready);
+    async fn send_batch(
+        &mut self,
+        records: Vec<QueuedRecord>,
+        mut current: Current,
+    ) -> CommandResult {
         let mut batches = VecDeque::from([records]);
         while let Some(mut batch) = batches.pop_front() {
             match self.send(&batch, current.take()).await {
@@ -137,15 +98,12 @@ impl Sender {
                 Err(error) => return Err(interrupted(&batch, &error)),
             }
         }
-        Ok(())
+        self.progress.show(self.counts.total());
+        self.progress.print(&std::mem::take(&mut self.changes))
     }
 
     /// Writes the records that differ from the current values, which it reads unless they are given.
-    async fn send(
-        &mut self,
-        batch: &[QueuedRecord],
-        current: Option<Result<Vec<BatchResult>, ClientError>>,
-    ) -> Result<(), ClientError> {
+    async fn send(&mut self, batch: &[QueuedRecord], current: Current) -> Result<(), ClientError> {
         let current = match current {
             Some(current) => current?,
             None => read(&self.client, batch).await?,
@@ -256,7 +214,7 @@ impl Sender {
 
     fn add_error(&mut self, queued: &QueuedRecord, reason: &str) {
         let QueuedRecord { line, record } = queued;
-        self.errors.push(format!("{}: {reason}", place(*line, &record.key)));
+        self.progress.report(&format!("{}: {reason}", place(*line, &record.key)));
         self.counts.failed += 1;
     }
 }

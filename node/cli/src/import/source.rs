@@ -11,8 +11,6 @@ use kvs_formats::import::{
 };
 use kvs_system::text::TextReader;
 
-use super::Counts;
-use super::sender::Sender;
 use crate::{CommandResult, Failure, output, terminal};
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -28,8 +26,7 @@ pub(super) struct Reading {
 pub(super) struct Source {
     steps: Box<dyn Iterator<Item = Result<Step, Interrupted>>>,
     name: String,
-    progress: ProgressBar,
-    has_size: bool,
+    pub(super) progress: Progress,
 }
 
 impl Source {
@@ -41,7 +38,8 @@ impl Source {
         if path.is_dir() {
             let entries = files(path).map_err(|error| unreadable(&name, &error))?;
             let steps = Box::new(import::steps(entries, reading.keys));
-            return Ok(Self { steps, name, progress: terminal::key_counter(), has_size: false });
+            let progress = Progress { bar: terminal::key_counter(), has_size: false };
+            return Ok(Self { steps, name, progress });
         }
         let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
         let size = file.metadata().ok().map(|metadata| metadata.len());
@@ -54,9 +52,9 @@ impl Source {
         size: Option<u64>,
         reading: Reading,
     ) -> Result<Self, Failure> {
-        let progress = size.map_or_else(terminal::key_counter, terminal::file_progress);
+        let bar = size.map_or_else(terminal::key_counter, terminal::file_progress);
         let text = match size {
-            Some(_) => TextReader::new(progress.wrap_read(bytes)),
+            Some(_) => TextReader::new(bar.wrap_read(bytes)),
             None => TextReader::new(bytes),
         };
         let mut text = text.map_err(|error| unreadable(name, &error))?;
@@ -66,7 +64,8 @@ impl Source {
             None => Format::recognise(name, &mut text).ok_or_else(|| unknown_format(name))?,
         };
         let steps = import::read(format, text, &options, keys);
-        Ok(Self { steps, name: name.to_owned(), progress, has_size: size.is_some() })
+        let progress = Progress { bar, has_size: size.is_some() };
+        Ok(Self { steps, name: name.to_owned(), progress })
     }
 
     /// The next step, or a message about why the rest cannot be read.
@@ -76,28 +75,36 @@ impl Source {
             format!("cannot read {}{from}: {error}", self.name)
         })
     }
+}
 
-    pub(super) fn show_progress(&self, counts: &Counts) {
+/// A progress bar, and the messages that are printed above it.
+#[derive(Clone, Debug)]
+pub(super) struct Progress {
+    bar: ProgressBar,
+    /// Whether the bar shows the bytes that were read, rather than keys.
+    has_size: bool,
+}
+
+impl Progress {
+    pub(super) fn show(&self, keys: u64) {
         if self.has_size {
-            self.progress.set_message(counts.total().to_string());
+            self.bar.set_message(keys.to_string());
         } else {
-            self.progress.set_position(counts.total());
+            self.bar.set_position(keys);
         }
     }
 
     pub(super) fn report(&self, message: &str) {
-        self.progress.suspend(|| output::notice(message));
+        self.bar.suspend(|| output::notice(message));
     }
 
-    /// Prints what the sender has to say since the last call.
-    pub(super) fn print(&self, sender: &mut Sender) -> CommandResult {
-        sender.errors.drain(..).for_each(|error| self.report(&error));
-        let changes = std::mem::take(&mut sender.changes);
-        self.progress.suspend(|| changes.iter().try_for_each(output::line))
+    /// Prints lines to standard output.
+    pub(super) fn print(&self, lines: &[String]) -> CommandResult {
+        self.bar.suspend(|| lines.iter().try_for_each(output::line))
     }
 
     pub(super) fn finish(&self) {
-        self.progress.finish_and_clear();
+        self.bar.finish_and_clear();
     }
 }
 

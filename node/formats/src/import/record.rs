@@ -166,7 +166,7 @@ fn round(number: f64) -> Option<i64> {
 /// Removes the white space of JSON with line breaks. Other JSON stays the same, byte for byte.
 pub fn on_one_line(value: Value) -> Value {
     match value {
-        Value::Json(json) if json.get().contains(['\n', '\r']) => {
+        Value::Json(json) if json.get().contains('\n') || json.get().contains('\r') => {
             let compact = kvs_types::json::compact(json.get()).into_owned();
             Value::Json(RawValue::from_string(compact).unwrap_or(json))
         }

@@ -168,7 +168,7 @@ impl<'a> Records<'a> {
         let mut scanner = Scanner::new(place);
         loop {
             let chunk = self.reader.fill_buf()?;
-            let end = chunk.iter().position(|byte| scanner.ends_before(*byte));
+            let end = scanner.find_end(chunk);
             let part = &chunk[..end.unwrap_or(chunk.len())];
             let room = (self.max_length + 1).saturating_sub(bytes.len()).min(part.len());
             bytes.extend_from_slice(&part[..room]);
@@ -226,6 +226,21 @@ impl Scanner {
             last: 0,
             state: StringState::Outside,
             is_closed: false,
+        }
+    }
+
+    /// Consumes the next bytes up to the end of the record, and returns its offset if it is among them.
+    fn find_end(&mut self, bytes: &[u8]) -> Option<usize> {
+        let mut at = 0;
+        loop {
+            if self.state == StringState::Inside {
+                // Most bytes are text within strings, which changes nothing.
+                at += bytes[at..].iter().position(|byte| matches!(byte, b'"' | b'\\' | b'\n'))?;
+            }
+            if self.ends_before(*bytes.get(at)?) {
+                return Some(at);
+            }
+            at += 1;
         }
     }
 
