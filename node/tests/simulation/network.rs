@@ -4,9 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kvs_core::Format;
 use kvs_core::NodeId;
 use kvs_core::engine::{Input, LogPosition, RequestId, needs_engine};
-use kvs_core::wire::{Frame, PeerRequest, PeerResponse, PeerRoute, Refusal, VersionBatch};
+use kvs_core::wire::{
+    Frame, Hello, PeerRequest, PeerResponse, PeerRoute, Refusal, SCAN_PROTOCOL, VersionBatch,
+};
 use kvs_node::writer::LogPart;
 use rand::RngExt as _;
 
@@ -128,12 +131,18 @@ impl World {
         bytes: &[u8],
     ) {
         let Some(to) = self.find(from, to) else { return self.time_out(from, boot, request_id) };
-        let request = PeerRequest::decode(route, bytes).unwrap();
+        let mut request = PeerRequest::decode(route, bytes).unwrap();
+        if let PeerRequest::Hello(hello) | PeerRequest::Join(hello) = &mut request {
+            withhold_scans(hello);
+        }
         // A connection ends with the process that made it.
         let response = self.runs(from, boot).then(|| self.respond(from, to, request)).flatten();
         let is_lost = self.is_lost() || !self.connected(from, to);
         match response.filter(|_| !is_lost) {
-            Some(response) => {
+            Some(mut response) => {
+                if let PeerResponse::Hello(hello) = &mut response {
+                    withhold_scans(hello);
+                }
                 let bytes = response.encode();
                 *self.bytes.entry(route.name()).or_default() += bytes.len();
                 let response = Ok(PeerResponse::decode(&bytes).unwrap());
@@ -148,6 +157,8 @@ impl World {
     fn respond(&mut self, from: usize, to: usize, request: PeerRequest) -> Option<PeerResponse> {
         let peer = self.id(from)?;
         let wall = self.wall(to);
+        let can_scan = self.machines[to].newest_format == Format::NEWEST;
+        assert!(can_scan || request.route() != PeerRoute::Scan, "a scan of an earlier release");
         if needs_engine(&request) {
             return self.step(to, Input::Request { peer, request });
         }
@@ -311,5 +322,12 @@ impl World {
             self.note(at, "finds another process with its id");
         }
         self.machines[at].has_duplicate = has_duplicate;
+    }
+}
+
+/// Releases with an earlier format of versions cannot scan, so new nodes copy their data in the order of the digest tree.
+fn withhold_scans(hello: &mut Hello) {
+    if hello.newest_format < Format::NEWEST.number() {
+        hello.newest_protocol = SCAN_PROTOCOL - 1;
     }
 }
