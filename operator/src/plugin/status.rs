@@ -54,12 +54,14 @@ fn condition<'a>(status: &'a KvsClusterStatus, kind: &str) -> Option<&'a Conditi
 
 fn state(status: &KvsClusterStatus) -> &'static str {
     let holds = |kind| condition(status, kind).is_some_and(|one| one.status == "True");
+    let is_hibernated = status.conditions.iter().any(|one| one.reason == "Hibernated");
     match () {
         () if status.conditions.is_empty() => "Unseen",
         () if holds("Degraded") => "Degraded",
         () if holds("Paused") => "Paused",
         () if holds("Progressing") => "Progressing",
         () if holds("Available") => "Settled",
+        () if is_hibernated => "Hibernated",
         () => "Down",
     }
 }
@@ -217,6 +219,19 @@ mod tests {
             },
         }))
         .unwrap()
+    }
+
+    #[test]
+    fn a_hibernated_cluster_is_not_down() {
+        let unavailable = |reason: &str| {
+            let mut status = cluster().status.unwrap();
+            let only = &mut status.conditions[0];
+            (only.type_, only.status) = ("Available".into(), "False".into());
+            only.reason = reason.into();
+            state(&status)
+        };
+        assert_eq!(unavailable("Hibernated"), "Hibernated");
+        assert_eq!(unavailable("NoPodReady"), "Down");
     }
 
     #[test]
