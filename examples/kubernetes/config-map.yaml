@@ -9,7 +9,8 @@ spec:
   cluster: db
   prefix: shop/config
 ---
-# A Secret with chosen keys under names of their own, for environment variables.
+# A Secret with chosen keys under names of their own, for environment variables. It is created once the key
+# shop/secrets/payment/token exists.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsConfigMap
 metadata:

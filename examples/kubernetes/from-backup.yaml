@@ -1,7 +1,10 @@
 # A cluster that starts from a backup in S3. It needs the cluster file of the cluster that made the backup: keep a copy
-# apart from the backups, and create the Secret from it:
+# apart from the backups. Save it while the old cluster exists:
 #
 #   kubectl get secret db-identity -o jsonpath='{.data.cluster\.kvs}' | base64 -d >cluster.kvs
+#
+# Only if the Secret is gone, create it from that copy:
+#
 #   kubectl create secret generic db-identity --from-file=cluster.kvs
 #
 # The nodes of the old cluster must be gone, with their disks.

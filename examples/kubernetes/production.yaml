@@ -1,4 +1,5 @@
 # Five nodes on different machines and zones, with TLS, resources, disks that are kept, and a canary for changes.
+# It needs the StorageClass fast, the Secret orders-tls, and machines with the label of their zone.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:

@@ -1,5 +1,5 @@
-# A cluster that accepts the tokens of ServiceAccounts, and a user that is the ServiceAccount cart: its pods can read and
-# write below shop/, without a Secret.
+# A cluster that accepts the tokens of ServiceAccounts, and a user that is the ServiceAccount checkout: its pods can read
+# and write below shop/, without a Secret.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:
@@ -17,24 +17,24 @@ spec:
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsUser
 metadata:
-  name: cart
+  name: checkout
 spec:
   cluster: db
   serviceAccount:
-    name: cart
+    name: checkout
   scopes: [read:shop, write:shop]
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: cart
+  name: checkout
 ---
 apiVersion: v1
 kind: Pod
 metadata:
-  name: cart
+  name: checkout
 spec:
-  serviceAccountName: cart
+  serviceAccountName: checkout
   securityContext: { runAsNonRoot: true, runAsUser: 65532, seccompProfile: { type: RuntimeDefault } }
   containers:
     - name: shell

@@ -40,11 +40,11 @@ impl Guarded {
     }
 
     /// Checks that the example's application can write with its token.
-    async fn serves_its_pod(&self) -> Result<(), Failure> {
+    async fn serves_pod(&self, name: &str) -> Result<(), Failure> {
         let Cluster { testbed, namespace, .. } = &self.cluster;
-        let cart = Agent::in_pod(testbed, namespace, &|pod| pod.name_any() == "cart").await?;
+        let agent = Agent::in_pod(testbed, namespace, &|pod| pod.name_any() == name).await?;
         let url = format!("http://db.{namespace}.svc:8080/kv/shop/from-its-pod");
-        let wrote = cart.ask_as(TOKEN, "PUT", &url, Some("1")).await?;
+        let wrote = agent.ask_as(TOKEN, "PUT", &url, Some("1")).await?;
         expect((200..300).contains(&wrote.status), || format!("the example's pod: {wrote:?}"))
     }
 
@@ -116,7 +116,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     examples::apply_beside(testbed, namespace, USER).await?;
     let (first, took) = guarded.token(SECRET, SOON, "").await?;
     guarded.is_for_the_shop(&first, "lamp").await?;
-    guarded.serves_its_pod().await?;
+    guarded.serves_pod("cart").await?;
     guarded.wait_for_condition("cart", "AsAsked").await?;
 
     // Deleted Secrets and users are recreated.
@@ -213,14 +213,14 @@ pub(super) async fn account(testbed: &Testbed, namespace: &str) -> Outcome {
         .await?;
     let guarded = Guarded::new(cluster).await?;
     examples::apply_beside(testbed, namespace, ACCOUNT).await?;
-    guarded.wait_for_condition("cart", "AsAsked").await?;
-    let token = token_of(testbed, namespace, "cart", "kvs").await?;
+    guarded.wait_for_condition("checkout", "AsAsked").await?;
+    let token = token_of(testbed, namespace, "checkout", "kvs").await?;
     let ((), took) = until("the token of the ServiceAccount is accepted", SOON, async || {
         Ok((guarded.asks("GET", "/api/whoami", &token).await? == 200).then_some(()))
     })
     .await?;
     guarded.is_for_the_shop(&token, "lamp").await?;
-    guarded.serves_its_pod().await?;
+    guarded.serves_pod("checkout").await?;
     let other = token_of(testbed, namespace, "default", "kvs").await?;
     let status = guarded.asks("GET", "/kv/shop/lamp", &other).await?;
     expect(status == 401, || format!("the status for another ServiceAccount is {status}"))?;

@@ -36,7 +36,7 @@ fn told(text: &str) -> Vec<Told> {
 const HEAD: &str = "# kvs-operator
 
 The operator of Kalzu KVS, a replicated key-value store. It creates clusters from `KvsCluster` objects and changes them
-safely.
+safely. To install a release:
 
 ```sh
 helm install kvs-operator oci://ghcr.io/kvs-project/charts/kvs-operator --namespace kvs-system --create-namespace
@@ -50,7 +50,7 @@ From a clone, build the images first, and push them to a registry or load them i
   with `--set crds.install=false`, or take them over with `--take-ownership` (Helm 3.17 or newer).
 - **With `watchNamespaces`** the operator has rights in these namespaces only, and to its lease in its own. With
   `userRoles: false` as well, installing it requires no rights in the whole cluster except for the definitions, which
-  someone else can apply: `kubectl apply -f crds/`.
+  someone else can apply: `kubectl apply --server-side -f crds/`.
 - **Before you uninstall**, while the operator runs, delete the KvsUsers (`kubectl delete kvsusers --all -A`), and the
   KvsClusters if you want to remove everything. Only a running operator removes the finalizers of KvsUsers. Without one,
   neither they nor their namespaces can be deleted.
