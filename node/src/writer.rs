@@ -1,6 +1,7 @@
 //! The only thread that writes versions. It commits the writes that wait as one group: one batch, one flush.
 
 mod apply;
+mod pacing;
 mod recent;
 mod worker;
 
@@ -24,6 +25,7 @@ pub use recent::{LogPart, RecentWrites};
 
 use kvs_system::time::Clock;
 
+use self::pacing::{Pacer, SYNC_INTERVAL};
 use self::worker::{Request, Submission, Worker, WriteReply};
 use crate::audit_log::AuditEvent;
 use crate::digest::Digest;
@@ -80,6 +82,7 @@ pub struct Writer {
     queue: Sender<Request>,
     /// Limit for the size of the clients' writes that wait.
     queue_bytes: usize,
+    pacer: Arc<Pacer>,
     /// How clients' writes are flushed.
     flush: Flush,
     metrics: Arc<WriterMetrics>,
@@ -121,11 +124,13 @@ pub struct WriterParts {
 /// Starts the thread.
 pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
     let (queue, requests) = mpsc::channel();
+    let pacer = Arc::new(Pacer::new(SYNC_INTERVAL));
     let metrics = Arc::new(WriterMetrics::default());
     let (committed, committed_seen) = watch::channel(parts.applier.last_sequence());
     let writer = Writer {
         queue: queue.clone(),
         queue_bytes: parts.queue_bytes,
+        pacer: pacer.clone(),
         flush: match parts.durability {
             Durability::Sync => Flush::Synced,
             Durability::Async(_) => Flush::Later,
@@ -135,7 +140,7 @@ pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
         ended: CancellationToken::new(),
         closed: Arc::default(),
     };
-    let worker = Worker::new(parts, requests, metrics, committed);
+    let worker = Worker::new(parts, requests, pacer, metrics, committed);
     let ended = writer.ended.clone().drop_guard();
     let run = move || {
         // Dropped last, also after a panic.
@@ -262,7 +267,8 @@ impl Writer {
             return Err(SubmitError::QueueFull);
         }
         let (reply, response) = oneshot::channel();
-        self.send(Request::Write(submission, reply)).inspect_err(|_stopping| {
+        let queued = self.pacer.submit(bytes, || self.send(Request::Write(submission, reply)));
+        queued.inspect_err(|_stopping| {
             self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
         })?;
         Ok(response)

@@ -1,5 +1,5 @@
 //! The writer thread: takes requests from the queue and commits waiting writes in groups. Writes that arrive during a
-//! sync to disk form the next group.
+//! sync to disk form the next group, which [may wait](super::pacing) for more.
 
 use std::mem::{Discriminant, discriminant};
 use std::ops::ControlFlow;
@@ -14,6 +14,7 @@ use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::monotonic;
 use tokio::sync::{oneshot, watch};
 
+use super::pacing::Pacer;
 use super::{
     Applier, Durability, Outcome, ScrubPosition, Scrubbed, Write, WriteResult, WriterMetrics,
     WriterParts,
@@ -98,6 +99,7 @@ pub(super) struct Worker {
     requests: Receiver<Request>,
     /// A request that was taken from the queue too early.
     next: Option<Request>,
+    pacer: Arc<Pacer>,
     metrics: Arc<WriterMetrics>,
     committed: watch::Sender<u64>,
     /// When the next sync is due, if any write needs one.
@@ -137,10 +139,12 @@ impl Worker {
     pub(super) fn new(
         parts: WriterParts,
         requests: Receiver<Request>,
+        pacer: Arc<Pacer>,
         metrics: Arc<WriterMetrics>,
         committed: watch::Sender<u64>,
     ) -> Self {
-        let worker = Self { parts, requests, next: None, metrics, committed, next_sync_at: None };
+        let worker =
+            Self { parts, requests, next: None, pacer, metrics, committed, next_sync_at: None };
         worker.publish_applier();
         worker
     }
@@ -221,6 +225,9 @@ impl Worker {
 
     /// Commits a submission, together with others that wait.
     fn write_group(&mut self, submission: Submission, reply: oneshot::Sender<WriteReply>) {
+        if submission.flush == Flush::Synced {
+            self.pacer.wait_for_group();
+        }
         let space = self.parts.store.disk_space();
         let mut pending = Pending::default();
         pending.add(submission, reply);
@@ -250,6 +257,7 @@ impl Worker {
             applier.apply_for(&**store, space, writes, extra, clock.now(), flush)
         });
         self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        self.pacer.committed(replies.len(), bytes);
         match result {
             Ok(mut outcome) => {
                 self.publish(&mut outcome);
