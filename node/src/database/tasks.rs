@@ -13,8 +13,8 @@ use crate::writer::{ScrubPosition, Scrubbed, SubmitError};
 
 /// The shortest and the longest pause between scrubs, each of 16 leaves and 64 rows.
 const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// A pause is this many times as long as the scrub before it. Writes wait for a scrub, which takes milliseconds in a
-/// large store: this way, fewer than one in a hundred do. A million keys take some hours.
+/// A pause is this many times as long as the scrub before it, which takes milliseconds in a large store. A million keys
+/// take some hours.
 const SCRUB_PAUSE_FACTOR: u32 = 200;
 /// Interval between checks of the store. After an error in the background, writes fail until the next check while
 /// `/readyz` still answers 200.
@@ -67,7 +67,7 @@ pub(crate) async fn scrub(database: Arc<Database>) {
     let (mut at, mut pause) = (ScrubPosition::default(), Duration::ZERO);
     while database.ending_tasks.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let began = monotonic();
-        let scrubbed = database.writer.scrub(at.clone()).await;
+        let scrubbed = scrub_part(&database, &at).await;
         pause = ((monotonic() - began) * SCRUB_PAUSE_FACTOR).clamp(SCRUB_PAUSE.0, SCRUB_PAUSE.1);
         match scrubbed {
             Ok((found, next)) => {
@@ -85,6 +85,19 @@ pub(crate) async fn scrub(database: Arc<Database>) {
                 }
             }
         }
+    }
+}
+
+/// Writes wait only for a part that may need a repair: reading one from a cold disk can take a tenth of a second.
+async fn scrub_part(
+    database: &Arc<Database>,
+    at: &ScrubPosition,
+) -> Result<(Scrubbed, ScrubPosition), SubmitError> {
+    let (store, digest, part) = (database.store.clone(), database.digest.clone(), at.clone());
+    match tokio::task::spawn_blocking(move || part.check(&*store, &digest)).await {
+        Ok(Ok(Some(next))) => Ok((Scrubbed::default(), next)),
+        Ok(Err(error)) => Err(error.into()),
+        Ok(Ok(None)) | Err(_) => database.writer.scrub(at.clone()).await,
     }
 }
 

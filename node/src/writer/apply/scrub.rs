@@ -2,11 +2,12 @@
 //! compare their trees, so an error there would hide a difference.
 
 use kvs_core::codec;
-use kvs_core::digest::{DigestTree, FANOUT, Summary, TreePosition, VersionRef};
+use kvs_core::digest::{DigestKey, DigestTree, FANOUT, Summary, TreePosition, VersionRef};
 
 use super::{Applier, Flush};
 use crate::digest::Digest;
-use crate::store::{Batch, Column, Store, StoreError, rows};
+use crate::local;
+use crate::store::{Batch, Column, Read, Store, StoreError, rows};
 
 /// Rows of [`Column::Data`] checked at once.
 const ROWS: usize = 64;
@@ -29,6 +30,28 @@ pub struct Scrubbed {
     pub leaves: u64,
 }
 
+impl ScrubPosition {
+    /// Checks the part that begins here on a snapshot, so that no write waits for it, and returns where to continue.
+    /// `None` if something is wrong, or was being written: [`Applier::scrub`] tells which.
+    pub fn check(&self, store: &dyn Store, digest: &Digest) -> Result<Option<Self>, StoreError> {
+        if !digest.is_ready() {
+            return Ok(Some(self.clone()));
+        }
+        let (snapshot, depth) = (store.snapshot(), digest.depth());
+        let in_tree: Vec<_> = self.leaves().map(|leaf| digest.summary(depth, leaf)).collect();
+        // The key changes when the node joins a cluster.
+        let Some(identity) = local::identity(&*snapshot)? else { return Ok(None) };
+        let found =
+            Inspector { store: &*snapshot, key: &identity.digest_key }.inspect(depth, self)?;
+        Ok((found.repairs.is_empty() && in_tree == found.leaves).then_some(found.next))
+    }
+
+    /// Indexes of the leaves to check next.
+    fn leaves(&self) -> impl Iterator<Item = u64> {
+        ((self.node * FANOUT) as u64..).take(FANOUT)
+    }
+}
+
 impl Applier {
     /// Checks and repairs some records and some leaves, and returns where to continue. Nothing else may write
     /// meanwhile.
@@ -45,27 +68,43 @@ impl Applier {
         if !digest.is_ready() {
             return Ok((Scrubbed::default(), at));
         }
-        let mut batch = Batch::default();
-        let (rows, data) = self.scrub_data(store, &at.data, &mut batch)?;
-        let (listed, leaves) = self.scrub_leaves(store, digest.depth(), at.node, &mut batch)?;
-        if !batch.is_empty() {
-            store.write(&batch, Flush::Later)?;
+        let found = Inspector { store, key: &self.digest_key }.inspect(digest.depth(), &at)?;
+        if !found.repairs.is_empty() {
+            store.write(&found.repairs, Flush::Later)?;
         }
-        let first = (at.node * FANOUT) as u64;
-        let wrong = (first..).zip(leaves).filter(|(leaf, summary)| digest.correct(*leaf, *summary));
-        let found = Scrubbed { rows: rows + listed, leaves: wrong.count() as u64 };
-        let nodes = FANOUT.pow(digest.depth().saturating_sub(1));
-        Ok((found, ScrubPosition { data, node: (at.node + 1) % nodes }))
+        let leaves = at.leaves().zip(found.leaves);
+        let wrong = leaves.filter(|(leaf, summary)| digest.correct(*leaf, *summary));
+        Ok((Scrubbed { rows: found.rows, leaves: wrong.count() as u64 }, found.next))
+    }
+}
+
+/// The result of reading one part.
+struct Findings {
+    /// Changes that correct the index, and their number.
+    repairs: Batch,
+    rows: u64,
+    /// The leaves as they should be.
+    leaves: [Summary; FANOUT],
+    next: ScrubPosition,
+}
+
+struct Inspector<'a> {
+    store: &'a dyn Read,
+    key: &'a DigestKey,
+}
+
+impl Inspector<'_> {
+    fn inspect(&self, depth: u32, at: &ScrubPosition) -> Result<Findings, StoreError> {
+        let mut repairs = Batch::default();
+        let (rows, data) = self.inspect_data(&at.data, &mut repairs)?;
+        let (listed, leaves) = self.inspect_leaves(depth, at.node, &mut repairs)?;
+        let node = (at.node + 1) % FANOUT.pow(depth.saturating_sub(1));
+        Ok(Findings { repairs, rows: rows + listed, leaves, next: ScrubPosition { data, node } })
     }
 
     /// Checks that records are in the index. After the last one, the next scrub begins at the first again.
-    fn scrub_data(
-        &self,
-        store: &dyn Store,
-        from: &[u8],
-        batch: &mut Batch,
-    ) -> Result<(u64, Vec<u8>), StoreError> {
-        let mut data = store.scan(Column::Data, from, &[0xff]);
+    fn inspect_data(&self, from: &[u8], batch: &mut Batch) -> Result<(u64, Vec<u8>), StoreError> {
+        let mut data = self.store.scan(Column::Data, from, &[0xff]);
         let (mut repaired, mut next) = (0, Vec::new());
         for _ in 0..ROWS {
             next.clear();
@@ -74,9 +113,9 @@ impl Applier {
             next.push(0);
             // Damaged rows are reported when they are read.
             let Ok((_, head)) = codec::decode_row_head(value) else { continue };
-            let index = rows::digest_index(self.digest_key.position(row_key), row_key);
+            let index = rows::digest_index(self.key.position(row_key), row_key);
             let entry = VersionRef::from(&head).to_bytes();
-            if store.get(Column::DigestIndex, &index)?.as_deref() != Some(&entry) {
+            if self.store.get(Column::DigestIndex, &index)?.as_deref() != Some(&entry) {
                 batch.put(Column::DigestIndex, &index, &entry);
                 repaired += 1;
             }
@@ -86,22 +125,21 @@ impl Applier {
 
     /// Corrects wrong rows of the index, deletes orphaned ones, and returns the leaves below a tree node as they should
     /// be.
-    fn scrub_leaves(
+    fn inspect_leaves(
         &self,
-        store: &dyn Store,
         depth: u32,
         node: usize,
         batch: &mut Batch,
     ) -> Result<(u64, [Summary; FANOUT]), StoreError> {
         let (start, end) = DigestTree::range(depth.saturating_sub(1), node);
         let end = end.map_or(vec![0xff; 9], |end| end.0.to_be_bytes().to_vec());
-        let mut index = store.scan(Column::DigestIndex, &start.0.to_be_bytes(), &end);
+        let mut index = self.store.scan(Column::DigestIndex, &start.0.to_be_bytes(), &end);
         let (mut repaired, mut leaves) = (0, [Summary::default(); FANOUT]);
         while let Some((row_key, value)) = index.next()? {
             let Some((position, record)) = row_key.split_first_chunk() else { continue };
             let position = TreePosition(u64::from_be_bytes(*position));
-            let is_valid = position == self.digest_key.position(record);
-            let Some(entry) = entry_of(store, record)?.filter(|_| is_valid) else {
+            let is_valid = position == self.key.position(record);
+            let Some(entry) = entry_of(self.store, record)?.filter(|_| is_valid) else {
                 batch.delete(Column::DigestIndex, row_key);
                 repaired += 1;
                 continue;
@@ -110,14 +148,14 @@ impl Applier {
                 batch.put(Column::DigestIndex, row_key, &entry.to_bytes());
                 repaired += 1;
             }
-            leaves[leaf_below(position, depth)].add(self.digest_key.item_hash(record, &entry));
+            leaves[leaf_below(position, depth)].add(self.key.item_hash(record, &entry));
         }
         Ok((repaired, leaves))
     }
 }
 
 /// The right index entry for a record. `None` if it does not exist or cannot be decoded.
-fn entry_of(store: &dyn Store, record: &[u8]) -> Result<Option<VersionRef>, StoreError> {
+fn entry_of(store: &dyn Read, record: &[u8]) -> Result<Option<VersionRef>, StoreError> {
     let value = store.get(Column::Data, record)?;
     let head = value.and_then(|value| codec::decode_row_head(&value).ok());
     Ok(head.map(|(_, head)| VersionRef::from(&head)))
@@ -133,14 +171,15 @@ fn leaf_below(position: TreePosition, depth: u32) -> usize {
 mod tests {
     use super::*;
     use crate::digest;
-    use crate::store::Read as _;
     use crate::writer::apply::tests::Fixture;
 
-    /// Enough steps to check everything once.
+    /// Enough steps to check everything once. In each, the snapshot must show whether there is something to repair.
     fn scrub(fixture: &Fixture, digest: &Digest) -> Scrubbed {
         let (mut all, mut at) = (Scrubbed::default(), ScrubPosition::default());
         for _ in 0..FANOUT {
+            let checked = at.check(&fixture.store, digest).unwrap();
             let (found, next) = fixture.applier.scrub(&fixture.store, digest, at).unwrap();
+            assert_eq!(checked.as_ref(), (found == Scrubbed::default()).then_some(&next));
             all = Scrubbed { rows: all.rows + found.rows, leaves: all.leaves + found.leaves };
             at = next;
         }
@@ -161,6 +200,16 @@ mod tests {
     fn a_correct_index_is_not_changed() {
         let (fixture, digest) = filled();
         assert_eq!(scrub(&fixture, &digest), Scrubbed::default());
+    }
+
+    #[test]
+    fn a_wrong_leaf_above_a_correct_index_is_repaired() {
+        let (fixture, digest) = filled();
+        let root = digest.root();
+        let used = (0..256).find(|leaf| digest.summary(2, *leaf) != Summary::default()).unwrap();
+        digest.correct(used, Summary::default());
+        assert_eq!(scrub(&fixture, &digest), Scrubbed { rows: 0, leaves: 1 });
+        assert_eq!(digest.root(), root);
     }
 
     #[test]
