@@ -39,7 +39,7 @@ pub enum Condition {
 }
 
 /// All bars, in the order of the report.
-pub const BARS: [Bar; 37] = [
+pub const BARS: [Bar; 38] = [
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::Redis, 0.65)),
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::EtcdGrpc, 1.5)),
     bar(Scenario::PutDisk, Times(Operation::Put, Protocol::EtcdGateway, 4.0)),
@@ -64,6 +64,7 @@ pub const BARS: [Bar; 37] = [
     bar(Scenario::ClusterVisible, micros(figure::VISIBLE_ALL_P50, 5_000.0)),
     bar(Scenario::ClusterVisible, micros(figure::VISIBLE_ALL_P99, 50_000.0)),
     bar(Scenario::ClusterThroughput, AtLeast(figure::RATIO, Unit::Times, 0.45)),
+    bar(Scenario::ClusterThroughput, AtLeast(figure::BASELINE_RATIO, Unit::Times, 1.0)),
     bar(Scenario::ClusterClients, micros(figure::SESSION_P99, 10_000.0)),
     bar(Scenario::ClusterClients, AtLeast(figure::ACKS_RATIO, Unit::Times, 0.5)),
     bar(Scenario::ClusterRepair, AtMost(figure::BYTES_EQUAL, Unit::Bytes, 200.0)),

@@ -1,6 +1,10 @@
 //! Scenarios whose nodes can form clusters: replication, throughput, repair, and filling or overwriting a store.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use super::{ScenarioError, Section, Settings};
 use crate::{
@@ -41,6 +45,8 @@ pub(crate) mod figure {
     pub(crate) const VISIBLE_ALL_P99: &str = "written to all nodes: readable on all, p99";
     /// Throughput of three nodes, divided by that of a single node.
     pub(crate) const RATIO: &str = "three nodes ÷ a single node";
+    /// Throughput of three nodes, divided by that of three of the baseline.
+    pub(crate) const BASELINE_RATIO: &str = "three nodes ÷ three of the baseline";
     /// Latency of reads on another node with a session, p99.
     pub(crate) const SESSION_P99: &str = "read of one's own write on another node, p99";
     /// Throughput of writes on two disks, divided by that of plain ones.
@@ -127,9 +133,14 @@ impl Settings {
 
     /// Starts three empty nodes, and waits until they follow each other.
     async fn three_nodes(&self) -> Result<[Node; 3], ClusterError> {
-        let mut first = self.node(None)?;
+        self.three_nodes_of(&self.programs.kvs).await
+    }
+
+    async fn three_nodes_of(&self, program: &Path) -> Result<[Node; 3], ClusterError> {
+        let start = |seed: Option<&Node>| Node::start(program, &self.disk, seed);
+        let mut first = start(None)?;
         first.wait_until_ready(TIMEOUT).await?;
-        let mut others = [self.node(Some(&first))?, self.node(Some(&first))?];
+        let mut others = [start(Some(&first))?, start(Some(&first))?];
         for other in &mut others {
             other.wait_until_ready(TIMEOUT).await?;
         }

@@ -1,4 +1,4 @@
-//! Write throughput of three nodes on one machine, compared to that of a single node.
+//! Write throughput of three nodes on one machine, compared to that of a single node and of the baseline.
 
 use super::{Collector, TIMEOUT, figure, stop_all};
 use crate::{
@@ -6,6 +6,7 @@ use crate::{
     load::{self, Load},
     results::Unit,
     scenario::{ScenarioError, Section, Settings, workload},
+    server::Product,
 };
 
 /// Number of connections of all clients together, equally distributed over the nodes.
@@ -19,45 +20,47 @@ pub(in crate::scenario) async fn measure_throughput(
 ) -> Result<Section, ScenarioError> {
     let asked = format!(
         "durable puts of 256 B over {CONNECTIONS} connections in a closed loop, {KEYS} keys: \
-         first with all connections to a single node, then with a third of them to each of three \
-         nodes that replicate. All four share the machine, and those that are not measured are \
-         idle. After each turn of the three, the time until they have the same data is measured"
+         with all connections to a single node, with a third of them to each of three nodes that \
+         replicate, and to three of `--baseline` if there is one. All share the machine, and those \
+         that are not measured are idle. After each turn of three nodes, the time until they have \
+         the same data is measured"
     );
     let mut section = settings.cluster_section(asked);
     let mut single = settings.node(None)?;
     single.wait_until_ready(TIMEOUT).await?;
-    let nodes = settings.three_nodes().await?;
-    let alone = settings.load(single.endpoint(), workload(KEYS, 0, 1), CONNECTIONS);
-    let [first, others @ ..] = nodes.each_ref().map(Node::endpoint);
-    let together = Load { target: first, others: others.to_vec(), ..alone.clone() };
+    let mut clusters = vec![("a single node", vec![single])];
+    clusters.push(("three nodes", settings.three_nodes().await?.into()));
+    if settings.programs.check(Product::KvsBaseline).is_ok() {
+        let nodes = settings.three_nodes_of(&settings.programs.path(Product::KvsBaseline)).await?;
+        clusters.push(("three of the baseline", nodes.into()));
+        section.servers.push(settings.about(Product::KvsBaseline));
+    }
     let mut collector = Collector::default();
     for round in 0..settings.rounds {
-        let mut rates = [0.0; 2];
-        for place in [round % 2, (round + 1) % 2] {
-            rates[place] = if place == 0 {
-                one_turn(&mut collector, "a single node", &alone).await?
-            } else {
-                let rate = one_turn(&mut collector, "three nodes", &together).await?;
-                let settled = wait_until_equal(&nodes.each_ref(), TIMEOUT).await?;
-                let name = "three nodes: until in sync afterwards";
-                collector.add(name, Unit::Seconds, settled.as_secs_f64());
-                rate
-            };
+        let mut rates = vec![0.0; clusters.len()];
+        for place in (0..clusters.len()).map(|turn| (round + turn) % clusters.len()) {
+            let (name, nodes) = &clusters[place];
+            rates[place] = one_turn(settings, &mut collector, name, nodes).await?;
         }
         collector.add(figure::RATIO, Unit::Times, rates[1] / rates[0].max(1.0));
+        if let Some(baseline) = rates.get(2) {
+            collector.add(figure::BASELINE_RATIO, Unit::Times, rates[1] / baseline.max(1.0));
+        }
     }
     section.readings = collector.finish();
-    single.stop().await;
-    stop_all(nodes).await;
+    stop_all(clusters.into_iter().flat_map(|(_, nodes)| nodes)).await;
     Ok(section)
 }
 
 async fn one_turn(
+    settings: &Settings,
     collector: &mut Collector,
     cluster: &str,
-    load: &Load,
+    nodes: &[Node],
 ) -> Result<f64, ScenarioError> {
-    let figures = load::run(load).await?;
+    let to_first = settings.load(nodes[0].endpoint(), workload(KEYS, 0, 1), CONNECTIONS);
+    let others = nodes[1..].iter().map(Node::endpoint).collect();
+    let figures = load::run(&Load { others, ..to_first }).await?;
     if let Some(first) = figures.first_error {
         return Err(ScenarioError::Failed { errors: figures.errors, first });
     }
@@ -66,6 +69,11 @@ async fn one_turn(
     if let Some(writes) = figures.writes {
         collector.add(format!("{cluster}: p50"), Unit::Microseconds, writes.p50);
         collector.add(format!("{cluster}: p99"), Unit::Microseconds, writes.p99);
+    }
+    if nodes.len() > 1 {
+        let settled = wait_until_equal(&nodes.iter().collect::<Vec<_>>(), TIMEOUT).await?;
+        let name = format!("{cluster}: until in sync afterwards");
+        collector.add(name, Unit::Seconds, settled.as_secs_f64());
     }
     Ok(rate)
 }
