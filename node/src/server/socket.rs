@@ -16,6 +16,10 @@ use crate::http::Lingering;
 /// Bytes that are discarded at a time.
 const CHUNK: usize = 16 << 10;
 
+/// The parts of a write up to this size are joined: `writev` passes through the kernel's layer of files, which `send`
+/// does not, and that costs more than the copy.
+const SMALL_WRITE: usize = 1 << 10;
+
 /// Whether the client of a connection may still be sending data that will not be read.
 #[derive(Debug, Default)]
 pub(super) struct UnreadBytes {
@@ -111,6 +115,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> AsyncWrite for Socket<S
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        if let Some(joined) = join(slices, &mut [0; SMALL_WRITE]) {
+            return self.poll_write(context, joined);
+        }
         match &mut self.state {
             State::Open(stream) => Pin::new(stream).poll_write_vectored(context, slices),
             _ => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
@@ -141,6 +148,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> AsyncWrite for Socket<S
         }
         Poll::Ready(Ok(()))
     }
+}
+
+/// Copies the slices into `buffer`, if they fit.
+fn join<'a>(slices: &[IoSlice<'_>], buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+    let mut end = 0;
+    for slice in slices {
+        buffer.get_mut(end..end + slice.len())?.copy_from_slice(slice);
+        end += slice.len();
+    }
+    Some(&buffer[..end])
 }
 
 #[cfg(test)]

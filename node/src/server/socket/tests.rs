@@ -70,3 +70,18 @@ async fn a_connection_that_has_read_everything_closes_at_once() {
     unread.clear();
     server.shutdown().await.unwrap();
 }
+
+#[tokio::test]
+async fn the_parts_of_small_and_large_writes_arrive_in_order() {
+    for size in [0, 1, SMALL_WRITE - 4, SMALL_WRITE - 3, 3 * SMALL_WRITE] {
+        let (mut server, mut client) = refused(&lingering());
+        let body: Vec<u8> = (0..=u8::MAX).cycle().take(size).collect();
+        let expected = [b"head", &body[..]].concat();
+        // The connection holds 64 bytes, so most writes are partial.
+        let mut parts = bytes::Buf::chain(&b"head"[..], &body[..]);
+        let mut received = vec![0; expected.len()];
+        let both = tokio::join!(server.write_all_buf(&mut parts), client.read_exact(&mut received));
+        both.0.and(both.1).unwrap();
+        assert_eq!(received, expected, "{size}");
+    }
+}
