@@ -86,6 +86,33 @@ pub fn load_average() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
+/// Time of all cores since the machine started, in ticks.
+#[derive(Debug, Clone, Copy)]
+pub struct ProcessorTime {
+    all: u64,
+    /// What the host of a virtual machine gave to others while a core had work.
+    stolen: u64,
+}
+
+impl ProcessorTime {
+    pub fn now() -> Option<Self> {
+        Self::parse(&fs::read_to_string("/proc/stat").ok()?)
+    }
+
+    /// Steal is the eighth field. Those after it are part of earlier ones (`proc_stat(5)`).
+    fn parse(stat: &str) -> Option<Self> {
+        let fields = stat.strip_prefix("cpu ")?.split_whitespace().take(8);
+        let ticks: Vec<u64> = fields.map(|field| field.parse().ok()).collect::<Option<_>>()?;
+        Some(Self { all: ticks.iter().sum(), stolen: *ticks.get(7)? })
+    }
+
+    /// The percentage of the time since `before` that was stolen.
+    pub fn steal_since(self, before: Self) -> Option<u64> {
+        let stolen = self.stolen.checked_sub(before.stolen)?;
+        (100 * stolen).checked_div(self.all.checked_sub(before.all)?)
+    }
+}
+
 /// First line of a command's output; nothing if the command fails.
 pub fn first_line(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program).args(arguments).output().ok()?;
@@ -114,6 +141,14 @@ mod tests {
         let mounts = "/dev/vda / ext4 rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n";
         assert_eq!(filesystem_of(mounts, Path::new("/dev/shm/x")), "tmpfs on tmpfs");
         assert_eq!(filesystem_of(mounts, Path::new("/root/x")), "ext4 on /dev/vda");
+    }
+
+    #[test]
+    fn steal_is_a_share_of_the_time_between_two_readings() {
+        let before = ProcessorTime::parse("cpu  10 0 10 70 0 0 0 10 5 0\ncpu0 1 2").unwrap();
+        let after = ProcessorTime::parse("cpu  90 0 30 120 0 0 0 60 45 0\ncpu0 1 2").unwrap();
+        assert_eq!(after.steal_since(before), Some(25));
+        assert_eq!(after.steal_since(after), None);
     }
 
     #[test]

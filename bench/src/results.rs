@@ -57,6 +57,9 @@ pub struct Section {
     /// Load average of the machine before the scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_average: Option<f64>,
+    /// Percentage of processor time that the host of a virtual machine took during the scenario.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steal: Option<u64>,
 }
 
 /// Version and settings of a measured server.

@@ -144,6 +144,13 @@ pub enum ScenarioError {
 /// Runs a scenario.
 pub async fn run(scenario: Scenario, settings: &Settings) -> Result<Section, ScenarioError> {
     note(&format!("{scenario}:"));
+    let before = machine::ProcessorTime::now();
+    let section = dispatch(scenario, settings).await?;
+    let steal = before.and_then(|before| machine::ProcessorTime::now()?.steal_since(before));
+    Ok(Section { steal, ..section })
+}
+
+async fn dispatch(scenario: Scenario, settings: &Settings) -> Result<Section, ScenarioError> {
     match scenario {
         Scenario::PutDisk => comparison::put_on_disk(settings).await,
         Scenario::PutTmpfs => comparison::put_in_memory(settings).await,
@@ -203,6 +210,7 @@ impl Settings {
             readings: Vec::new(),
             keys: self.keys,
             load_average: machine::load_average(),
+            steal: None,
         }
     }
 

@@ -22,6 +22,10 @@ the rounds, with the minimum and maximum in brackets; ratios are calculated with
 Every server makes a write durable before it acknowledges it. `kvs-bench report` writes the page
 again from `bench/results/latest.json`.
 
+Steal is the share of processor time that the host of a virtual machine gave to others. It lowers
+every rate and raises every p99, so compare ratios, and not the rates of different runs.
+[Profile of a durable PUT](benchmarks/put-profile.md) explains the goals that are missed.
+
 ";
 
 /// Client libraries of the servers.
@@ -256,7 +260,8 @@ fn remarks(section: &Section) -> String {
     }
     let Section { origin, rounds, seconds, filesystem, threads, .. } = section;
     let busy = section.load_average.map(|load| format!(", load average before: {load}"));
-    let busy = busy.unwrap_or_default();
+    let steal = section.steal.map(|steal| format!(", steal: {steal} %"));
+    let busy: String = busy.into_iter().chain(steal).collect();
     writeln!(
         text,
         "Measured {} at commit {} on {filesystem}: {rounds} rounds of {seconds} s each, client \

@@ -50,7 +50,7 @@ fn skipped_servers_and_conditions_are_listed() {
     assert_line("Skipped: NATS: there is no Go compiler.");
     assert_line(
         "Measured 2026-01-02 03:04 UTC at commit 0123456789ab on ext4 on /dev/vda: 3 rounds of \
-         4 s each, client threads: 1, load average before: 0.25; `kvs-bench run`.",
+         4 s each, client threads: 1, load average before: 0.25, steal: 3 %; `kvs-bench run`.",
     );
     assert_line("A processor, 2 cores, 24.00 GiB of memory, Debian, Linux 6.1.");
     assert_line("| KVS | kvs 0.1.0 | `durability: sync` |");

@@ -35,6 +35,7 @@ pub(crate) fn section() -> Section {
         }],
         keys: None,
         load_average: Some(0.25),
+        steal: Some(3),
     }
 }
 
