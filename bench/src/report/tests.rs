@@ -61,8 +61,9 @@ fn every_plot_on_the_page_is_a_file_beside_it() {
     let docs = tempfile::tempdir().expect("a folder can be created");
     write(&results(), docs.path()).expect("it is written");
     let page = fs::read_to_string(docs.path().join(PAGE)).expect("it is there");
+    let images = page.lines().filter(|line| line.starts_with("!["));
     let links: Vec<&str> =
-        page.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect();
+        images.filter_map(|line| line.split_once("](")?.1.strip_suffix(')')).collect();
     assert_eq!(links.len(), 4);
     assert!(links.iter().all(|link| docs.path().join(link).is_file()), "{links:?}");
 }
