@@ -98,8 +98,8 @@ impl Client {
         Ok(Self { http, base, authorization, sessions: Arc::default(), acks: None })
     }
 
-    /// The same client, whose writes of keys succeed once they are on the disks of so many nodes: a number, `majority` or
-    /// `all`. If there are fewer in time, the write fails with [`ClientError::UnexpectedAnswer`] and status 202, although it
+    /// The same client, whose writes of keys and accounts succeed once they are on the disks of so many nodes: a number,
+    /// `majority` or `all`. If there are fewer in time, the write fails with [`ClientError::UnexpectedAnswer`] and status 202, although it
     /// stands.
     #[must_use]
     pub fn with_acks(&self, acks: &str) -> Self {
@@ -161,9 +161,11 @@ impl Client {
         Ok(response)
     }
 
-    /// Asks for acknowledgements if the request writes keys or their metadata.
+    /// Asks for acknowledgements if the request writes keys, their metadata or accounts.
     fn add_acks(&self, request: &mut reqwest::Request) {
-        if !request.method().is_safe() && request.url().path().contains("/kv/") {
+        let routes = ["/kv/", "/api/users", "/api/groups", "/api/tokens", "/api/keys"];
+        let takes_acks = routes.iter().any(|route| request.url().path().contains(route));
+        if !request.method().is_safe() && takes_acks {
             add_parameter(request.url_mut(), "acks", self.acks.as_deref());
         }
     }

@@ -15,9 +15,9 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
-use kvs_core::account::{AccountPath, Directory, KeyId, Name, Revoked, SigningKey, decode};
+use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
 use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
-use kvs_core::{Body, Key, Kind, Prefix, UnixMillis, Version, key};
+use kvs_core::{Body, Key, Kind, Prefix, TokenId, UnixMillis, Version, key};
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
@@ -332,8 +332,11 @@ impl Authenticator {
         self.resealed_keys(now).is_empty()
     }
 
-    pub fn has_user(&self, name: &Name, now: UnixMillis) -> bool {
-        self.directory().user(name, now).is_some()
+    /// The claims of a token that this node has verified lately. Its record may not have arrived.
+    pub(crate) fn verified_claims(&self, id: TokenId) -> Option<Claims> {
+        let mut users = self.cache.iter().map(|(_, token)| token.user);
+        let found = users.find(|user| user.external.is_none() && user.claims.jti == id)?;
+        Some(found.claims.clone())
     }
 }
 

@@ -144,7 +144,7 @@ impl Cluster {
         Ok(result.ok_or(ForgetMemberError::NoResponse)??)
     }
 
-    /// Makes the cluster write in the next format, if there is one. Returns the format in force.
+    /// Makes the cluster write in the newest format that all members read. Returns the format in force.
     pub async fn upgrade_format(&self) -> Result<Format, UpgradeFormatError> {
         let result = self.engine.upgrade_format().await;
         Ok(result.ok_or(UpgradeFormatError::NoResponse)??)

@@ -135,6 +135,7 @@ impl Site {
             owner: None,
             expires_at: None,
             replaced: VersionVector::default(),
+            fields: None,
             body: Body::Value(Value::plain(ContentType::JSON, json)),
         }
     }

@@ -64,7 +64,10 @@ impl fmt::Debug for View<'_> {
 impl View<'_> {
     /// Adds a version to what the caller was shown.
     pub fn note(&self, head: &Head) {
-        self.shown.borrow_mut().add(head.origin.node, head.timestamp);
+        let mut shown = self.shown.borrow_mut();
+        for (node, timestamp) in head.writes() {
+            shown.add(node, timestamp);
+        }
     }
 
     /// The newest version of a value, which may be deleted or expired. `None` if the caller may not read it.

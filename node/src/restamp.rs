@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use kvs_core::codec::{self, LocalFields, RevisionId};
 use kvs_core::digest::{DigestKey, VersionRef};
-use kvs_core::{Format, HybridClock, Key, NodeId, RecordId, Timestamp, UnixMillis, Version};
+use kvs_core::{
+    Format, HybridClock, Key, NodeId, RecordId, Timestamp, UnixMillis, Version, fields,
+};
 use thiserror::Error;
 
 use crate::local::{self, cluster};
@@ -195,6 +197,9 @@ impl Repair<'_> {
     /// The same version with the next timestamp of the clock. Its lifetime does not change.
     fn restamped(&mut self, version: Version) -> Version {
         let timestamp = self.clock.tick(self.now, None);
+        if version.fields.is_some() {
+            return fields::restamped(version, self.limit, timestamp);
+        }
         let back = version.timestamp.millis().0.saturating_sub(timestamp.millis().0);
         Version {
             timestamp,

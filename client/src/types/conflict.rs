@@ -7,15 +7,17 @@ use uuid::Uuid;
 
 use super::{RevisionOp, Superseded, Value, value::some};
 
-/// Two writes of a key, neither of which knew the other. The winner is what nodes return.
+/// Two writes of a key or of one field, neither of which knew the other. The winner is what nodes return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Conflict {
-    /// The key.
+    /// The key of a value. For a field of metadata it is `KEY/_metadata`, and for a field of an account
+    /// `/api/users/NAME`, `/api/groups/NAME` or `/api/groups/NAME/members/USER`. `data` of both versions is then an
+    /// object with that field.
     pub key: String,
     /// Why `lost` lost.
     pub reason: Superseded,
-    /// The version that lost. `POST /kv/{key}/_restore` with its `uuid` puts it back.
+    /// The version that lost. `POST /kv/{key}/_restore` with its `uuid` puts a value back.
     pub lost: ConflictVersion,
     /// The version that won. It may have been replaced since.
     pub winner: ConflictVersion,

@@ -1,12 +1,12 @@
 //! `kvs user` and `kvs group`.
 
 use clap::{Args, Subcommand};
-use kvs_client::{Group, GroupPatch, NewAccount, User, UserPatch};
+use kvs_client::{Client, Group, GroupPatch, NewAccount, User, UserPatch};
 use kvs_system::config::Environment;
 
 use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, format};
+use crate::{CommandResult, Failure, format};
 
 /// Create, list, change and delete users.
 ///
@@ -17,7 +17,7 @@ use crate::{CommandResult, format};
 Examples:
   kvs user create alice --scope read --scope write:home
   kvs user update alice --scope read
-  kvs user disable alice
+  kvs user disable alice --acks majority
   kvs user list
   kvs token create --user alice --ttl 8h")]
 pub struct Users {
@@ -36,11 +36,11 @@ enum UserAction {
     /// Replace the scopes of a user
     Update(NameAndScopes),
     /// Reject all tokens of a user until they are enabled again
-    Disable(Name),
+    Disable(Changed),
     /// Enable a disabled user
-    Enable(Name),
+    Enable(Changed),
     /// Delete a user permanently, with their tokens
-    Delete(Name),
+    Delete(Changed),
 }
 
 /// Create, list, change and delete groups of users.
@@ -68,7 +68,7 @@ enum GroupAction {
     /// Replace the scopes of a group
     Update(NameAndScopes),
     /// Delete a group
-    Delete(Name),
+    Delete(Changed),
     /// List the members of a group
     Members(Name),
     /// Add a user to a group
@@ -93,6 +93,15 @@ struct Name {
 }
 
 #[derive(Debug, Args)]
+struct Changed {
+    /// Name of the user or group
+    name: String,
+
+    #[command(flatten)]
+    target: ChangeTarget,
+}
+
+#[derive(Debug, Args)]
 struct NameAndScopes {
     /// Name of the user or group
     name: String,
@@ -102,7 +111,7 @@ struct NameAndScopes {
     scopes: Vec<String>,
 
     #[command(flatten)]
-    remote: Remote,
+    target: ChangeTarget,
 }
 
 #[derive(Debug, Args)]
@@ -114,27 +123,48 @@ struct Membership {
     user: String,
 
     #[command(flatten)]
-    remote: Remote,
+    target: ChangeTarget,
+}
+
+/// The node that receives a change of accounts, and how many nodes must have it.
+#[derive(Debug, Args)]
+pub(crate) struct ChangeTarget {
+    /// Succeed only once so many nodes have the change on disk: a number, majority or all
+    #[arg(long, value_name = "NODES")]
+    acks: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) remote: Remote,
+}
+
+impl ChangeTarget {
+    pub(crate) fn client(&self, environment: &Environment) -> Result<Client, Failure> {
+        let client = self.remote.client(environment)?;
+        Ok(self.acks.as_ref().map_or_else(|| client.clone(), |acks| client.with_acks(acks)))
+    }
 }
 
 impl Users {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
-            UserAction::Create(NameAndScopes { name, scopes, remote }) => {
+            UserAction::Create(NameAndScopes { name, scopes, target }) => {
                 let user = NewAccount { name, scopes };
-                print_user(&remote.client(environment)?.create_user(&user).await?, &remote)
+                print_user(&target.client(environment)?.create_user(&user).await?, &target.remote)
             }
-            UserAction::Update(NameAndScopes { name, scopes, remote }) => {
+            UserAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = UserPatch { scopes: Some(scopes), disabled: None };
-                print_user(&remote.client(environment)?.update_user(&name, &patch).await?, &remote)
+                print_user(
+                    &target.client(environment)?.update_user(&name, &patch).await?,
+                    &target.remote,
+                )
             }
             UserAction::Disable(name) => name.set_disabled(environment, true).await,
             UserAction::Enable(name) => name.set_disabled(environment, false).await,
             UserAction::Show(Name { name, remote }) => {
                 print_user(&remote.client(environment)?.user(&name).await?, &remote)
             }
-            UserAction::Delete(Name { name, remote }) => {
-                Ok(remote.client(environment)?.delete_user(&name).await?)
+            UserAction::Delete(Changed { name, target }) => {
+                Ok(target.client(environment)?.delete_user(&name).await?)
             }
             UserAction::List(All { remote }) => {
                 print_users(&remote.client(environment)?.users().await?, &remote)
@@ -143,11 +173,11 @@ impl Users {
     }
 }
 
-impl Name {
+impl Changed {
     async fn set_disabled(self, environment: &Environment, disabled: bool) -> CommandResult {
         let patch = UserPatch { disabled: Some(disabled), ..UserPatch::default() };
-        let client = self.remote.client(environment)?;
-        print_user(&client.update_user(&self.name, &patch).await?, &self.remote)
+        let client = self.target.client(environment)?;
+        print_user(&client.update_user(&self.name, &patch).await?, &self.target.remote)
     }
 }
 
@@ -171,20 +201,23 @@ fn print_users(users: &[User], remote: &Remote) -> CommandResult {
 impl Groups {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
-            GroupAction::Create(NameAndScopes { name, scopes, remote }) => {
+            GroupAction::Create(NameAndScopes { name, scopes, target }) => {
                 let group = NewAccount { name, scopes };
-                print_groups(&[remote.client(environment)?.create_group(&group).await?], &remote)
+                print_groups(
+                    &[target.client(environment)?.create_group(&group).await?],
+                    &target.remote,
+                )
             }
-            GroupAction::Update(NameAndScopes { name, scopes, remote }) => {
+            GroupAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = GroupPatch { scopes: Some(scopes) };
-                let group = remote.client(environment)?.update_group(&name, &patch).await?;
-                print_groups(&[group], &remote)
+                let group = target.client(environment)?.update_group(&name, &patch).await?;
+                print_groups(&[group], &target.remote)
             }
             GroupAction::List(All { remote }) => {
                 print_groups(&remote.client(environment)?.groups().await?, &remote)
             }
-            GroupAction::Delete(Name { name, remote }) => {
-                Ok(remote.client(environment)?.delete_group(&name).await?)
+            GroupAction::Delete(Changed { name, target }) => {
+                Ok(target.client(environment)?.delete_group(&name).await?)
             }
             GroupAction::Members(Name { name, remote }) => {
                 let members = remote.client(environment)?.group_members(&name).await?;
@@ -193,11 +226,11 @@ impl Groups {
                 }
                 members.iter().try_for_each(|member| output::line(&member.name))
             }
-            GroupAction::Add(Membership { group, user, remote }) => {
-                Ok(remote.client(environment)?.add_member(&group, &user).await?)
+            GroupAction::Add(Membership { group, user, target }) => {
+                Ok(target.client(environment)?.add_member(&group, &user).await?)
             }
-            GroupAction::Remove(Membership { group, user, remote }) => {
-                Ok(remote.client(environment)?.remove_member(&group, &user).await?)
+            GroupAction::Remove(Membership { group, user, target }) => {
+                Ok(target.client(environment)?.remove_member(&group, &user).await?)
             }
         }
     }

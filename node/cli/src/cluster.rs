@@ -65,8 +65,8 @@ pub struct Leave {
 
 /// Upgrade the data format of the cluster, if all members support it.
 ///
-/// Each run switches to the next format. A cluster keeps its format until then, and every node can
-/// return to the previous release. If a member is unreachable or does not support the next format, the command names it
+/// Switches to the newest format that all members support. A cluster keeps its format until then, and every node can
+/// return to the previous release. If a member is unreachable or supports no later format, the command names it
 /// and changes nothing. Without authentication, this works only on the node's own machine.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -144,6 +144,10 @@ impl Upgrade {
             return output::line(format_args!(
                 "The cluster already has the newest format of this release: {format}"
             ));
+        }
+        if format < status.newest_format {
+            let newest = status.newest_format;
+            output::notice(format_args!("Format {newest} needs this release on every member."));
         }
         output::line(format_args!("The cluster now writes format {format}"))
     }

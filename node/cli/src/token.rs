@@ -7,6 +7,7 @@ use kvs_client::{NewToken, RotateKeys, Token, WhoAmI};
 use kvs_system::config::{self, DEFAULT_FILE, Environment};
 use kvs_types::name::ROOT_USER;
 
+use crate::accounts::ChangeTarget;
 use crate::id_prefix::IdPrefix;
 use crate::output::{self, Table};
 use crate::remote::Remote;
@@ -65,7 +66,7 @@ struct Create {
     root: bool,
 
     #[command(flatten)]
-    remote: Remote,
+    target: ChangeTarget,
 }
 
 #[derive(Debug, Args)]
@@ -90,7 +91,7 @@ struct Revoke {
     id: IdPrefix,
 
     #[command(flatten)]
-    remote: Remote,
+    target: ChangeTarget,
 }
 
 /// Create a new key that signs tokens
@@ -104,7 +105,7 @@ struct RotateKey {
     revoke_old: bool,
 
     #[command(flatten)]
-    remote: Remote,
+    target: ChangeTarget,
 }
 
 impl Tokens {
@@ -118,20 +119,11 @@ impl Tokens {
             Action::List(List { user, remote }) => {
                 print_tokens(&remote.client(environment)?.tokens(user.as_deref()).await?, &remote)
             }
-            Action::Revoke(Revoke { id, remote }) => {
-                let client = remote.client(environment)?;
-                let id = if let Some(id) = id.uuid() {
-                    id
-                } else {
-                    let tokens = client.tokens(None).await?;
-                    id.find(tokens.iter().map(|token| token.id)).map_err(Failure::new)?
-                };
-                Ok(client.revoke_token(id).await?)
-            }
-            Action::RotateKey(RotateKey { revoke_old, remote }) => {
+            Action::Revoke(revoke) => revoke.run(environment).await,
+            Action::RotateKey(RotateKey { revoke_old, target }) => {
                 let rotate = RotateKeys { revoke_old };
-                let rotated = remote.client(environment)?.rotate_keys(rotate).await?;
-                if remote.json {
+                let rotated = target.client(environment)?.rotate_keys(rotate).await?;
+                if target.remote.json {
                     return output::json(&rotated);
                 }
                 let older = if revoke_old { "are refused" } else { "stay valid" };
@@ -148,9 +140,9 @@ impl Create {
             self.user = Some(ROOT_USER.to_owned());
             self.select_local_node(environment)?;
         }
-        let Self { user, scopes, ttl, remote, .. } = self;
+        let Self { user, scopes, ttl, target, .. } = self;
         let scopes = (!scopes.is_empty()).then_some(scopes);
-        let client = remote.client(environment)?;
+        let client = target.client(environment)?;
         let has_user = user.is_some();
         let created = client.create_token(&NewToken { user, scopes, ttl }).await;
         let created = created.map_err(|error| match (error.status(), Failure::from(error)) {
@@ -159,18 +151,37 @@ impl Create {
             }
             (_, failure) => failure,
         })?;
-        if remote.json { output::json(&created) } else { output::line(&created.token) }
+        if target.remote.json { output::json(&created) } else { output::line(&created.token) }
     }
 
     /// Selects the admin socket of a node unless an option names one: only it permits tokens for root.
     fn select_local_node(&mut self, environment: &Environment) -> CommandResult {
-        if self.remote.server.is_some() || self.remote.local.is_some() {
+        if self.target.remote.server.is_some() || self.target.remote.local.is_some() {
             return Ok(());
         }
         if config::existing(Path::new(DEFAULT_FILE)).is_some() {
-            self.remote.local = Some(PathBuf::from(DEFAULT_FILE));
+            self.target.remote.local = Some(PathBuf::from(DEFAULT_FILE));
         } else {
-            self.remote.server = local_nodes::choose(environment)?.map(|node| node.socket());
+            self.target.remote.server = local_nodes::choose(environment)?.map(|node| node.socket());
+        }
+        Ok(())
+    }
+}
+
+impl Revoke {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.target.client(environment)?;
+        let listed = client.tokens(None).await;
+        let Some(id) = self.id.uuid() else {
+            let id = self.id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?;
+            return Ok(client.revoke_token(id).await?);
+        };
+        client.revoke_token(id).await?;
+        // A mistyped id is revoked like any other.
+        if listed.is_ok_and(|tokens| tokens.iter().all(|token| token.id != id)) {
+            output::notice(format_args!(
+                "{id} is revoked, but this node had no record of such a token. Check the id."
+            ));
         }
         Ok(())
     }

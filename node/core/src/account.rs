@@ -1,5 +1,5 @@
 //! Accounts: users, groups, memberships, tokens, signing keys and revocations. They are records
-//! under `_system/`, replicated and merged like any other.
+//! under `_system/`, replicated like any other. The [`fields`](crate::fields) of users and groups merge separately.
 //!
 //! ```text
 //! _system/users/NAME                     a user, with the id that owns keys
@@ -22,8 +22,8 @@
 //! its content and the body is always the same, so it does not matter which version wins. No
 //! operation deletes one. A revocation that ends has its end in the key and expires then; readers
 //! only look at the key, and even a tombstone counts as a revocation ([`Revocation::is_in_force`]).
-//! Deleting a user deletes the record *and* revokes the id: if an edit from the other side of a
-//! partition brings the record back, the id stays revoked.
+//! Deleting a user deletes the record *and* revokes the id: if the record comes back, as by a concurrent edit before
+//! format 4, the id stays revoked.
 
 mod directory;
 mod path;

@@ -1,18 +1,19 @@
 //! The encoding of versions, on disk and between nodes.
 //!
-//! Formats 1 to 3 ([`Format`]). Integers are little-endian.
+//! Formats 1 to 4 ([`Format`]). Integers are little-endian.
 //!
 //! | part | bytes | |
 //! | --- | --- | --- |
 //! | format | 1 | [`Format::number`] |
 //! | *only in a row of `data`:* sequence | 8 | local commit sequence |
 //! | *only in a row of `data`:* revisions | 1 + 24 each | how many older versions are kept; timestamp and uuid of each, newest first |
+//! | *from format 4 on:* writes of fields | 1 + some | only if the version has them: the byte 3, then see `codec/fields.rs` |
 //! | flags | 1 | bits 0–1 body, then which optional parts follow |
 //! | timestamp, origin, its first start, uuid | 8, 16, 8, 16 | |
 //! | expires, owner, created | 8, 16, 8 | each only if its flag is set; created is the timestamp's otherwise |
 //! | replaced | 1 + 14 each | only if its flag is set, from format 3 on: 6 bytes of a node's id and a timestamp |
 //! | body | the rest | see below |
-//! | *from format 2 on:* checksum | 4 | CRC-32C of everything from the flags to here |
+//! | *from format 2 on:* checksum | 4 | CRC-32C of everything after the local fields up to here |
 //!
 //! A value is its content type (length byte and text, unless JSON), its length (4 bytes, if it is a
 //! zstd frame), then the bytes. Metadata is a byte of flags and the fields they stand for. A
@@ -23,6 +24,9 @@
 //! Laws, each a property test: every version decodes to what was encoded; no bytes make decoding
 //! panic.
 
+mod fields;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -75,6 +79,8 @@ mod flag {
     pub(super) const BODY: u8 = 0b11;
     pub(super) const META: u8 = 1;
     pub(super) const TOMBSTONE: u8 = 2;
+    /// No kind of body: the writes of fields come before the flags.
+    pub(super) const FIELDS: u8 = 3;
     pub(super) const EXPIRES: u8 = 1 << 2;
     pub(super) const OWNER: u8 = 1 << 3;
     pub(super) const CREATED: u8 = 1 << 4;
@@ -99,6 +105,7 @@ const REVISION: usize = 24;
 
 /// A version without local fields, as in `revisions` and in messages.
 pub fn encode(version: &Version, format: Format) -> Vec<u8> {
+    let format = format_for(version, format);
     let mut out = vec![format.number()];
     encode_version(version, format, &mut out);
     out
@@ -106,6 +113,7 @@ pub fn encode(version: &Version, format: Format) -> Vec<u8> {
 
 /// The value of a row of `data`. At most [`MAX_REVISIONS`] revisions are written; the oldest are omitted.
 pub fn encode_row_value(local: &LocalFields, version: &Version, format: Format) -> Vec<u8> {
+    let format = format_for(version, format);
     let mut out =
         Vec::with_capacity(128 + REVISION * local.revisions.len() + body_len(&version.body));
     out.push(format.number());
@@ -166,6 +174,11 @@ pub fn version_parts(value: &[u8]) -> Option<[&[u8]; 2]> {
     Some([&value[..1], value.get(10 + REVISION * kept..)?])
 }
 
+/// A peer's version can arrive before the record that raises the format, and must not lose the writes of its fields.
+fn format_for(version: &Version, format: Format) -> Format {
+    if version.fields.is_some() { format.max(Format::Four) } else { format }
+}
+
 fn body_len(body: &Body) -> usize {
     match body {
         Body::Value(value) => value.stored_len() + value.content_type.as_str().len(),
@@ -176,14 +189,19 @@ fn body_len(body: &Body) -> usize {
 
 fn encode_version(version: &Version, format: Format, out: &mut Vec<u8>) {
     let start = out.len();
-    encode_fields(version, format, out);
+    if let Some(writes) = &version.fields {
+        out.push(flag::FIELDS);
+        fields::encode(writes, out);
+    }
+    encode_head(version, body_flags(&version.body), format, out);
+    encode_body(&version.body, format, out);
     if format >= Format::Two {
         let checksum = crc32c::crc32c(&out[start..]);
         out.extend_from_slice(&checksum.to_le_bytes());
     }
 }
 
-fn encode_fields(version: &Version, format: Format, out: &mut Vec<u8>) {
+fn encode_head<B>(version: &Version<B>, body_flags: u8, format: Format, out: &mut Vec<u8>) {
     let created = version.created_at != version.timestamp.millis();
     let replaced = (format >= Format::Three).then_some(&version.replaced);
     let replaced = replaced.filter(|replaced| !replaced.is_empty());
@@ -194,7 +212,7 @@ fn encode_fields(version: &Version, format: Format, out: &mut Vec<u8>) {
         (replaced.is_some(), flag::REPLACED),
     ];
     let set = |flags, (present, bit): (bool, u8)| if present { flags | bit } else { flags };
-    out.push(optional.into_iter().fold(body_flags(&version.body), set));
+    out.push(optional.into_iter().fold(body_flags, set));
     out.extend_from_slice(&version.timestamp.bits().to_le_bytes());
     out.extend_from_slice(version.origin.node.as_bytes());
     out.extend_from_slice(&version.origin.first_started.0.to_le_bytes());
@@ -207,7 +225,6 @@ fn encode_fields(version: &Version, format: Format, out: &mut Vec<u8>) {
     if let Some(replaced) = replaced {
         encode_replaced(replaced, out);
     }
-    encode_body(&version.body, format, out);
 }
 
 /// The oldest entries are left out if there are more than 255: less is known then.
@@ -224,15 +241,18 @@ fn encode_replaced(replaced: &VersionVector, out: &mut Vec<u8>) {
     }
 }
 
-fn body_flags(body: &Body) -> u8 {
-    match body {
-        Body::Tombstone => flag::TOMBSTONE,
-        Body::Meta(_) => flag::META,
-        Body::Value(value) => {
-            let typed = if value.content_type.is_json() { 0 } else { flag::CONTENT_TYPE };
-            typed | if matches!(value.data, Data::Zstd { .. }) { flag::ZSTD } else { 0 }
-        }
+const fn kind_flags(kind: BodyKind) -> u8 {
+    match kind {
+        BodyKind::Value => 0,
+        BodyKind::Meta => flag::META,
+        BodyKind::Tombstone => flag::TOMBSTONE,
     }
+}
+
+fn body_flags(body: &Body) -> u8 {
+    let Body::Value(value) = body else { return kind_flags(body.kind()) };
+    let typed = if value.content_type.is_json() { 0 } else { flag::CONTENT_TYPE };
+    typed | if matches!(value.data, Data::Zstd { .. }) { flag::ZSTD } else { 0 }
 }
 
 fn encode_body(body: &Body, format: Format, out: &mut Vec<u8>) {
@@ -293,6 +313,16 @@ fn decode_local(reader: &mut Reader<'_>) -> Result<LocalFields, DecodeError> {
 }
 
 fn decode_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError> {
+    if reader.format < Format::Four || reader.bytes.get(reader.at) != Some(&flag::FIELDS) {
+        return decode_plain_head(reader);
+    }
+    reader.take(1)?;
+    let fields = Some(Arc::new(fields::decode(reader)?));
+    let (flags, head) = decode_plain_head(reader)?;
+    Ok((flags, Version { fields, ..head }))
+}
+
+fn decode_plain_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError> {
     let flags = reader.u8()?;
     let body = match flags & flag::BODY {
         0 => BodyKind::Value,
@@ -319,7 +349,17 @@ fn decode_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError> {
             replaced.add_entry(node, Timestamp::from_bits(reader.u64()?));
         }
     }
-    let head = Version { timestamp, origin, uuid, created_at, owner, expires_at, replaced, body };
+    let head = Version {
+        timestamp,
+        origin,
+        uuid,
+        created_at,
+        owner,
+        expires_at,
+        replaced,
+        fields: None,
+        body,
+    };
     Ok((flags, head))
 }
 
@@ -392,7 +432,7 @@ impl<'a> Reader<'a> {
         let format = Format::of(found).ok_or(DecodeError::Format { found })?;
         match format {
             Format::One => Ok(Self { format, bytes, at: 1, checksum: None }),
-            Format::Two | Format::Three => {
+            Format::Two | Format::Three | Format::Four => {
                 let short = DecodeError::Short(bytes.len());
                 let (bytes, checksum) = bytes.split_last_chunk().ok_or(short)?;
                 Ok(Self { format, bytes, at: 1, checksum: Some(*checksum) })

@@ -6,7 +6,10 @@ use std::time::Duration;
 use thiserror::Error;
 
 use crate::clock::{Timestamp, UnixMillis};
+use crate::fields::{self, Edited, FieldWrites};
+use crate::format::Format;
 use crate::id::{NodeTag, UserId, VersionId};
+use crate::key::RecordId;
 use crate::merge::{MergeOutcome, Superseded, merge};
 use crate::version::{Absence, Body, Head, Origin, Version};
 use crate::version_vector::VersionVector;
@@ -24,7 +27,10 @@ pub enum Command {
     },
     /// Write a tombstone, if the record exists and the condition holds.
     Delete { condition: Condition, uuid: VersionId },
-    /// Take over a version that another node accepted, if it wins.
+    /// The command writes only these fields of the record. Its condition must ensure that the others are unchanged.
+    /// Before format 4, it writes all of them.
+    Edit(Edited, Box<Self>),
+    /// Take over a version that another node accepted, if it wins. See [`merge_fields`] for versions with fields.
     Merge(Version),
     /// The client knows these versions, which the node may lack: the new one replaces them too. They are in the
     /// context of the command.
@@ -89,15 +95,18 @@ pub struct WriteContext<'a> {
     pub purge_horizon: Timestamp,
     /// What the client knows and this node may lack: the write replaces that too.
     pub known: &'a VersionVector,
+    /// The format that the cluster writes.
+    pub format: Format,
 }
 
 impl WriteContext<'_> {
     /// What a new version replaces.
     fn replaced(&self, current: Option<&Head>) -> VersionVector {
         let mut replaced = self.known.clone();
-        if let Some(head) = current {
-            replaced.merge(&head.replaced);
-            replaced.add(head.origin.node, head.timestamp);
+        let fields = current.and_then(|head| head.fields.as_deref());
+        for write in current.into_iter().chain(fields.into_iter().flat_map(FieldWrites::iter)) {
+            replaced.merge(&write.replaced);
+            replaced.add(write.origin.node, write.timestamp);
         }
         let me = NodeTag::of(self.origin.node);
         replaced.retain(|node, timestamp| node != me && timestamp > self.purge_horizon);
@@ -148,6 +157,12 @@ impl Command {
         Self::Delete { condition: Condition::Always, uuid }
     }
 
+    /// Makes it a write of only these fields.
+    #[must_use]
+    pub fn editing(self, edited: Edited) -> Self {
+        Self::Edit(edited, Box::new(self))
+    }
+
     /// Adds a guard, if there is one.
     #[must_use]
     pub fn guarded(self, guard: Option<PermissionGuard>) -> Self {
@@ -184,12 +199,31 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             }
         }
         Command::Delete { condition, uuid } => delete(current, &condition, uuid, context),
+        Command::Edit(edited, command) => match decide(current, *command, context) {
+            Decision::Commit { version, superseded } if context.format >= Format::Four => {
+                let version = fields::edit(current, version, &edited, context.purge_horizon);
+                Decision::Commit { version, superseded }
+            }
+            decision => decision,
+        },
         Command::Merge(version) => merge_in(current, version),
         Command::Guarded(guard, command) if guard == PermissionGuard::of(current, context.now) => {
             decide(current, *command, context)
         }
         Command::Guarded(..) => Decision::Reject(Rejection::Changed),
         Command::Knowing(_, command) => decide(current, *command, context),
+    }
+}
+
+/// Decides [`Command::Merge`] if either version lists the writes of its fields, for which heads are not enough.
+pub fn merge_fields(record: &RecordId, current: &Version, version: Version) -> Decision {
+    let merged = fields::merged(record, current, &version);
+    if merged.rank() != current.rank() {
+        Decision::Commit { version: merged, superseded: Some(Superseded::Older) }
+    } else if version.rank() == current.rank() {
+        Decision::Known
+    } else {
+        Decision::Lost { version, reason: Superseded::Older }
     }
 }
 
@@ -232,6 +266,7 @@ fn put(
         owner: live.map_or(author, |head| head.owner),
         expires_at,
         replaced: context.replaced(current),
+        fields: None,
         body,
     };
     commit(current, version)
@@ -259,6 +294,7 @@ fn delete(
         owner: current.and_then(|head| head.owner),
         expires_at: None,
         replaced: context.replaced(current),
+        fields: None,
         body: Body::Tombstone,
     };
     commit(current, tombstone)

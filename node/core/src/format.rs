@@ -1,7 +1,7 @@
 //! The formats of versions: which ones a build knows, and which one a cluster writes.
 //!
 //! A build reads and writes all of them. All nodes of a cluster write the same one. An administrator
-//! raises it (`kvs cluster upgrade`) once every member reads the next one; until then any node can
+//! raises it (`kvs cluster upgrade`) once every member reads a later one; until then any node can
 //! return to the previous release. The choice is a record, replicated like any other.
 //!
 //! Digests cover timestamps and ids, not encodings, so nodes that write different formats compare as
@@ -21,6 +21,8 @@ pub enum Format {
     Two,
     /// Also has what the version replaced, by which a conflict is told from an overwrite.
     Three,
+    /// Versions of metadata, users and groups list the last write of each field, so that fields merge separately.
+    Four,
 }
 
 /// The value of the record.
@@ -31,8 +33,8 @@ struct Raised {
 
 impl Format {
     /// All that this build knows, oldest first.
-    pub const ALL: [Self; 3] = [Self::One, Self::Two, Self::Three];
-    pub const NEWEST: Self = Self::Three;
+    pub const ALL: [Self; 4] = [Self::One, Self::Two, Self::Three, Self::Four];
+    pub const NEWEST: Self = Self::Four;
 
     /// The first byte of every version in this format.
     pub const fn number(self) -> u8 {
@@ -40,17 +42,13 @@ impl Format {
             Self::One => 1,
             Self::Two => 2,
             Self::Three => 3,
+            Self::Four => 4,
         }
     }
 
     /// Nothing if this build does not know it.
     pub fn of(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|format| format.number() == number)
-    }
-
-    /// Nothing if this build does not know a later one.
-    pub fn next(self) -> Option<Self> {
-        Self::of(self.number() + 1)
     }
 
     /// Never fails: the key is well-formed.
@@ -77,11 +75,8 @@ mod tests {
 
     #[test]
     fn formats_follow_each_other_without_a_gap_up_to_the_newest() {
-        for pair in Format::ALL.windows(2) {
-            assert_eq!(pair[0].next(), Some(pair[1]));
-        }
-        assert_eq!(Format::NEWEST.next(), None);
-        assert_eq!((Format::of(0), Format::of(4)), (None, None));
+        assert!(Format::ALL.map(Format::number).into_iter().eq(1..=Format::NEWEST.number()));
+        assert_eq!((Format::of(0), Format::of(5)), (None, None));
     }
 
     #[test]

@@ -6,8 +6,8 @@
 //!
 //! 1. [`key`]: keys, their rules and their encoding.
 //! 2. [`clock`]: the hybrid logical clock and its timestamps.
-//! 3. [`version`], [`mod@merge`]: versions of a record, and which of two wins; [`version_vector`],
-//!    [`conflict`]: whether the loser was known to the winner.
+//! 3. [`version`], [`mod@merge`]: versions of a record, and which of two wins; [`fields`]: records that merge field by
+//!    field; [`version_vector`], [`conflict`]: whether the loser was known to the winner.
 //! 4. [`decide`]: what a command does to a record.
 //! 5. [`mod@format`], [`codec`], [`value`]: the encoding of versions.
 //! 6. [`digest`], [`reconciliation`]: the digest tree, and how two nodes find their differences
@@ -35,6 +35,7 @@ pub mod decide;
 pub mod digest;
 pub mod engine;
 pub mod failure_detector;
+pub mod fields;
 pub mod format;
 pub mod members;
 pub mod merge;
@@ -54,6 +55,7 @@ pub mod wire;
 mod strategies;
 
 pub use decide::{Command, Condition, Decision, Expiry, PermissionGuard, Rejection, decide};
+pub use fields::merged;
 pub use format::Format;
 pub use kvs_types::*;
 pub use merge::{MergeOutcome, Rank, Superseded, merge};

@@ -1,5 +1,6 @@
 //! Last write wins: which of two versions of a record wins, on every node and in whatever order
-//! they arrive. Their values are never combined.
+//! they arrive. Their values are never combined. Metadata, users and groups apply this rule to each of their
+//! [`fields`](crate::fields).
 //!
 //! Laws, each a property test below: `merge` is commutative, associative and idempotent, and the
 //! winner is never older than either version.

@@ -14,8 +14,8 @@
 //!    of what the initiator lacks, and the digest of what both should have. If that digest is
 //!    wrong, two hashes began alike, and whole hashes are sent.
 //! 4. Records that only one node has are transferred; of two versions of a record, the later one.
-//!    With equal timestamps both are transferred, since the index does not show which one wins. Every
-//!    receiver merges.
+//!    With equal timestamps both are transferred, since the index does not show which one wins, and so
+//!    are both versions of a record with [`fields`](crate::fields). Every receiver merges.
 //!
 //! Versions written less than [`IN_FLIGHT`] before the session began arrive by the log streams.
 //! They are left alone unless the other node has an older version of the record. A node that does
@@ -23,7 +23,7 @@
 //!
 //! Laws, each a property test: both nodes end with the winner of every record; whatever is written
 //! meanwhile, no node keeps a version older than one that both are in sync on; no version is sent
-//! twice, and no loser is sent except to an equal timestamp; equal sets take one message; no bytes make
+//! twice, and no loser of a value is sent except to an equal timestamp; equal sets take one message; no bytes make
 //! decoding panic.
 
 use crate::digest::{ItemHash, Summary, TreePosition, VersionRef};

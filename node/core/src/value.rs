@@ -33,6 +33,11 @@ impl ContentType {
     /// `application/json`, which is stored as nothing.
     pub const JSON: Self = Self(None);
 
+    /// `application/octet-stream`.
+    pub fn bytes() -> Self {
+        Self(Some("application/octet-stream".into()))
+    }
+
     /// `application/json`, with or without parameters, is [`Self::JSON`].
     pub fn parse(text: &str) -> Result<Self, BadContentType> {
         let essence = text.split(';').next().unwrap_or_default().trim();

@@ -1,8 +1,11 @@
 //! Versions: each is one write of one record.
 
+use std::sync::Arc;
+
 use thiserror::Error;
 
 use crate::clock::{Timestamp, UnixMillis};
+use crate::fields::FieldWrites;
 use crate::id::{NodeId, NodeTag, UserId, VersionId};
 use crate::merge::Rank;
 use crate::metadata::Meta;
@@ -30,6 +33,8 @@ pub struct Version<B = Body> {
     /// What it replaced, directly or through others, but for versions that every node has: an overwrite, and no
     /// conflict. Without entries of its own origin, whose versions replace each other anyway. Empty before format 3.
     pub replaced: VersionVector,
+    /// The last write of each field, if they merge separately. Nothing for a write of the whole record.
+    pub fields: Option<Arc<FieldWrites>>,
     pub body: B,
 }
 
@@ -80,6 +85,13 @@ impl<B> Version<B> {
             || self.replaced.includes(NodeTag::of(other.origin.node), other.timestamp)
     }
 
+    /// The node and the timestamp of each write that this version consists of.
+    pub fn writes(&self) -> impl Iterator<Item = (NodeId, Timestamp)> {
+        let of_fields = self.fields.iter().flat_map(|fields| fields.iter());
+        let of_fields = of_fields.map(|write| (write.origin.node, write.timestamp));
+        std::iter::once((self.origin.node, self.timestamp)).chain(of_fields)
+    }
+
     pub const fn rank(&self) -> Rank {
         Rank {
             timestamp: self.timestamp,
@@ -105,6 +117,7 @@ impl<B> Version<B> {
             owner: self.owner,
             expires_at: self.expires_at,
             replaced: self.replaced,
+            fields: self.fields,
             body,
         }
     }
@@ -125,6 +138,7 @@ impl Version<Body> {
             owner: self.owner,
             expires_at: self.expires_at,
             replaced: self.replaced.clone(),
+            fields: self.fields.clone(),
             body: self.body.kind(),
         }
     }

@@ -21,7 +21,8 @@ use thiserror::Error;
 use uuid::Uuid;
 
 pub use encoding::{
-    EncodedVersion, MAX_BATCH_BYTES, StreamRequest, VersionBatch, VersionError, WireError,
+    EncodedVersion, MAX_BATCH_BYTES, MAX_RECORD_BYTES, StreamRequest, VersionBatch, VersionError,
+    WireError,
 };
 pub use route::{Callers, PeerRoute};
 

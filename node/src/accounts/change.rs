@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, User, decode,
-    encode, may_change,
+    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked, User,
+    decode, encode, may_change,
 };
 use kvs_core::audit::Subject;
 use kvs_core::decide::{Condition, Expiry, Rejection};
+use kvs_core::fields::{Edited, Field};
 use kvs_core::{
     Body, Command, ContentType, GroupId, RecordId, ScopeSet, UnixMillis, UserId, Value, VersionId,
 };
@@ -93,7 +94,15 @@ impl AccountAdmin<'_> {
         what: &'static str,
         name: Name,
     ) -> Result<(), AccountError> {
-        let write = put(&record, Condition::Absent, self.node.now())?;
+        let now = self.node.now();
+        // The record of a deleted user may have come back, which does not restore the user.
+        let condition = match self.record(&record.path()).await? {
+            Some((version, AccountRecord::User(former))) if self.is_deleted(&former) => {
+                Condition::Is(vec![version])
+            }
+            _ => Condition::Absent,
+        };
+        let write = put(&record, condition, now)?;
         match self.write(vec![write]).await {
             Err(AccountError::Contended) => Err(AccountError::Exists { what, name }),
             done => done,
@@ -116,7 +125,12 @@ impl AccountAdmin<'_> {
                 (directory.scopes_of(&user), directory.scopes_of(&changed))
             };
             may_change(&self.scopes, &before, &after)?;
-            if self.replace(&AccountRecord::User(changed.clone()), version).await? {
+            let given = [
+                change.scopes.as_ref().map(|_| Field::Scopes),
+                change.disabled.map(|_| Field::Disabled),
+            ];
+            let fields = given.into_iter().flatten().collect();
+            if self.edit(&AccountRecord::User(changed.clone()), version, fields).await? {
                 return Ok(changed);
             }
         }
@@ -138,7 +152,8 @@ impl AccountAdmin<'_> {
             let mut changed = group.clone();
             changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
             may_change(&self.scopes, &group.scopes, &changed.scopes)?;
-            if self.replace(&AccountRecord::Group(changed.clone()), version).await? {
+            let fields = change.scopes.iter().map(|_| Field::Scopes).collect();
+            if self.edit(&AccountRecord::Group(changed.clone()), version, fields).await? {
                 return Ok(changed);
             }
         }
@@ -151,24 +166,21 @@ impl AccountAdmin<'_> {
     ///
     /// The user does not exist, or has a scope that the caller lacks.
     pub async fn delete_user(&self, name: &Name) -> Result<(), AccountError> {
-        let (writes, before) = {
+        let (version, user) = self.user_record(name).await?;
+        let revocation = AccountRecord::Revocation(Revocation::user(user.id));
+        let mut writes = vec![
+            put(&revocation, Condition::Always, self.node.now())?,
+            delete_account(&AccountPath::User(name.clone()), version)?,
+        ];
+        {
             let directory = self.node.authenticator().directory();
-            let user = user(&directory, name, self.node.now())?;
-            let mut writes = vec![
-                put(
-                    &AccountRecord::Revocation(Revocation::user(user.id)),
-                    Condition::Always,
-                    self.node.now(),
-                )?,
-                delete(&AccountPath::User(name.clone()))?,
-            ];
+            may_change(&self.scopes, &directory.scopes_of(&user), &ScopeSet::EMPTY)?;
             for group in directory.groups_of(user.id) {
                 writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
             }
-            (writes, directory.scopes_of(user))
-        };
-        may_change(&self.scopes, &before, &ScopeSet::EMPTY)?;
-        self.write(writes).await
+        }
+        // If the record was changed meanwhile, the revocation deletes the user all the same.
+        self.try_write(writes).await.map(drop)
     }
 
     /// Deletes a group and its memberships.
@@ -177,17 +189,18 @@ impl AccountAdmin<'_> {
     ///
     /// The group does not exist, or has a scope that the caller lacks.
     pub async fn delete_group(&self, name: &Name) -> Result<(), AccountError> {
-        let writes = {
-            let directory = self.node.authenticator().directory();
-            let group = group(&directory, name)?;
+        for _ in 0..ATTEMPTS {
+            let (version, group) = self.group_record(name).await?;
             may_change(&self.scopes, &group.scopes, &ScopeSet::EMPTY)?;
-            let mut writes = vec![delete(&AccountPath::Group(name.clone()))?];
-            for user in directory.members_of(group.id) {
+            let mut writes = vec![delete_account(&AccountPath::Group(name.clone()), version)?];
+            for user in self.node.authenticator().directory().members_of(group.id) {
                 writes.push(delete(&AccountPath::Membership(group.id, user))?);
             }
-            writes
-        };
-        self.write(writes).await
+            if self.try_write(writes).await? {
+                return Ok(());
+            }
+        }
+        Err(AccountError::Contended)
     }
 
     /// Adds a user to a group, or removes them from it.
@@ -224,15 +237,16 @@ impl AccountAdmin<'_> {
     }
 
     async fn user_record(&self, name: &Name) -> Result<(VersionId, User), AccountError> {
-        let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
-        // The record of a deleted user may have been restored, which does not restore the user.
-        if !self.node.authenticator().has_user(name, self.node.now()) {
-            return Err(unknown());
-        }
         match self.record(&AccountPath::User(name.clone())).await? {
-            Some((version, AccountRecord::User(user))) => Ok((version, user)),
-            _ => Err(unknown()),
+            Some((version, AccountRecord::User(user))) if !self.is_deleted(&user) => {
+                Ok((version, user))
+            }
+            _ => Err(AccountError::Unknown { what: "user", name: name.to_string() }),
         }
+    }
+
+    fn is_deleted(&self, user: &User) -> bool {
+        self.node.authenticator().directory().is_revoked(&Revoked::User(user.id), self.node.now())
     }
 
     async fn group_record(&self, name: &Name) -> Result<(VersionId, Group), AccountError> {
@@ -255,14 +269,20 @@ impl AccountAdmin<'_> {
         Ok(Some((version.uuid, decode(&key, &body)?)))
     }
 
-    /// Replaces this version of a record. Returns false if another one was written meanwhile.
-    async fn replace(
+    /// Writes fields of this version of a record. Returns false if another one was written meanwhile.
+    async fn edit(
         &self,
         record: &AccountRecord,
         version: VersionId,
+        fields: Vec<Field>,
     ) -> Result<bool, AccountError> {
-        let write = put(record, Condition::Is(vec![version]), self.node.now())?;
-        match self.write(vec![write]).await {
+        let Write { record, command } = put(record, Condition::Is(vec![version]), self.node.now())?;
+        self.try_write(vec![Write { record, command: command.editing(Edited::of(fields)) }]).await
+    }
+
+    /// Returns false if the condition of a write does not hold.
+    async fn try_write(&self, writes: Vec<Write>) -> Result<bool, AccountError> {
+        match self.write(writes).await {
             Ok(()) => Ok(true),
             Err(AccountError::Contended) => Ok(false),
             Err(error) => Err(error),
@@ -307,6 +327,13 @@ pub(super) fn put(
 
 pub(super) fn delete(place: &AccountPath) -> Result<Write, AccountError> {
     let command = Command::delete(VersionId::new(Uuid::new_v4()));
+    Ok(Write { record: RecordId::value(place.key()?), command })
+}
+
+/// Deletes the user or group of this version, and none that gets the same name meanwhile, here or on another node.
+fn delete_account(place: &AccountPath, version: VersionId) -> Result<Write, AccountError> {
+    let (condition, uuid) = (Condition::Is(vec![version]), VersionId::new(Uuid::new_v4()));
+    let command = Command::Delete { condition, uuid }.editing(Edited::of(vec![Field::Id]));
     Ok(Write { record: RecordId::value(place.key()?), command })
 }
 

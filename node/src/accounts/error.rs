@@ -30,6 +30,12 @@ pub enum AccountError {
     NotMember { user: Name, group: Name },
     #[error("there is no token {0}; it may have expired or been revoked")]
     NoToken(TokenId),
+    /// It was not revoked, since the caller may lack one of its scopes.
+    #[error(
+        "there is no token {0} on this node; if it was created on another one, revoke it there, or \
+         here as a user with all scopes"
+    )]
+    UnknownToken(TokenId),
     /// The caller is not a user themself.
     #[error("name the user that the token is for")]
     UserMissing,

@@ -1,5 +1,5 @@
-//! Background maintenance of accounts: creates the first user of a cluster, removes restored records of deleted
-//! users, and seals signing keys for a new cluster secret.
+//! Background maintenance of accounts: creates the first user of a cluster, and seals signing keys for a new cluster
+//! secret. It changes no user or group: that could undo what a person has done on another node.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::account::{AccountPath, AccountRecord, Name, ROOT_USER, root_records};
+use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
 use kvs_core::audit::Subject;
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
 use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
-use super::change::{delete, put, write};
+use super::change::{put, write};
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
 use crate::node::Node;
 use crate::writer::{Applied, SubmitError, Write};
@@ -47,8 +47,8 @@ pub async fn maintain(node: Arc<Node>) {
             _ = ticks.tick() => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
-        let result = if auth_enabled { clean_up(&node).await } else { reseal_keys(&node).await };
-        if let Err(error) = result {
+        node.authenticator().purge_expired(node.now());
+        if let Err(error) = reseal_keys(&node).await {
             tracing::warn!(%error, "maintenance of accounts failed; trying again");
         }
     }
@@ -61,21 +61,6 @@ async fn reseal_keys(node: &Arc<Node>) -> Result<(), AccountError> {
         keys.map(|key| put(&AccountRecord::SigningKey(key), Condition::Always, node.now()));
     let writes = writes.collect::<Result<Vec<_>, _>>()?;
     if writes.is_empty() { Ok(()) } else { write(node, Subject::Node, writes).await }
-}
-
-async fn clean_up(node: &Arc<Node>) -> Result<(), AccountError> {
-    let accounts = node.authenticator();
-    accounts.purge_expired(node.now());
-    let restored: Vec<Name> =
-        accounts.directory().resurrected_users(node.now()).map(|user| user.name.clone()).collect();
-    let mut writes = Vec::new();
-    for name in restored {
-        writes.push(delete(&AccountPath::User(name))?);
-    }
-    if !writes.is_empty() {
-        write(node, Subject::Node, writes).await?;
-    }
-    reseal_keys(node).await
 }
 
 /// Waits until the node has caught up with its cluster. Then creates the first accounts if there are none.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, SigningKey,
-    Token, User, may_change,
+    AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, Revoked,
+    SigningKey, Token, User, may_change,
 };
 use kvs_core::decide::Condition;
 use kvs_core::token::{Claims, Lifetimes};
@@ -107,30 +107,41 @@ impl AccountAdmin<'_> {
         if found.disabled { Err(AccountError::Disabled(found.name.clone())) } else { Ok(found) }
     }
 
-    /// Revokes a token.
+    /// Revokes a token, also if its record has not arrived: a node accepts a token by its signature alone.
     ///
     /// # Errors
     ///
-    /// The token does not exist, or it belongs to another user and has a scope that the caller lacks.
+    /// The token is revoked already, or it belongs to another user and has a scope that the caller lacks. A token that
+    /// this node knows nothing about may have any scope.
     pub async fn revoke_token(&self, id: TokenId) -> Result<(), AccountError> {
-        let now = self.node.now();
-        let writes = {
-            let authenticator = self.node.authenticator();
-            let directory = authenticator.directory();
-            let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
-            if self.user != Some(token.user) {
-                let holds =
-                    directory.user_by_id(token.user, now).map(|user| directory.scopes_of(user));
-                let permits = token.scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
-                may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
-            }
-            let revocation = Revocation::token(id, token.expires_at, authenticator.drift());
-            vec![
-                put(&AccountRecord::Revocation(revocation), Condition::Always, now)?,
-                delete(&AccountPath::Token(id))?,
-            ]
+        let revocation = AccountRecord::Revocation(self.revocation_of(id)?);
+        let revoke = put(&revocation, Condition::Always, self.node.now())?;
+        self.write(vec![revoke, delete(&AccountPath::Token(id))?]).await
+    }
+
+    fn revocation_of(&self, id: TokenId) -> Result<Revocation, AccountError> {
+        let (authenticator, now) = (self.node.authenticator(), self.node.now());
+        let directory = authenticator.directory();
+        if directory.is_revoked(&Revoked::Token(id), now) {
+            return Err(AccountError::NoToken(id));
+        }
+        let recorded = directory.token(id, now);
+        let recorded = recorded.map(|token| (token.user, token.scopes.clone(), token.expires_at));
+        let verified = || {
+            let claims = authenticator.verified_claims(id)?;
+            Some((claims.sub, claims.scopes, claims.exp))
         };
-        self.write(writes).await
+        let Some((user, scopes, expires_at)) = recorded.or_else(verified) else {
+            let may_revoke_any = Right::all().all(|right| self.scopes.covers(&Scope::of(right)));
+            let revocation = may_revoke_any.then(|| Revocation::unknown_token(id));
+            return revocation.ok_or(AccountError::UnknownToken(id));
+        };
+        if self.user != Some(user) {
+            let holds = directory.user_by_id(user, now).map(|user| directory.scopes_of(user));
+            let permits = scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
+            may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
+        }
+        Ok(Revocation::token(id, expires_at, authenticator.drift()))
     }
 
     /// Creates a signing key, which signs tokens once every member has it. With `revoke_old`, revokes all other keys,

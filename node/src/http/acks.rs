@@ -34,6 +34,13 @@ impl Acks {
         Self::check(call, asked, iter::once(key)).await
     }
 
+    /// What a write needs that has no default, and no other parameter.
+    pub(super) async fn of_parameter(call: &mut Call) -> Result<Self, Problem> {
+        let asked = parameter(call)?;
+        call.query.finish(&["acks"])?;
+        Self::check(call, asked, iter::empty()).await
+    }
+
     /// What writes of `keys` need: what the request asks for, else the most that their metadata does. If fewer nodes
     /// can be reached, nothing is written.
     pub(super) async fn check(

@@ -170,7 +170,10 @@ pub(super) fn view<P>(change: &Change<P>, cursor: String) -> OrderedChange {
 fn order(head: &Head) -> String {
     let Rank { timestamp, origin_started, uuid } = head.rank();
     let (timestamp, older_first) = (timestamp.bits(), !origin_started.0);
-    format!("{timestamp:016x}{older_first:016x}{}", uuid.uuid().simple())
+    // Merging an earlier write of a field keeps the timestamp and gives any id, but the result must sort last.
+    let of_fields = head.fields.as_ref().map(|writes| (u128::MAX << 67) | writes.progress());
+    let id = of_fields.unwrap_or(uuid.uuid().as_u128());
+    format!("{timestamp:016x}{older_first:016x}{id:032x}")
 }
 
 const fn operation(operation: Operation) -> ChangeOp {
@@ -228,11 +231,48 @@ fn parse_instant(text: &str) -> Option<UnixMillis> {
 
 #[cfg(test)]
 mod tests {
+    use kvs_core::decide::WriteContext;
+    use kvs_core::fields::{Edited, Field};
+    use kvs_core::version_vector::VersionVector;
+    use kvs_core::{
+        Body, Command, Decision, Format, Key, Meta, NodeId, Origin, RecordId, Version, VersionId,
+        decide, merged,
+    };
+    use uuid::Uuid;
+
     use super::*;
 
     fn range(query: &str) -> Result<Option<(u64, u64)>, Problem> {
         let range = take_range(&mut Query::parse(query)?)?;
         Ok(range.map(|range| (range.since.0, range.until.0)))
+    }
+
+    /// A version of metadata whose only write is of one field, on a node of its own.
+    fn written(field: Field, millis: u64) -> Version {
+        let context = WriteContext {
+            now: UnixMillis(millis),
+            timestamp: kvs_core::Timestamp::at(UnixMillis(millis)),
+            origin: Origin { node: NodeId::new(Uuid::new_v4()), first_started: UnixMillis(0) },
+            purge_horizon: kvs_core::Timestamp::MIN,
+            known: &VersionVector::new(),
+            format: Format::NEWEST,
+        };
+        let put = Command::put(Body::Meta(Meta::default()), VersionId::new(Uuid::new_v4()));
+        match decide(None, put.editing(Edited::of(vec![field])), &context) {
+            Decision::Commit { version, .. } => version,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn metadata_sorts_later_whenever_an_earlier_write_of_another_field_is_merged() {
+        let record = RecordId::meta(Key::client("a").unwrap());
+        let mut current = written(Field::Ttl, 900);
+        for millis in 1..30 {
+            let next = merged(&record, &current, &written(Field::Mode, millis));
+            assert!(order(&next.head()) > order(&current.head()));
+            current = next;
+        }
     }
 
     #[test]

@@ -1,11 +1,17 @@
 //! `/kv/{prefix}/_conflicts`: concurrent writes of which one lost.
 
+use std::time::Duration;
+
 use kvs_client::{self as api, ConflictVersion, JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
-use kvs_core::conflict::{Conflict, Winner};
-use kvs_core::{Body, Prefix, Version};
-use serde_json::value::RawValue;
+use kvs_core::account::{AccountPath, Directory};
+use kvs_core::conflict::{Conflict, FieldValues, Winner};
+use kvs_core::fields::Field;
+use kvs_core::{Body, Key, Prefix, UnixMillis, Version};
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value as Json, json};
 use utoipa::openapi::path::OperationBuilder;
 
+use super::kv::ttl;
 use super::listing::{DEFAULT_ITEMS, MAX_ITEMS};
 use super::openapi::describe::{Describe as _, count, text};
 use super::response::{ListBody, with_type};
@@ -19,6 +25,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
     call.query.finish(&["limit", "after"])?;
     let answer_size = call.node.settings().limits.answer_size.as_len();
+    let node = call.node.clone();
     let body = call.view(move |view| {
         let mut body = ListBody::new(answer_size);
         let mut at = after;
@@ -26,7 +33,13 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         for _ in 0..limit {
             let page = view.conflicts(&prefix, at.as_ref(), 1)?;
             for conflict in &page.items {
-                if !body.add_json(&item(view, conflict)?) {
+                let mut item = item(view, conflict)?;
+                if let Some(route) =
+                    account_route(&node.authenticator().directory(), &conflict.key, view.now)
+                {
+                    item.key = route;
+                }
+                if !body.add_json(&item) {
                     return Ok(body.finish(at.map(|at| at.to_text()).as_deref()));
                 }
             }
@@ -45,7 +58,8 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
         .summary(Some("Lists conflicts at and below a prefix, the latest first"))
         .description(Some(
             "Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
-             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded.",
+             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users \
+             and groups are listed without a prefix, for callers who may read these.",
         ))
         .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
         .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
@@ -69,16 +83,47 @@ pub(super) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict
         origin: conflict.lost.origin.node.uuid(),
         ..winner.clone()
     };
+    let (key, reason) = (conflict.key.as_str(), history::reason(conflict.reason));
+    if let Some(FieldValues { field, lost: lost_value, winner: value }) = &conflict.field {
+        let (lost, winner) =
+            (with_field(lost, *field, lost_value), with_field(winner, *field, value));
+        return Ok(api::Conflict { key: format!("{key}/_metadata"), reason, lost, winner });
+    }
     let winner = match view.winner(conflict)? {
         Some(version) => with_content(winner, &version)?,
         None => winner,
     };
     Ok(api::Conflict {
-        key: conflict.key.as_str().to_owned(),
-        reason: history::reason(conflict.reason),
+        key: key.to_owned(),
+        reason,
         lost: with_content(lost, &conflict.lost)?,
         winner,
     })
+}
+
+/// The route of the account with this key; nothing for other keys. It has ids in place of names that are gone.
+fn account_route(directory: &Directory, key: &Key, now: UnixMillis) -> Option<String> {
+    let (group, user) = match AccountPath::parse(key)? {
+        AccountPath::User(name) => return Some(format!("/api/users/{name}")),
+        AccountPath::Group(name) => return Some(format!("/api/groups/{name}")),
+        AccountPath::Membership(group, user) => (group, user),
+        _ => return None,
+    };
+    let group =
+        directory.group_by_id(group).map_or(group.to_string(), |group| group.name.to_string());
+    let user =
+        directory.user_by_id(user, now).map_or(user.to_string(), |user| user.name.to_string());
+    Some(format!("/api/groups/{group}/members/{user}"))
+}
+
+/// Adds the value of a field, as a patch would have it.
+fn with_field(shown: ConflictVersion, field: Field, value: &Json) -> ConflictVersion {
+    let value = match (field, value.as_u64()) {
+        (Field::Ttl, Some(millis)) => json!(ttl::text(Duration::from_millis(millis))),
+        _ => value.clone(),
+    };
+    let data = to_raw_value(&json!({ field.name(): value })).ok();
+    ConflictVersion { op: Some(RevisionOp::Put), data, ..shown }
 }
 
 /// Adds the value of a version, or that it is a delete.

@@ -281,21 +281,8 @@ pub(super) async fn put_authorized(
     Err(Problem::Contended)
 }
 
-/// Writes a record of a caller whose permission was checked. The outer error is one of the node, the inner
-/// one says why the record was not written.
-pub(super) async fn put(
-    call: &Call,
-    record: RecordId,
-    body: Body,
-    expiry: Expiry,
-    condition: Condition,
-) -> Result<Result<Receipt, Rejection>, Problem> {
-    let (uuid, author) = (value::new_version_id(), call.caller.user());
-    let command = Command::Put { body, expiry, condition, uuid, author };
-    submit(call, Write { record, command }).await
-}
-
-/// Submits one write and waits for its result.
+/// Submits one write and waits for its result. The outer error is one of the node, the inner one says why the
+/// record was not written.
 pub(super) async fn submit(
     call: &Call,
     write: Write,

@@ -1,7 +1,6 @@
 //! Owner, group, mode and default time to live of a key or prefix.
 
 use std::convert::Infallible;
-use std::iter;
 
 use http::header::ETAG;
 use kvs_client::{
@@ -10,6 +9,7 @@ use kvs_client::{
 use kvs_core::access::Action;
 use kvs_core::acks::RequiredAcksError;
 use kvs_core::decide::{Condition, Expiry};
+use kvs_core::fields::{self, Edited, Field as MetaField};
 use kvs_core::{
     Absence, Body, Command, Format, GroupId, Key, Meta, Mode, RecordId, Rejection, RequiredAcks,
     UserId, Version,
@@ -33,6 +33,8 @@ struct KeyMetadata {
     own: Option<Version>,
     /// The metadata that applies, and the key or prefix that it belongs to.
     governing: Option<(Key, Meta)>,
+    /// What applies if the key has no metadata of its own.
+    above: Meta,
 }
 
 /// `GET /kv/{key}/_metadata`.
@@ -62,7 +64,7 @@ pub(super) async fn patch(call: Call, key: Key) -> HandlerResult {
         "application/json or application/merge-patch+json",
     )?;
     let change = Change::of(&call)?;
-    set(call, key, |meta| change.apply(meta)).await
+    set(call, key, |before| change.patch(before)).await
 }
 
 pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
@@ -71,6 +73,10 @@ pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
     let bodies = bodies.map(|content_type| (content_type, reference::<FullMetadataPatch>()));
     with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
         .summary(Some("Sets or clears metadata fields of a key or prefix"))
+        .description(Some(
+            "If the key has no metadata of its own yet, omitted fields keep the values that it had from the prefix \
+             above. Owner and group do not if the patch sets a mode.",
+        ))
         .refuses(&[409, 412, 422])
 }
 
@@ -78,7 +84,7 @@ pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
 pub(super) async fn replace(call: Call, key: Key) -> HandlerResult {
     json_body::expect_json(&call, &[], "application/json")?;
     let change = Change::of(&call)?;
-    set(call, key, |_meta| change.apply(&Meta::default())).await
+    set(call, key, |before| change.replace(before)).await
 }
 
 pub(super) fn describe_replace(operation: OperationBuilder) -> OperationBuilder {
@@ -134,6 +140,41 @@ impl Change {
         })
     }
 
+    /// Changes the given fields, and no others: the first metadata of a key begins with what governed it before.
+    fn patch(&self, metadata: &KeyMetadata) -> Update {
+        let own = metadata.own.as_ref().map(meta_of).unwrap_or_default();
+        let before = if metadata.own.is_some() || self.apply(&own).is_empty() {
+            own
+        } else if self.mode.is_some() {
+            // A mode is meant for the key's own owner, and must not give access to the owner or group above.
+            Meta { owner: None, group: None, ..metadata.above.clone() }
+        } else {
+            metadata.above.clone()
+        };
+        let after = self.apply(&before);
+        Update::new(metadata, before, after, self.given().collect())
+    }
+
+    /// Also clears all other fields. Those that were not set are not written, so that a concurrent change of them stays.
+    fn replace(&self, metadata: &KeyMetadata) -> Update {
+        let before = metadata.own.as_ref().map(meta_of).unwrap_or_default();
+        let after = self.apply(&Meta::default());
+        let written = self.given().chain(differing(&before, &after)).collect();
+        Update::new(metadata, before, after, written)
+    }
+
+    /// The fields that the request has.
+    fn given(&self) -> impl Iterator<Item = MetaField> {
+        let fields = [
+            (MetaField::Owner, self.owner != Field::Keep),
+            (MetaField::Group, self.group != Field::Keep),
+            (MetaField::Mode, self.mode.is_some()),
+            (MetaField::Ttl, self.ttl != Field::Keep),
+            (MetaField::Acks, self.acks != Field::Keep),
+        ];
+        fields.into_iter().filter_map(|(field, is_given)| is_given.then_some(field))
+    }
+
     fn apply(&self, meta: &Meta) -> Meta {
         Meta {
             owner: changed(meta.owner, &self.owner),
@@ -143,6 +184,30 @@ impl Change {
             acks: changed(meta.acks, &self.acks),
         }
     }
+}
+
+/// What a request does to the own metadata of a key.
+struct Update {
+    /// With inherited fields, which the caller does not change.
+    before: Meta,
+    after: Meta,
+    edited: Edited,
+}
+
+impl Update {
+    fn new(metadata: &KeyMetadata, before: Meta, after: Meta, written: Vec<MetaField>) -> Self {
+        let own = metadata.own.as_ref().map(meta_of).unwrap_or_default();
+        let above = if after.is_empty() { metadata.above.clone() } else { Meta::default() };
+        let applies = if after.is_empty() { &above } else { &after };
+        let inherited = differing(&own, applies).filter(|field| !written.contains(field)).collect();
+        Self { before, after, edited: Edited { written, inherited, above } }
+    }
+}
+
+fn differing(before: &Meta, after: &Meta) -> impl Iterator<Item = MetaField> + use<> {
+    let [before, after] = [before, after].map(|meta| Body::Meta(meta.clone()));
+    let differs = move |field: &_| fields::value(&before, *field) != fields::value(&after, *field);
+    MetaField::OF_METADATA.into_iter().filter(differs)
 }
 
 fn map<T, U>(field: Field<T>, of: impl FnOnce(T) -> U) -> Field<U> {
@@ -167,23 +232,21 @@ fn changed<T: Copy>(before: Option<T>, field: &Field<T>) -> Option<T> {
 }
 
 /// Applies `change` to a key's own metadata, as an atomic step on this node. Returns what governs the key then.
-async fn set(mut call: Call, key: Key, change: impl Fn(&Meta) -> Meta) -> HandlerResult {
-    let asked = acks::parameter(&mut call)?;
-    call.query.finish(&["acks"])?;
-    let call = &call;
+async fn set(mut call: Call, key: Key, change: impl Fn(&KeyMetadata) -> Update) -> HandlerResult {
     // Without the default of the key: it could not be lowered while it refuses all writes.
-    let acks = Acks::check(call, asked, iter::empty()).await?;
+    let acks = Acks::of_parameter(&mut call).await?;
+    let call = &call;
     let condition = condition::of_request(call)?;
     for _ in 0..ATTEMPTS {
-        let own = metadata(call, key.clone()).await?.own;
-        check_permission(call, &key, own.as_ref(), &change).await?;
+        let before = metadata(call, key.clone()).await?;
+        let (update, own) = (change(&before), before.own);
+        check_permission(call, &key, &update).await?;
         let current = own.as_ref().map(|version| version.uuid);
         if !condition.holds(own.as_ref().map(Version::head).as_ref()) {
             return Err(Problem::Precondition(current));
         }
-        let meta = change(&own.as_ref().map(meta_of).unwrap_or_default());
         let unchanged = current.map_or(Condition::Absent, |uuid| Condition::Is(vec![uuid]));
-        match store(call, RecordId::meta(key.clone()), meta, unchanged).await? {
+        match store(call, RecordId::meta(key.clone()), update, unchanged).await? {
             // Read as the owner: the change may have made the key unreadable for the caller.
             Ok(()) => {
                 let metadata = metadata_for(call, &Caller::local_admin(), key).await?;
@@ -195,18 +258,12 @@ async fn set(mut call: Call, key: Key, change: impl Fn(&Meta) -> Meta) -> Handle
     Err(Problem::Contended)
 }
 
-/// Checks whether the caller may apply `change` to the current metadata of a key.
-async fn check_permission(
-    call: &Call,
-    key: &Key,
-    own: Option<&Version>,
-    change: &impl Fn(&Meta) -> Meta,
-) -> Result<(), Problem> {
+/// Checks whether the caller may make this update.
+async fn check_permission(call: &Call, key: &Key, update: &Update) -> Result<(), Problem> {
     if call.caller.is_unrestricted() {
         return Ok(());
     }
-    let before = own.map(meta_of).unwrap_or_default();
-    let after = change(&before);
+    let Update { before, after, .. } = update;
     let acl = key_access::context(call, key).await?;
     let mut actions = vec![Action::Read];
     if before.owner != after.owner {
@@ -225,16 +282,22 @@ async fn check_permission(
 async fn store(
     call: &Call,
     record: RecordId,
-    meta: Meta,
+    update: Update,
     condition: Condition,
 ) -> Result<Result<(), Rejection>, Problem> {
-    if !meta.is_empty() {
-        let result = kv::put(call, record, Body::Meta(meta), Expiry::Never, condition).await?;
-        return Ok(result.map(drop));
-    }
-    let uuid = value::new_version_id();
-    let delete = Write { record, command: Command::Delete { condition, uuid } };
-    match kv::submit(call, delete).await? {
+    let (uuid, author) = (value::new_version_id(), call.caller.user());
+    let command = if update.after.is_empty() {
+        Command::Delete { condition, uuid }
+    } else {
+        Command::Put {
+            body: Body::Meta(update.after),
+            expiry: Expiry::Never,
+            condition,
+            uuid,
+            author,
+        }
+    };
+    match kv::submit(call, Write { record, command: command.editing(update.edited) }).await? {
         Err(Rejection::Absent(_)) => Ok(Ok(())),
         result => Ok(result.map(drop)),
     }
@@ -255,10 +318,13 @@ async fn metadata_for(call: &Call, caller: &Caller, key: Key) -> Result<KeyMetad
 fn read_metadata(view: &View<'_>, key: &Key) -> Result<KeyMetadata, StoreError> {
     let value = view.current(key)?;
     if !view.may_read_metadata(key)? {
-        return Ok(KeyMetadata { value, own: None, governing: None });
+        return Ok(KeyMetadata { value, own: None, governing: None, above: Meta::default() });
     }
     let own = view.own_metadata(key)?.map(|(version, _)| version);
-    Ok(KeyMetadata { value, own, governing: view.governing_metadata(key)? })
+    let above =
+        key.ancestors().next().map(|parent| view.governing_metadata(&parent)).transpose()?;
+    let above = above.flatten().map(|(_, meta)| meta).unwrap_or_default();
+    Ok(KeyMetadata { value, own, governing: view.governing_metadata(key)?, above })
 }
 
 fn meta_of(version: &Version) -> Meta {

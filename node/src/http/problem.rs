@@ -233,6 +233,7 @@ fn account_info(error: &AccountError) -> ProblemInfo {
         AccountError::Exists { .. } => info(S::CONFLICT, "account-exists", "Name in use"),
         AccountError::Unknown { .. }
         | AccountError::NoToken(_)
+        | AccountError::UnknownToken(_)
         | AccountError::NotMember { .. } => {
             info(S::NOT_FOUND, "account-unknown", "No such account")
         }

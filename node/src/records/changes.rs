@@ -37,7 +37,7 @@ impl Operation {
 pub struct Change<P> {
     pub operation: Operation,
     pub key: Key,
-    /// The record's version since then; of a conflict, the version that lost.
+    /// The record's version since then; of a conflict, that of its own record, which has the id of the loser.
     pub head: Head,
     /// Set for [`Operation::Conflict`].
     pub conflict: Option<Box<Conflict>>,
@@ -228,13 +228,17 @@ impl View<'_> {
         row_key: &[u8],
         position: P,
     ) -> Result<Option<Change<P>>, StoreError> {
-        if !record.key.as_str().starts_with(conflict::PREFIX) {
+        if !conflict::is_record(record) {
             return Ok(None);
         }
         let Some(value) = self.read.get(Column::Data, row_key)? else { return Ok(None) };
-        let Some(conflict) = self.conflict(prefix, row_key, value)? else { return Ok(None) };
-        let (operation, key, head) =
-            (Operation::Conflict, conflict.key.clone(), conflict.lost.head());
+        let head = super::head_of(row_key, &value)?;
+        let conflict = self.conflict(prefix, row_key, value)?;
+        // Changes of accounts have no events, so their conflicts have none either.
+        let Some(conflict) = conflict.filter(|conflict| !conflict.key.is_system()) else {
+            return Ok(None);
+        };
+        let (operation, key) = (Operation::Conflict, conflict.key.clone());
         Ok(Some(Change { operation, key, head, conflict: Some(Box::new(conflict)), position }))
     }
 

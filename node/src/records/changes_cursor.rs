@@ -191,9 +191,8 @@ impl View<'_> {
             scan.next = timestamp.next();
             at.scan = Some(scan.clone());
             let change = self.change(prefix, &record.encode(), at.clone(), None)?;
-            // By the timestamp of the record: a conflict is recorded after the version that lost, by the same node.
-            let is_unseen =
-                |change: &Change<_>| !seen.covers(NodeTag::of(change.head.origin.node), timestamp);
+            let is_seen = |(node, timestamp)| seen.covers(NodeTag::of(node), timestamp);
+            let is_unseen = |change: &Change<_>| !change.head.writes().all(is_seen);
             let change = change.filter(is_unseen);
             items.extend(change.map(|change| change.into_expiry_if_before(at.position.expired)));
         }

@@ -1,7 +1,8 @@
 //! Conflicts below a prefix, from the records that nodes keep of them.
 
+use kvs_core::account::AccountPath;
 use kvs_core::conflict::{self, Conflict};
-use kvs_core::{Body, Key, Kind, Prefix, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Prefix, Right, Version, VersionId};
 
 use super::{Cursor, Page, View, decode, live, within};
 use crate::store::{Column, StoreError, rows};
@@ -24,7 +25,8 @@ impl Cursor for ConflictPosition {
 }
 
 impl View<'_> {
-    /// Conflicts of keys at and below `prefix` that the caller may read, the latest first.
+    /// Conflicts of keys at and below `prefix` that the caller may read, the latest first. Those of accounts are below
+    /// the root.
     pub fn conflicts(
         &self,
         prefix: &Prefix,
@@ -69,20 +71,31 @@ impl View<'_> {
         let Some(conflict) = conflict.filter(|conflict| within(prefix, &conflict.key)) else {
             return Ok(None);
         };
-        if !self.may_read(&conflict.key, Some(&conflict.lost.head()))? {
+        if !self.may_see_conflict(&conflict)? {
             return Ok(None);
         }
         self.note(&version.head());
         Ok(Some(conflict))
     }
 
-    /// The version that lost a conflict of this key.
+    fn may_see_conflict(&self, conflict: &Conflict) -> Result<bool, StoreError> {
+        match (&conflict.field, AccountPath::parse(&conflict.key)) {
+            (None, _) => self.may_read(&conflict.key, Some(&conflict.lost.head())),
+            (Some(_), None) => self.may_read_metadata(&conflict.key),
+            (Some(_), Some(AccountPath::User(_))) => Ok(self.caller.permits(Right::ReadUsers)),
+            (Some(_), Some(_)) => Ok(self.caller.permits(Right::ReadGroups)),
+        }
+    }
+
+    /// The version of this key's value that lost a conflict.
     pub fn lost_version(&self, key: &Key, uuid: VersionId) -> Result<Option<Version>, StoreError> {
         let prefix = Prefix::Under(key.clone());
         let mut after = None;
         loop {
             let page = self.conflicts(&prefix, after.as_ref(), usize::MAX)?;
-            let is_it = |conflict: &Conflict| conflict.key == *key && conflict.lost.uuid == uuid;
+            let is_it = |conflict: &Conflict| {
+                conflict.key == *key && conflict.lost.uuid == uuid && conflict.field.is_none()
+            };
             if let Some(found) = page.items.into_iter().find(is_it) {
                 return Ok(Some(found.lost));
             }

@@ -312,6 +312,7 @@ fn a_value_that_arrives_after_its_expiry_is_told_as_expired() {
         owner: None,
         expires_at: Some(UnixMillis(expires_at)),
         replaced: VersionVector::default(),
+        fields: None,
         body: Body::Value(Value::plain(ContentType::JSON, "1".into())),
     };
     for (key, expires_at) in [("late", 3_000), ("soon", 6_000)] {

@@ -9,7 +9,7 @@ use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
 use kvs_core::members::{self, Member, MemberRecords};
 use kvs_core::reconciliation::{IndexRow, Replica};
 use kvs_core::seen::Interval;
-use kvs_core::wire::{Admission, EncodedVersion};
+use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
 use kvs_core::{
     Body, Command, ContentType, Format, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, Value,
     Version, VersionId,
@@ -338,26 +338,31 @@ impl<C: Commit> NodeHost<C> {
         let damaged = |error| rows::damaged(Column::Data, record, error);
         let (local, _) = codec::decode_row_head(value).map_err(damaged)?;
         let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
-        let older = self.revisions(record, &local, revisions_since)?;
+        let room = MAX_RECORD_BYTES.saturating_sub(current.len());
+        let older = self.revisions(record, &local, revisions_since, room)?;
         let (record, before) = (Bytes::copy_from_slice(record), sent.len());
         let versions = std::iter::once(current.into()).chain(older);
         sent.extend(versions.map(|version| EncodedVersion { record: record.clone(), version }));
         Ok(sent[before..].iter().map(EncodedVersion::size).sum())
     }
 
+    /// The newest revisions that fit into `room` bytes: a record is sent in one message, whatever its history.
     fn revisions(
         &self,
         record: &[u8],
         local: &LocalFields,
         since: UnixMillis,
+        mut room: usize,
     ) -> Result<Vec<Bytes>, StoreError> {
         let recent = local.revisions.iter().filter(|revision| revision.timestamp.millis() >= since);
         let Ok(record) = RecordId::decode(record) else { return Ok(Vec::new()) };
         let mut found = Vec::new();
         for revision in recent {
             let key = rows::revision(&record.key, revision.timestamp, revision.uuid);
-            let value = self.store.get(Column::Revisions, &key)?;
-            found.extend(value.map(|value| Bytes::from(value).slice(1..)));
+            let Some(value) = self.store.get(Column::Revisions, &key)? else { continue };
+            let Some(left) = room.checked_sub(value.len()) else { break };
+            room = left;
+            found.push(Bytes::from(value).slice(1..));
         }
         Ok(found)
     }

@@ -1,5 +1,6 @@
+use kvs_core::fields::{Edited, Field};
 use kvs_core::version_vector::VersionVector;
-use kvs_core::{Body, Command, ContentType, Origin, Value, VersionId};
+use kvs_core::{Body, Command, ContentType, Meta, Mode, Origin, Value, VersionId};
 use uuid::Uuid;
 
 use super::*;
@@ -129,6 +130,26 @@ fn the_lifetime_of_a_value_does_not_change() {
     assert_eq!(fixture.count(Column::ByAbsenceTime), 1);
 }
 #[test]
+fn a_field_that_was_written_in_the_future_loses_against_the_next_write() {
+    let mut fixture = fixture();
+    let record = RecordId::meta(Key::client("a").unwrap());
+    let mut chmod = |bits, at, restamps: bool| {
+        let meta = Meta { mode: Mode::from_bits(bits).ok(), ..Meta::default() };
+        let command = Command::put(Body::Meta(meta), VersionId::new(Uuid::new_v4()));
+        let command = command.editing(Edited::of(vec![Field::Mode]));
+        let write = Write { record: record.clone(), command };
+        fixture.applier.apply(&fixture.store, [write], &[], at, Flush::Synced).unwrap();
+        if restamps {
+            fixture.restamp();
+        }
+        let value = fixture.store.get(Column::Data, &record.encode()).unwrap().unwrap();
+        records::decode(&[], value).unwrap().1
+    };
+    let (repaired, next) = (chmod(0xFFF, AHEAD, true), chmod(0xF00, NOW, false));
+    assert_eq!(kvs_core::merged(&record, &repaired, &next), next);
+}
+
+#[test]
 fn versions_of_other_nodes_are_not_changed() {
     let mut fixture = fixture();
     let origin = Origin { node: NodeId::from_bytes([9; 16]), first_started: NOW };
@@ -141,6 +162,7 @@ fn versions_of_other_nodes_are_not_changed() {
         owner: None,
         expires_at: None,
         replaced: VersionVector::default(),
+        fields: None,
         body: value("1"),
     };
     let write = Write { record: record("a"), command: Command::Merge(version) };

@@ -1,18 +1,20 @@
 //! Applies a group of writes to the store. Everything that changes versions goes through here: the writer thread, tests
 //! and simulations. Time is an argument, and there are no threads.
 
+mod conflicts;
 mod outcome;
 mod purge;
 mod scrub;
 mod staging;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use kvs_core::account::AccountPath;
 use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
-use kvs_core::decide::WriteContext;
+use kvs_core::conflict::Conflict;
+use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
 use kvs_core::seen::Interval;
 use kvs_core::version_vector::VersionVector;
@@ -68,6 +70,8 @@ struct Group<'a> {
     batch: Batch,
     /// Current versions as earlier writes of this group left them. The store does not have them yet.
     overlay: HashMap<Vec<u8>, Option<Current>>,
+    /// Conflicts that have no records yet, by the record that they concern.
+    conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
     outcome: Outcome,
     audit: Option<Appender>,
     /// The author of the write that is being applied.
@@ -212,6 +216,9 @@ impl Applier {
         if !results.is_empty() && results.iter().all(|result| *result == Err(WriteError::Full)) {
             return Err(space.error());
         }
+        // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
+        // timestamp again, and cursors that include the first record would skip the second.
+        let flush = if self.record_conflicts(&mut group)? { Flush::Synced } else { flush };
         self.commit(store, group, flush)
     }
 
@@ -222,6 +229,7 @@ impl Applier {
             space: DiskSpace::UNLIMITED,
             batch,
             overlay: HashMap::new(),
+            conflicts: BTreeMap::new(),
             outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
             audit: self.audit.clone(),
             author: Subject::Node,
@@ -249,9 +257,6 @@ impl Applier {
         if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
             group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
         }
-        // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
-        // timestamp again, and cursors that include the first record would skip the second.
-        let flush = if group.outcome.conflicts.is_empty() { flush } else { Flush::Synced };
         store.write(&group.batch, flush)?;
         self.clock_floor = clock_floor;
         self.accepted = accepted;
@@ -316,10 +321,19 @@ impl Applier {
             origin: self.origin,
             purge_horizon: self.purge_horizon,
             known: &known,
+            format: self.format,
         };
         let absent = head.is_none_or(|head| head.absence(group.now).is_some());
-        let from_peer = matches!(command, Command::Merge(_));
-        let decision = decide(head, command, &context);
+        let mut received = None;
+        if let Command::Merge(version) = &command {
+            received = Some(version.rank());
+            if let Some(current) = &current {
+                self.note_conflicts(group, (&write.record, &key), current, version);
+            }
+        }
+        let from_peer = received.is_some();
+        let last_received = received.max(current.as_ref().and_then(|found| found.last_received));
+        let decision = decide_on(&write.record, current.as_ref(), command, &context);
         if let Decision::Commit { version, .. } | Decision::Lost { version, .. } = &decision
             && !fits(group.space, &write.record, current.as_ref(), version)
         {
@@ -334,9 +348,6 @@ impl Applier {
                 let Version { uuid, timestamp, expires_at, .. } = version;
                 let receipt = Receipt { uuid, timestamp, created: absent, expires_at };
                 let replaced = current.zip(superseded);
-                if from_peer && let Some((lost, reason)) = &replaced {
-                    self.record_conflict(group, &write.record, &key, lost, &version, *reason)?;
-                }
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {
                     self.list_accepted(group, &key, &current, from_peer);
@@ -353,7 +364,7 @@ impl Applier {
             Decision::Known => (Ok(Applied::Known), current),
             Decision::Reject(rejection) => (Err(rejection.into()), current),
         };
-        group.overlay.insert(key, current);
+        group.overlay.insert(key, current.map(|current| Current { last_received, ..current }));
         Ok(result)
     }
 
@@ -369,6 +380,24 @@ impl Applier {
             let (name, format) = local::format_row(raised);
             group.batch.put(Column::Local, &name, &format);
         }
+    }
+}
+
+/// Decodes the current version only if it is merged field by field. If it is damaged, the later version wins as a
+/// whole: replication must go on.
+fn decide_on(
+    record: &RecordId,
+    current: Option<&Current>,
+    command: Command,
+    context: &WriteContext<'_>,
+) -> Decision {
+    let head = current.map(|current| &current.head);
+    let Command::Merge(received) = command else { return decide(head, command, context) };
+    let has_fields =
+        |current: &&Current| current.head.fields.is_some() || received.fields.is_some();
+    match current.filter(has_fields).and_then(Current::version) {
+        Some(current) => merge_fields(record, &current, received),
+        None => decide(head, Command::Merge(received), context),
     }
 }
 

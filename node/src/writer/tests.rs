@@ -58,6 +58,7 @@ fn merge(key: &str, json: Option<&str>) -> Write {
         owner: None,
         expires_at: None,
         replaced: VersionVector::default(),
+        fields: None,
         body: json.map_or(Body::Tombstone, value),
     };
     Write { record: record(key), command: Command::Merge(version) }

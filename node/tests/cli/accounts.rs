@@ -76,6 +76,31 @@ fn users_groups_tokens_and_modes_decide_what_a_caller_can_do() {
 }
 
 #[test]
+fn changes_of_accounts_take_acks_and_revoking_an_unknown_token_warns() {
+    let node = SecuredNode::new();
+    let (root, id) = (node.root(), "0190b6f2-4c1e-4c7e-9d0a-0a8a3c1f2b11");
+    for command in [
+        "user create ann",
+        "user disable ann",
+        "group create staff",
+        "group add staff ann",
+        "token create",
+        "token rotate-key",
+        "group delete staff",
+        "user delete ann",
+    ] {
+        let with_acks =
+            |acks| node.kvs(&root, []).args(command.split(' ')).args(["--acks", acks]).assert();
+        with_acks("2").failure();
+        with_acks("all").success();
+    }
+    let revoked = node.kvs(&root, ["token", "revoke", id, "--acks", "1"]).assert().success();
+    let warning = String::from_utf8_lossy(&revoked.get_output().stderr);
+    assert!(warning.contains("had no record of such a token"), "{warning}");
+    one_line(&node.kvs(&root, ["token", "revoke", id]).assert().code(1), ["been revoked"]);
+}
+
+#[test]
 fn commands_accept_names_of_external_issuers() {
     let node = SecuredNode::new();
     let root = node.root();

@@ -316,5 +316,5 @@ fn a_new_cluster_uses_the_newest_format() {
     let url = machine.start("node1");
     let upgrade = machine.kvs(["cluster", "upgrade", "--server", &url]).assert().success();
     let output = stdout(&upgrade);
-    assert!(output.contains("has the newest format of this release: 3"), "{output}");
+    assert!(output.contains("has the newest format of this release: 4"), "{output}");
 }

@@ -11,7 +11,7 @@ use crate::process::{Process, json};
 use crate::site::{Home, PORT, Site};
 use crate::wait;
 
-const AUTH: &str = "auth_enabled: true\n";
+pub(crate) const AUTH: &str = "auth_enabled: true\n";
 
 /// Three nodes with authentication.
 struct SecuredCluster {
@@ -57,7 +57,7 @@ impl SecuredCluster {
 }
 
 /// The token that one of the nodes creates at the first start.
-async fn root_token(homes: &[Home]) -> String {
+pub(crate) async fn root_token(homes: &[Home]) -> String {
     let read = |home: &Home| fs::read_to_string(home.data().join("root-token")).ok();
     let found = async || homes.iter().find_map(read);
     wait::until("root has a token", found).await.0.trim().to_owned()

@@ -208,12 +208,14 @@ async fn a_bootstrap_continues_where_it_was_after_a_kill() {
     all_converged(&[&source, &node]).await;
 }
 
+const NEWEST: u8 = kvs_core::Format::NEWEST.number();
+
 /// The home of a node with the previous release: it supports only the first format of versions.
 fn previous_release(home: &Home) -> Home {
     home.clone().with_argument("--newest-format=1".to_owned())
 }
 
-/// Requests the next format for the whole cluster. Returns the format, or why it was refused.
+/// Requests the newest format for the whole cluster. Returns the format, or why it was refused.
 async fn upgrade_format(node: &Process) -> Result<u8, String> {
     match node.client().upgrade().await {
         Ok(status) => Ok(status.format),
@@ -223,7 +225,7 @@ async fn upgrade_format(node: &Process) -> Result<u8, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_upgrade_ends_with_the_next_format() {
+async fn a_rolling_upgrade_ends_with_the_newest_format() {
     let site = Site::new();
     let homes = site.cluster::<3>("");
     let [mut first, mut second, third] =
@@ -261,9 +263,9 @@ async fn a_rolling_upgrade_ends_with_the_next_format() {
     assert!(refused.contains("node3"), "{refused}");
     let third = homes[2].start();
     all_connected(&[&first, &second, &third]).await;
-    assert_eq!(upgrade_format(&first).await, Ok(2));
+    assert_eq!(upgrade_format(&first).await, Ok(NEWEST));
     for node in [&first, &second, &third] {
-        node.wait_for_status("the second format", |status| status.format == 2).await;
+        node.wait_for_status("the newest format", |status| status.format == NEWEST).await;
         node.put("d", "1").await;
     }
     all_converged(&[&first, &second, &third]).await;
@@ -271,7 +273,7 @@ async fn a_rolling_upgrade_ends_with_the_next_format() {
     third.stop().await;
     let mut downgraded = previous_release(&homes[2]).start();
     assert!(!downgraded.wait_for_exit().await.success());
-    assert!(downgraded.log().contains("format 2"), "{}", downgraded.log());
+    assert!(downgraded.log().contains(&format!("format {NEWEST}")), "{}", downgraded.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -281,13 +283,13 @@ async fn a_new_node_uses_the_format_of_the_cluster() {
     let first = previous_release(&old).start();
     let second = new.start();
     all_connected(&[&first, &second]).await;
-    let is_first = |status: &ClusterStatus| (status.format, status.newest_format) == (1, 3);
-    second.wait_for_status("the first of three formats", is_first).await;
+    let is_first = |status: &ClusterStatus| (status.format, status.newest_format) == (1, NEWEST);
+    second.wait_for_status("the first format", is_first).await;
     first.stop().await;
     let first = old.start();
     all_connected(&[&first, &second]).await;
-    assert_eq!(upgrade_format(&second).await, Ok(2));
-    first.wait_for_status("the second format", |status| status.format == 2).await;
+    assert_eq!(upgrade_format(&second).await, Ok(NEWEST));
+    first.wait_for_status("the newest format", |status| status.format == NEWEST).await;
 
     let refused = previous_release(&late).start();
     refused.logs(["reads formats up to 1"]).await;

@@ -59,6 +59,32 @@ async fn a_patch_changes_given_fields_and_a_put_replaces_all() {
 }
 
 #[tokio::test]
+async fn the_first_patch_of_a_key_changes_none_of_the_other_fields_that_it_inherited() {
+    let node = TestNode::start();
+    let all = json!({"owner": OWNER, "group": GROUP, "mode": 0xF00, "ttl": "1h", "acks": 1});
+    patch(&node, "a", all).await.expect(200);
+    let fields = |of: Response| {
+        let of = of.expect(200).json();
+        json!([
+            of["governed_by"],
+            of["owner"],
+            of["group"],
+            of["mode"]["bits"],
+            of["ttl"],
+            of["acks"]
+        ])
+    };
+    let ttl = patch(&node, "a/ttl", json!({"ttl": "2h"})).await;
+    assert_eq!(fields(ttl), json!(["a/ttl", OWNER, GROUP, 0xF00, "2h", "1"]));
+    let mode = patch(&node, "a/mode", json!({"mode": 0xF10})).await;
+    assert_eq!(fields(mode), json!(["a/mode", null, null, 0xF10, "1h", "1"]));
+    let nothing = patch(&node, "a/nothing", json!({"group": null})).await;
+    assert_eq!(fields(nothing), json!(["a", OWNER, GROUP, 0xF00, "1h", "1"]));
+    let put = node.put("/kv/a/put/_metadata", json!({"ttl": "2h"}).to_string()).await;
+    assert_eq!(fields(put), json!(["a/put", null, null, 0xF31, "2h", null]));
+}
+
+#[tokio::test]
 async fn metadata_without_fields_is_deleted() {
     let node = TestNode::start();
     patch(&node, "a", json!({"ttl": "1h"})).await.expect(200);

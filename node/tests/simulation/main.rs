@@ -17,6 +17,7 @@ mod disk;
 #[path = "../cluster/evidence.rs"]
 mod evidence;
 mod faults;
+mod fields;
 mod ledger;
 mod network;
 mod node;

@@ -143,6 +143,7 @@ fn versions(world: &mut World, count: usize, same_age: bool) -> Vec<Version> {
             created_at: UnixMillis(1),
             expires_at: None,
             replaced: VersionVector::default(),
+            fields: None,
             body: Body::Value(Value::plain(ContentType::JSON, at.to_string().into())),
         }
     };

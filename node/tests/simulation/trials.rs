@@ -148,7 +148,7 @@ fn a_cluster_is_upgraded_during_faults() {
         // No clocks that are an hour ahead: an isolated node would not find out.
         world.wrong_clock_until = Duration::MAX;
         for at in 0..3 {
-            world.machines[at].newest_format = Format::ALL[world.rng.random_range(0..2)];
+            world.machines[at].newest_format = Format::ALL[world.rng.random_range(0..3)];
             world.start_within(at, Duration::from_secs(3));
         }
         for _ in 0..10 {

@@ -115,11 +115,6 @@ impl Directory {
         self.user(self.names.get(&id)?, now)
     }
 
-    /// Deleted users whose records a concurrent edit brought back: delete them again.
-    pub fn resurrected_users(&self, now: UnixMillis) -> impl Iterator<Item = &User> {
-        self.users.values().filter(move |user| self.is_revoked(&Revoked::User(user.id), now))
-    }
-
     /// Every user who is not deleted, by name.
     pub fn users(&self, now: UnixMillis) -> impl Iterator<Item = &User> {
         self.users.keys().filter_map(move |name| self.user(name, now))
@@ -141,9 +136,10 @@ impl Directory {
         self.members.iter().filter(move |member| member.1 == group).map(|member| member.0)
     }
 
-    /// A token that has not expired; it may be revoked.
+    /// A token that has not expired and is not revoked. Its record can arrive after its revocation.
     pub fn token(&self, token: TokenId, now: UnixMillis) -> Option<&Token> {
-        self.tokens.get(&token).filter(|token| now < token.expires_at.millis())
+        let found = self.tokens.get(&token).filter(|token| now < token.expires_at.millis());
+        found.filter(|_| !self.is_revoked(&Revoked::Token(token), now))
     }
 
     /// Every signing key that is not revoked, oldest first.
@@ -164,8 +160,9 @@ impl Directory {
         self.users.is_empty() && !self.revoked.keys().any(deleted)
     }
 
-    pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        self.tokens.values()
+    /// Every token that [`Self::token`] finds.
+    pub fn tokens(&self, now: UnixMillis) -> impl Iterator<Item = &Token> {
+        self.tokens.keys().filter_map(move |id| self.token(*id, now))
     }
 
     /// The signing key, unless it is revoked.

@@ -115,6 +115,11 @@ impl Revocation {
         Self { what: Revoked::Token(token), until: exp.millis().after(drift) }
     }
 
+    /// Revokes a token whose end is unknown, for ever: the node that issued it may allow any lifetime.
+    pub const fn unknown_token(token: TokenId) -> Self {
+        Self { what: Revoked::Token(token), until: Self::NEVER }
+    }
+
     /// Revokes a user for ever. Ids are not used again, and a node that was away for longer than
     /// any token lives may still bring the record back.
     pub const fn user(user: UserId) -> Self {

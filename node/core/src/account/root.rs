@@ -73,6 +73,7 @@ fn version(
         owner: None,
         expires_at: None,
         replaced: VersionVector::default(),
+        fields: None,
         body: Body::Value(Value::plain(ContentType::JSON, body.into())),
     };
     Ok((RecordId::value(key), version))

@@ -254,7 +254,7 @@ fn root_has_every_right_until_deleted_and_no_new_node_restores_it() {
         directory.rights(&kid("k1"), &root, UnixMillis(Timestamp::MAX_MILLIS)),
         Err(TokenError::User)
     );
-    assert_eq!(directory.resurrected_users(NOW).count(), 1);
+    assert_eq!(directory.users(NOW).count(), 0);
 }
 
 #[test]

@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
+use crate::fields::{Edit, Field, FieldWrites};
 
 fn uuid() -> impl Strategy<Value = Uuid> {
     any::<u128>().prop_map(Uuid::from_u128)
@@ -88,6 +89,7 @@ prop_compose! {
             owner: owner.map(UserId::new),
             expires_at: expires.map(UnixMillis),
             replaced: vector(replaced),
+            fields: None,
             body,
         }
     }
@@ -97,6 +99,22 @@ prop_compose! {
     fn local()(sequence in any::<u64>(), revisions in prop::collection::vec((any::<u64>(), uuid()), 0..5)) -> LocalFields {
         let revision = |(timestamp, id)| RevisionId { timestamp: Timestamp::from_bits(timestamp), uuid: VersionId::new(id) };
         LocalFields { sequence, revisions: revisions.into_iter().map(revision).collect() }
+    }
+}
+
+prop_compose! {
+    fn version_with_fields()(
+        version in version(),
+        latest in version(),
+        whole in option::of(version()),
+        edits in prop::collection::vec((1u8..=9, version(), any::<u64>(), meta()), 0..4),
+    ) -> Version {
+        let edit = |(field, write, ranks_at, above): (u8, Version, u64, Meta)| {
+            let edit = Edit { write: write.head(), ranks_at: Timestamp::from_bits(ranks_at), above };
+            (Field::from_byte(field).unwrap(), edit)
+        };
+        let (whole, edits) = (whole.as_ref().map(Version::head), edits.into_iter().map(edit).collect());
+        Version { fields: Some(Arc::new(FieldWrites { latest: latest.head(), whole, edits })), ..version }
     }
 }
 
@@ -110,6 +128,33 @@ proptest! {
         let bytes = encode(&version, format);
         prop_assert_eq!(format_of(&bytes), Some(format));
         prop_assert_eq!(decode(&bytes.into()), Ok(kept(version, format)));
+    }
+
+    #[test]
+    fn writes_of_fields_are_kept_whatever_format_is_asked_for(
+        local in local(),
+        version in version_with_fields(),
+        format in format(),
+    ) {
+        let value = Bytes::from(encode_row_value(&local, &version, format));
+        prop_assert_eq!(format_of(&value), Some(Format::Four));
+        prop_assert_eq!(decode_row_head(&value), Ok((local, version.head())));
+        prop_assert_eq!(version_in_row_value(&value), Some(encode(&version, format)));
+        prop_assert_eq!(decode(&encode(&version, format).into()), Ok(version));
+    }
+
+    /// Heads are decoded without the checksum.
+    #[test]
+    fn no_change_of_the_writes_of_fields_makes_decoding_panic(
+        version in version_with_fields(),
+        at: prop::sample::Index,
+        byte: u8,
+        end: prop::sample::Index,
+    ) {
+        let mut bytes = encode_row_value(&LocalFields::default(), &version, Format::Four);
+        *at.get_mut(&mut bytes) = byte;
+        let _ = decode_row_head(&bytes);
+        prop_assert!(decode_row_head(&bytes[..end.index(60)]).is_err());
     }
 
     #[test]
@@ -165,8 +210,8 @@ proptest! {
 
 #[test]
 fn an_unknown_format_is_named() {
-    let error = decode(&Bytes::from_static(&[4, 0])).unwrap_err();
-    assert_eq!(error.to_string(), "format 4 is unknown; this build reads formats 1 to 3");
+    let error = decode(&Bytes::from_static(&[5, 0])).unwrap_err();
+    assert_eq!(error.to_string(), "format 5 is unknown; this build reads formats 1 to 4");
 }
 
 /// Data of existing nodes must remain readable.
@@ -180,6 +225,7 @@ fn the_bytes_of_all_formats_are_stable() {
         owner: Some(UserId::from_bytes([0xcc; 16])),
         expires_at: Some(UnixMillis(8)),
         replaced: VersionVector::default(),
+        fields: None,
         body: Body::Value(Value::plain(
             ContentType::parse("a/b").unwrap(),
             Bytes::from_static(b"hi"),

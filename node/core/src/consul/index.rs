@@ -129,6 +129,7 @@ mod tests {
             owner: None,
             expires_at: None,
             replaced: VersionVector::new(),
+            fields: None,
             body: BodyKind::Value,
         }
     }

@@ -21,6 +21,7 @@ fn context(now: u64) -> WriteContext<'static> {
         origin,
         purge_horizon: Timestamp::MIN,
         known: &NOTHING,
+        format: Format::NEWEST,
     }
 }
 

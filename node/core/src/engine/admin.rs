@@ -255,7 +255,7 @@ impl Engine {
         });
     }
 
-    /// Makes the cluster write in the next format, if every member reads it. If there is no next
+    /// Makes the cluster write in the newest format that every member reads. If there is no later
     /// format, writes the present one again for members that are behind: they may come from a
     /// cluster that was founded apart.
     pub(super) fn upgrade_format<H: Host>(
@@ -264,7 +264,11 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         let present = host.format();
-        let next = present.next().filter(|next| *next <= self.config.newest_format);
+        let is_later = |format: &Format| present < *format && *format <= self.config.newest_format;
+        let later = Format::ALL.into_iter().filter(is_later);
+        let newest = later.clone().rfind(|format| self.check_upgrade(*format, now).is_ok());
+        // If members read none of them, the refusal is about the next one.
+        let next = newest.or_else(|| later.min());
         let wanted = next.or_else(|| self.is_ahead_of_a_member(present).then_some(present));
         let upgraded = match wanted {
             None => Ok(present),

@@ -123,7 +123,7 @@ pub enum Input {
     JoinOnly(bool),
     /// Remove a member that does not come back. Answered by [`Effect::ForgetResult`].
     Forget(NodeId),
-    /// Make all members write in the next format. Answered by [`Effect::UpgradeResult`].
+    /// Make all members write in the newest format that all of them read. Answered by [`Effect::UpgradeResult`].
     UpgradeFormat,
     /// Leave the cluster for good. The driver refuses writes of clients from here on;
     /// [`Effect::Left`] follows once other members have everything that this node had.

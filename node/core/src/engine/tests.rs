@@ -552,6 +552,20 @@ fn the_cluster_writes_in_the_next_format_once_every_member_reads_it() {
 }
 
 #[test]
+fn one_upgrade_raises_the_format_to_the_newest_that_every_member_reads() {
+    for newest in [Format::Two, Format::Three, Format::Four] {
+        let (mut engine, mut host) = founder();
+        engine.config.newest_format = Format::Four;
+        let hello = *hello(2, Phase::Uninitialized, at(1).wall);
+        let request =
+            PeerRequest::Join(Box::new(Hello { newest_format: newest.number(), ..hello }));
+        engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
+        engine.step(Input::UpgradeFormat, at(3), 0, &mut host);
+        assert_eq!(host.raised, Some(newest));
+    }
+}
+
+#[test]
 fn a_serving_node_restores_its_missing_record() {
     let (mut engine, mut host) = founder();
     host.members = MemberRecords::default();

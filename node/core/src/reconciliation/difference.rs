@@ -6,6 +6,8 @@ use super::batch::ListedRange;
 use super::message::{Extra, RangeDiff};
 use crate::clock::Timestamp;
 use crate::digest::TreePosition;
+use crate::fields::Field;
+use crate::key::RecordId;
 
 /// One position at which the nodes differ.
 #[derive(Debug, Default)]
@@ -39,24 +41,31 @@ impl Difference {
     /// its own is fetched. What the other node lacks is left alone: only that
     /// node knows which logs it receives, and it fetches likewise.
     pub(super) fn transfer(self, settled_up_to: Timestamp, streamed: bool) -> Transfer {
-        // Two records at one position cannot be told apart here: all are sent.
-        let crowded = self.mine.len() > 1 || self.theirs.len() > 1;
+        // Two records at one position cannot be told apart here. Of a record with fields, the earlier version may have
+        // the last write of a field, and a version in flight may have writes that are not.
+        let sends_all = self.mine.len() > 1
+            || self.theirs.len() > 1
+            || self.mine.iter().any(|(record, _)| has_fields(record));
         let mine = self.mine.iter().map(|(_, timestamp)| *timestamp).max();
         let theirs = self.theirs.iter().copied().max();
         let settled = |timestamp: Option<Timestamp>| {
             timestamp.is_some_and(|timestamp| timestamp <= settled_up_to)
         };
-        if !crowded && !settled(mine) && !settled(theirs) {
+        if !sends_all && !settled(mine) && !settled(theirs) {
             return match (theirs >= mine, streamed) {
                 (false, _) => Transfer::InFlightFromHere,
                 (true, true) => Transfer::InFlightToHere,
                 (true, false) => Transfer::FetchInFlight,
             };
         }
-        let push = if crowded || mine >= theirs { self.mine } else { Vec::new() };
-        let fetch = theirs.is_some() && (crowded || theirs >= mine);
+        let push = if sends_all || mine >= theirs { self.mine } else { Vec::new() };
+        let fetch = theirs.is_some() && (sends_all || theirs >= mine);
         Transfer::Exchange { push: push.into_iter().map(|(record, _)| record).collect(), fetch }
     }
+}
+
+fn has_fields(record: &[u8]) -> bool {
+    RecordId::decode(record).is_ok_and(|record| !Field::of(&record).is_empty())
 }
 
 /// The positions at which the nodes differ, as far as the other node has searched.
@@ -125,6 +134,17 @@ mod tests {
         assert_eq!(transfer(&[11], &[11]), Transfer::FetchInFlight);
         assert_eq!(transfer(&[11], &[]), Transfer::InFlightFromHere);
         assert_eq!(transfer(&[10], &[11]), exchange(0, true));
+    }
+
+    #[test]
+    fn both_versions_of_a_record_with_fields_are_sent_also_in_flight() {
+        let record = RecordId::meta(crate::key::Key::client("a").unwrap()).encode();
+        for (mine, theirs) in [(5, 6), (6, 5), (11, 12), (12, 11)] {
+            let mine = vec![(record.clone(), Timestamp::from_bits(mine))];
+            let difference = Difference { mine, theirs: vec![Timestamp::from_bits(theirs)] };
+            let both = Transfer::Exchange { push: vec![record.clone()], fetch: true };
+            assert_eq!(difference.transfer(Timestamp::from_bits(10), true), both);
+        }
     }
 
     #[test]

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{Frame, HorizonId, LogPosition, PeerRequest, PeerResponse, PeerRoute, RunId};
-use crate::codec;
 use crate::key::{KeyError, RecordId};
 use crate::reconciliation::{DigestRequest, FetchList};
 use crate::version::Version;
 use crate::watermarks::Watermarks;
+use crate::{codec, conflict};
 
 /// The bytes are not a message of this kind.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -158,8 +158,11 @@ pub(super) fn decode<T: DeserializeOwned>(
     }
 }
 
-/// The most bytes of an unpacked batch: the largest value that can be configured, with some margin.
-pub const MAX_BATCH_BYTES: usize = 80 << 20;
+/// The most bytes that are sent of one record: the largest value that can be configured (64 MiB), with some margin.
+/// With the other records of a message, that is within the limits of all releases (72 MiB).
+pub const MAX_RECORD_BYTES: usize = 65 << 20;
+/// The most bytes of a batch that is accepted. Releases before format 4 send the conflict of a value in base64.
+pub const MAX_BATCH_BYTES: usize = 90 << 20;
 
 /// Smaller batches are not compressed: they hardly ever shrink.
 const COMPRESS_FROM: usize = 512;
@@ -187,7 +190,11 @@ impl VersionBatch {
         if versions.is_empty() {
             return Self::default();
         }
-        let plain = encode(&versions);
+        let plain = if versions.iter().any(EncodedVersion::is_too_large) {
+            encode(&versions.iter().map(EncodedVersion::compacted).collect::<Vec<_>>())
+        } else {
+            encode(&versions)
+        };
         if plain.len() >= COMPRESS_FROM
             && let Ok(unpacked) = u32::try_from(plain.len())
             && let Ok(packed) = zstd::bulk::compress(&plain, LEVEL)
@@ -251,6 +258,19 @@ impl EncodedVersion {
     /// Approximate bytes in a batch.
     pub fn size(&self) -> usize {
         self.record.len() + self.version.len() + 8
+    }
+
+    fn is_too_large(&self) -> bool {
+        self.size() > MAX_RECORD_BYTES
+    }
+
+    /// Only records of conflicts can be too large: no client can write such a value.
+    fn compacted(&self) -> Self {
+        let version = self.is_too_large().then(|| conflict::compacted(&self.version)).flatten();
+        Self {
+            record: self.record.clone(),
+            version: version.unwrap_or_else(|| self.version.clone()),
+        }
     }
 }
 

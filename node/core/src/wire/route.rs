@@ -22,8 +22,8 @@ const PREFIX: &str = "/peer/v1/";
 const SMALL: usize = 64 << 10;
 /// For lists of members or digests.
 const MEDIUM: usize = 4 << 20;
-/// For versions: the largest value that can be configured (64 MiB), with some margin.
-const LARGE: usize = 72 << 20;
+/// For versions.
+const LARGE: usize = super::MAX_BATCH_BYTES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Callers {

@@ -8,6 +8,7 @@ use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::accounts::{AccountError, GroupChange};
+use crate::http::acks::{self, Acks};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::response::{json, json_with_status, no_content};
 use crate::http::{Call, HandlerResult, json_body};
@@ -27,16 +28,17 @@ pub(in crate::http) fn describe_list(operation: OperationBuilder) -> OperationBu
 }
 
 /// `POST /api/groups`.
-pub(in crate::http) async fn create(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &[], "application/json")?;
     let NewAccount { name, scopes } = json_body::read(&call)?;
     let group = admin(&call).create_group(new_name(&name)?, parse_scopes(&scopes)?).await?;
-    json_with_status(StatusCode::CREATED, &view(&group))
+    let response = json_with_status(StatusCode::CREATED, &view(&group))?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Creates a group"))
         .takes_json::<NewAccount>()
         .answers::<GroupView>(201, "The created group.")
@@ -57,16 +59,18 @@ pub(in crate::http) fn describe_read(operation: OperationBuilder) -> OperationBu
 }
 
 /// `PATCH /api/groups/{name}`.
-pub(in crate::http) async fn update(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn update(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
     let GroupPatch { scopes } = json_body::read(&call)?;
     let change = GroupChange { scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()? };
-    json(&view(&admin(&call).update_group(&existing_name("group", &name)?, change).await?))
+    let group = admin(&call).update_group(&existing_name("group", &name)?, change).await?;
+    let response = json(&view(&group))?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Changes a group"))
         .takes_json::<GroupPatch>()
         .answers::<GroupView>(200, "The changed group.")
@@ -74,15 +78,17 @@ pub(in crate::http) fn describe_update(operation: OperationBuilder) -> Operation
 }
 
 /// `DELETE /api/groups/{name}`.
-pub(in crate::http) async fn delete(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn delete(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     admin(&call).delete_group(&existing_name("group", &name)?).await?;
-    Ok(no_content())
+    Ok(acks.wait(&call, no_content()).await)
 }
 
 pub(in crate::http) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
     let deleted = "The group and its memberships were deleted.";
-    operation.summary(Some("Deletes a group")).answers_with(204, response_with(deleted, &[]))
+    acks::describe_without_default(operation)
+        .summary(Some("Deletes a group"))
+        .answers_with(204, response_with(deleted, &[]))
 }
 
 fn view(group: &Group) -> GroupView {
@@ -119,11 +125,11 @@ pub(in crate::http) fn describe_list_members(operation: OperationBuilder) -> Ope
 
 /// `PUT /api/groups/{name}/members/{user}`.
 pub(in crate::http) async fn add_member(call: Call, group: String, user: String) -> HandlerResult {
-    set_member(&call, &group, &user, true).await
+    set_member(call, &group, &user, true).await
 }
 
 pub(in crate::http) fn describe_add_member(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Adds a user to a group"))
         .answers_with(204, response_with("The user is a member of the group.", &[]))
 }
@@ -134,18 +140,18 @@ pub(in crate::http) async fn remove_member(
     group: String,
     user: String,
 ) -> HandlerResult {
-    set_member(&call, &group, &user, false).await
+    set_member(call, &group, &user, false).await
 }
 
 pub(in crate::http) fn describe_remove_member(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Removes a user from a group"))
         .answers_with(204, response_with("The user is not a member of the group.", &[]))
 }
 
-async fn set_member(call: &Call, group: &str, user: &str, is_member: bool) -> HandlerResult {
-    call.query.finish(&[])?;
+async fn set_member(mut call: Call, group: &str, user: &str, is_member: bool) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     let (group, user) = (existing_name("group", group)?, existing_name("user", user)?);
-    admin(call).set_member(&group, &user, is_member).await?;
-    Ok(no_content())
+    admin(&call).set_member(&group, &user, is_member).await?;
+    Ok(acks.wait(&call, no_content()).await)
 }

@@ -11,6 +11,7 @@ use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
 use crate::accounts::{AccountError, NewToken};
+use crate::http::acks::{self, Acks};
 use crate::http::kv::ttl;
 use crate::http::openapi::describe::{Describe as _, response_with, text};
 use crate::http::response::{json, json_with_status, no_content};
@@ -24,8 +25,7 @@ pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let now = call.node.now();
     let directory = call.node.authenticator().directory();
     let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
-    let valid = directory.tokens().filter(|token| now < token.expires_at.millis());
-    let selected = valid.filter(|token| user.is_none_or(|user| token.user == user));
+    let selected = directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user));
     json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
 }
 
@@ -38,8 +38,8 @@ pub(in crate::http) fn describe_list(operation: OperationBuilder) -> OperationBu
 }
 
 /// `POST /api/tokens`.
-pub(in crate::http) async fn create(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &[], "application/json")?;
     let NewTokenBody { user, scopes, ttl } = json_body::read(&call)?;
     let ttl = ttl.map(|text| ttl::parse(&text)).transpose();
@@ -49,13 +49,14 @@ pub(in crate::http) async fn create(call: Call) -> HandlerResult {
         ttl: ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?,
     };
     let created = admin(&call).create_token(new).await?;
-    let directory = call.node.authenticator().directory();
-    let about = view(&directory, &created.record, call.node.now());
-    json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })
+    let about = view(&call.node.authenticator().directory(), &created.record, call.node.now());
+    let response =
+        json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Creates a token"))
         .takes_json::<NewTokenBody>()
         .answers::<CreatedToken>(201, "The created token. It cannot be read again.")
@@ -78,16 +79,19 @@ pub(in crate::http) fn describe_read(operation: OperationBuilder) -> OperationBu
 }
 
 /// `DELETE /api/tokens/{token}`.
-pub(in crate::http) async fn revoke(call: Call, id: String) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn revoke(mut call: Call, id: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     admin(&call).revoke_token(parse_id(&id)?).await?;
-    Ok(no_content())
+    Ok(acks.wait(&call, no_content()).await)
 }
 
 pub(in crate::http) fn describe_revoke(operation: OperationBuilder) -> OperationBuilder {
     let revoked = "The token was revoked. This node refuses it at once, other nodes as soon as \
-                   they receive the revocation.";
-    operation.summary(Some("Revokes a token")).answers_with(204, response_with(revoked, &[]))
+                   they receive the revocation. For a caller with all scopes, the node need not \
+                   know the token.";
+    acks::describe_without_default(operation)
+        .summary(Some("Revokes a token"))
+        .answers_with(204, response_with(revoked, &[]))
 }
 
 fn parse_id(text: &str) -> Result<TokenId, Problem> {
@@ -131,20 +135,22 @@ pub(in crate::http) fn describe_list_keys(operation: OperationBuilder) -> Operat
 }
 
 /// `POST /api/keys`.
-pub(in crate::http) async fn rotate_keys(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn rotate_keys(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &[], "application/json")?;
     let RotateKeys { revoke_old } = json_body::read(&call)?;
     let (kid, revoked) = admin(&call).rotate_key(revoke_old).await?;
     tracing::warn!(%kid, revoked = revoked.len(), "signing key created; it signs tokens once all members have it");
     let revoked = revoked.iter().map(ToString::to_string).collect();
-    json_with_status(StatusCode::CREATED, &RotatedKeys { kid: kid.to_string(), revoked })
+    let response =
+        json_with_status(StatusCode::CREATED, &RotatedKeys { kid: kid.to_string(), revoked })?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_rotate_keys(operation: OperationBuilder) -> OperationBuilder {
     let rotated = "The created key, which signs tokens once every member has it. Existing tokens \
                    remain valid unless `revoke_old` is set.";
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Creates a new key to sign tokens"))
         .takes_json::<RotateKeys>()
         .answers::<RotatedKeys>(201, rotated)

@@ -8,6 +8,7 @@ use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::accounts::{AccountError, UserChange};
+use crate::http::acks::{self, Acks};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::response::{json, json_with_status, no_content};
 use crate::http::{Call, HandlerResult, json_body};
@@ -28,16 +29,20 @@ pub(in crate::http) fn describe_list(operation: OperationBuilder) -> OperationBu
 }
 
 /// `POST /api/users`.
-pub(in crate::http) async fn create(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &[], "application/json")?;
     let NewAccount { name, scopes } = json_body::read(&call)?;
     let user = admin(&call).create_user(new_name(&name)?, parse_scopes(&scopes)?).await?;
-    json_with_status(StatusCode::CREATED, &view(&call.node.authenticator().directory(), &user))
+    let response = json_with_status(
+        StatusCode::CREATED,
+        &view(&call.node.authenticator().directory(), &user),
+    )?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Creates a user"))
         .takes_json::<NewAccount>()
         .answers::<UserView>(201, "The created user.")
@@ -59,18 +64,19 @@ pub(in crate::http) fn describe_read(operation: OperationBuilder) -> OperationBu
 }
 
 /// `PATCH /api/users/{name}`.
-pub(in crate::http) async fn update(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn update(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
     let UserPatch { scopes, disabled } = json_body::read(&call)?;
     let scopes = scopes.map(|texts| parse_scopes(&texts)).transpose()?;
     let change = UserChange { scopes, disabled };
     let user = admin(&call).update_user(&existing_name("user", &name)?, change).await?;
-    json(&view(&call.node.authenticator().directory(), &user))
+    let response = json(&view(&call.node.authenticator().directory(), &user))?;
+    Ok(acks.wait(&call, response).await)
 }
 
 pub(in crate::http) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Changes a user"))
         .takes_json::<UserPatch>()
         .answers::<UserView>(200, "The changed user.")
@@ -78,16 +84,16 @@ pub(in crate::http) fn describe_update(operation: OperationBuilder) -> Operation
 }
 
 /// `DELETE /api/users/{name}`.
-pub(in crate::http) async fn delete(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+pub(in crate::http) async fn delete(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
     admin(&call).delete_user(&existing_name("user", &name)?).await?;
-    Ok(no_content())
+    Ok(acks.wait(&call, no_content()).await)
 }
 
 pub(in crate::http) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
     let deleted = "The user was deleted and their tokens revoked. A new user with the same name \
                    does not get their keys.";
-    operation
+    acks::describe_without_default(operation)
         .summary(Some("Deletes a user permanently"))
         .answers_with(204, response_with(deleted, &[]))
 }

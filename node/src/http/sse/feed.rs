@@ -1,12 +1,14 @@
 //! The chunks of a stream of changes.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use kvs_core::{Prefix, Right, UnixMillis};
+use kvs_core::fields::Field;
+use kvs_core::{Prefix, Right, UnixMillis, VersionId};
 use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
@@ -30,6 +32,12 @@ const READ_INTERVAL_PER_STREAM: Duration = Duration::from_micros(100);
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Changes that are read at a time.
 const BATCH_SIZE: usize = 256;
+/// How many conflicts a stream remembers. Beyond that, it may send one again.
+const REMEMBERED_CONFLICTS: usize = 1_024;
+
+/// The conflicts that a stream has sent, by the write and the field that lost. Several nodes can record the same
+/// conflict, and each of their records is a change.
+type SentConflicts = BTreeSet<(VersionId, Option<Field>)>;
 
 /// The stream of one client.
 pub(super) struct Feed {
@@ -38,6 +46,7 @@ pub(super) struct Feed {
     prefix: Prefix,
     position: ChangesCursor,
     first_event: Option<String>,
+    sent_conflicts: SentConflicts,
     committed: watch::Receiver<u64>,
     /// Changes of accounts, which may change what the caller can read.
     accounts: watch::Receiver<u64>,
@@ -109,6 +118,7 @@ impl Feed {
             prefix,
             position,
             first_event: Some(first_event),
+            sent_conflicts: SentConflicts::new(),
             live: false,
             expiry: None,
             heartbeat: now + HEARTBEAT_INTERVAL,
@@ -195,12 +205,16 @@ impl Feed {
         let backlog = self.node.settings().limits.stream_backlog.as_len();
         // Before the read, which then has all of it.
         let seen = self.node.seen();
-        self.node
-            .view(&self.caller, move |view| {
-                let chunk = read_chunk(view, &prefix, position, live, backlog)?;
-                Ok(chunk.with_seen(seen))
-            })
-            .await
+        let mut sent = std::mem::take(&mut self.sent_conflicts);
+        let read = self.node.view(&self.caller, move |view| {
+            let chunk = read_chunk(view, &prefix, position, live, backlog, &mut sent)?;
+            Ok((chunk.with_seen(seen), sent))
+        });
+        let (chunk, sent) = read.await?;
+        if sent.len() <= REMEMBERED_CONFLICTS {
+            self.sent_conflicts = sent;
+        }
+        Ok(chunk)
     }
 
     async fn wait(&mut self) -> Wakeup {
@@ -254,14 +268,22 @@ fn read_chunk(
     position: ChangesCursor,
     live: bool,
     backlog: usize,
+    sent: &mut SentConflicts,
 ) -> Result<Chunk, StoreError> {
     let mut writer = ChunkWriter { text: String::new(), position, backlog };
     loop {
         let (page, more) = view.changes_since(prefix, &writer.position, BATCH_SIZE)?;
         for change in &page.items {
+            let lost = change.conflict.as_ref().map(|conflict| {
+                (conflict.lost.uuid, conflict.field.as_ref().map(|values| values.field))
+            });
+            if lost.is_some_and(|lost| sent.contains(&lost)) {
+                continue;
+            }
             if !writer.add(change, &render(view, change)?) {
                 return Ok(writer.cut(live));
             }
+            sent.extend(lost);
         }
         if let Some(next) = page.next {
             writer.position = next;

@@ -21,12 +21,15 @@ impl Write {
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         let mut command = &self.command;
-        while let Command::Guarded(_, inner) | Command::Knowing(_, inner) = command {
+        while let Command::Guarded(_, inner)
+        | Command::Knowing(_, inner)
+        | Command::Edit(_, inner) = command
+        {
             command = inner;
         }
         let body = match command {
             Command::Put { body, .. } | Command::Merge(Version { body, .. }) => body,
-            Command::Delete { .. } | Command::Guarded(..) | Command::Knowing(..) => return 256,
+            _ => return 256,
         };
         match body {
             kvs_core::Body::Value(value) => 256 + value.stored_len(),

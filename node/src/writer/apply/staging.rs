@@ -2,10 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 use kvs_core::codec::{self, LocalFields, RevisionId};
-use kvs_core::conflict::Conflict;
 use kvs_core::digest::{DigestItem, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Format, Head, Kind, RecordId, Superseded, UnixMillis, Version};
+use kvs_core::{Head, Kind, Rank, RecordId, Superseded, Version};
 
 use super::{AcceptedVersion, Applier, Group};
 use crate::audit_log::EntryContent;
@@ -20,6 +19,15 @@ pub(super) struct Current {
     pub(super) local_fields: LocalFields,
     /// The value in [`Column::Data`].
     pub(super) value: Vec<u8>,
+    /// The latest version of the record that a peer has sent in this group.
+    pub(super) last_received: Option<Rank>,
+}
+
+impl Current {
+    /// The version with its body; nothing if that is damaged.
+    pub(super) fn version(&self) -> Option<Version> {
+        codec::decode_row_version(&Bytes::copy_from_slice(&self.value)).ok()
+    }
 }
 
 impl Applier {
@@ -59,51 +67,7 @@ impl Applier {
         let value = codec::encode_row_value(&local_fields, version, self.format);
         group.batch.put(Column::Data, key, &value);
         self.follow_format(group, record, version);
-        Current { head, local_fields, value }
-    }
-
-    /// Keeps a version that this node accepted if a peer's concurrent one replaces it. Only its own node does so: each
-    /// conflict is then recorded once.
-    pub(super) fn record_conflict(
-        &mut self,
-        group: &mut Group<'_>,
-        record: &RecordId,
-        key: &[u8],
-        lost: &Current,
-        winner: &Version,
-        reason: Superseded,
-    ) -> Result<(), StoreError> {
-        let is_own = lost.head.origin.node == self.origin.node && record.kind == Kind::Value;
-        if !is_own
-            || self.format < Format::Three
-            || winner.knew(&lost.head)
-            || !group.space.allows_writes()
-        {
-            return Ok(());
-        }
-        let named = |error| rows::damaged(Column::Data, key, error);
-        let (_, lost) = codec::decode_row_value(&Bytes::from(lost.value.clone())).map_err(named)?;
-        let winner = winner.head();
-        let conflict = Conflict::find(&record.key, &lost, &winner, reason, self.purge_horizon);
-        let Some((conflict, record)) =
-            conflict.and_then(|conflict| conflict.record().ok().map(|record| (conflict, record)))
-        else {
-            return Ok(());
-        };
-        let row_key = record.encode();
-        let mut current = group.take_current(&row_key)?;
-        // After a restore, the same conflict may happen again.
-        if current.is_none() {
-            // Not by the wall clock, which may be too far ahead: clients' writes are refused then, this is not.
-            let timestamp = self.clock.tick(UnixMillis(0), None);
-            let version = conflict.version(timestamp, self.origin);
-            let written = self.stage_version(group, &record, &row_key, &version, None);
-            self.list_accepted(group, &row_key, &written, false);
-            group.outcome.conflicts.push(reason);
-            current = Some(written);
-        }
-        group.overlay.insert(row_key, current);
-        Ok(())
+        Current { head, local_fields, value, last_received: None }
     }
 
     /// Adds a committed version that this node accepted to the outcome. With `from_peer`, the node had lost the version
@@ -224,7 +188,7 @@ impl Group<'_> {
         let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
         let named = |error| rows::damaged(Column::Data, key, error);
         let (local_fields, head) = codec::decode_row_head(&value).map_err(named)?;
-        Ok(Some(Current { head, local_fields, value }))
+        Ok(Some(Current { head, local_fields, value, last_received: None }))
     }
 
     pub(super) fn delete_revisions(&mut self, record: &RecordId, local_fields: &LocalFields) {

@@ -211,6 +211,49 @@ fn a_version_that_loses_on_arrival_is_kept_with_the_reason() {
     fixture.check();
 }
 
+/// Writes each text to the key `k` of a node of its own, and returns the versions as a peer receives them.
+fn written_elsewhere(now: u64, texts: &[&str]) -> Vec<Write> {
+    let mut fixture = Fixture { now: UnixMillis(now), next_uuid: now.into(), ..Fixture::new(0) };
+    let written = |text: &&str| {
+        fixture.put("k", text).unwrap();
+        write("k", Command::Merge(fixture.row("k").1))
+    };
+    texts.iter().map(written).collect()
+}
+
+impl Fixture {
+    /// The values that are listed as lost.
+    fn lost_texts(&self) -> Vec<String> {
+        let (mut data, mut found) = (self.store.scan(Column::Data, &[], &[0xff]), Vec::new());
+        while let Some((_, row)) = data.next().unwrap() {
+            let version = codec::decode_row_version(&row.to_vec().into()).unwrap();
+            let Body::Value(value) = &version.body else { continue };
+            found.extend(Conflict::parse(&value.bytes().unwrap()).map(|one| text(&one.lost)));
+        }
+        found
+    }
+}
+
+#[test]
+fn a_third_node_lists_the_last_write_that_lost_in_either_order() {
+    let sides = [written_elsewhere(100, &["1", "2", "3"]), written_elsewhere(200, &["4", "5"])];
+    for order in [[0, 1], [1, 0]] {
+        let mut here = Fixture::new(3);
+        for side in order {
+            assert_eq!(here.apply(sides[side].clone()).conflicts, [], "its own node counts it");
+        }
+        assert_eq!(here.lost_texts(), ["3"]);
+        here.check();
+    }
+}
+
+#[test]
+fn the_history_that_a_new_node_copies_has_no_conflicts() {
+    let mut here = Fixture::new(3);
+    here.apply([written_elsewhere(200, &["2"]), written_elsewhere(100, &["1"])].concat());
+    assert_eq!((here.lost_texts().len(), here.row("k").0.revisions.len()), (0, 1));
+}
+
 #[test]
 fn metadata_set_here_and_a_value_written_elsewhere_are_independent_in_every_order() {
     let of = |mode: Mode| Body::Meta(Meta { mode: Some(mode), ..Meta::default() });

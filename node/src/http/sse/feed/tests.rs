@@ -2,15 +2,17 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
+use kvs_core::conflict::Conflict;
 use kvs_core::{
-    Body, Command, Condition, ContentType, Expiry, Key, RecordId, Timestamp, Value, VersionId,
+    Body, Command, Condition, ContentType, Expiry, Format, Key, NodeId, Origin, RecordId,
+    Superseded, Timestamp, Value, Version, VersionId,
 };
 use uuid::Uuid;
 
 use super::*;
 use crate::local;
 use crate::records::{LocalPosition, MetaKeys};
-use crate::store::{Flush, MemoryStore};
+use crate::store::{Column, Flush, MemoryStore, Read as _};
 use crate::writer::{Applier, RevisionLimits, Write};
 
 const NOW: u64 = 1_000_000;
@@ -44,12 +46,22 @@ fn look(
     backlog: usize,
     scan_keys: usize,
 ) -> Chunk {
+    with_view(store, scan_keys, |view| {
+        read_chunk(view, &Prefix::Root, at.into(), live, backlog, &mut SentConflicts::new())
+    })
+}
+
+fn with_view(
+    store: &MemoryStore,
+    scan_keys: usize,
+    read: impl FnOnce(&View<'_>) -> Result<Chunk, StoreError>,
+) -> Chunk {
     let caller = Caller::without_auth();
     let (metadata, now) = (MetaKeys::default(), UnixMillis(NOW + 500));
     let shown = RefCell::default();
     let view =
         View { read: store, caller: &caller, metadata: &metadata, now, scan_keys, shown: &shown };
-    read_chunk(&view, &Prefix::Root, at.into(), live, backlog).unwrap()
+    read(&view).unwrap()
 }
 
 fn events(found: &Chunk) -> usize {
@@ -129,4 +141,30 @@ fn each_stream_reads_less_often_the_more_of_them_are_open() {
     assert_eq!(read_interval(10), Duration::from_millis(1));
     assert_eq!(read_interval(11), Duration::from_micros(1_100));
     assert_eq!(read_interval(1_000), Duration::from_millis(100));
+}
+
+#[test]
+fn a_conflict_that_two_nodes_have_recorded_is_sent_once() {
+    let (store, key) = (store(&[("a", None)]), Key::client("a").unwrap());
+    let row = RecordId::value(key.clone()).encode();
+    let value = store.get(Column::Data, &row).unwrap().unwrap();
+    let (_, lost) = crate::records::decode(&row, value).unwrap();
+    let origin = |node| Origin { node: NodeId::from_bytes([node; 16]), ..lost.origin };
+    let winner = Version { origin: origin(1), ..lost.head() };
+    let conflict = Conflict::find(&key, &lost, &winner, Superseded::Older, Timestamp::MIN).unwrap();
+    let state = local::open(&store, Path::new("memory"), UnixMillis(1)).unwrap();
+    let mut applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
+    let (mut position, mut sent) = (ChangesCursor::from(START), SentConflicts::new());
+    let conflicts = [1, 2].map(|node| {
+        let timestamp = Timestamp::at(UnixMillis(NOW + u64::from(node)));
+        let command = Command::Merge(conflict.version(timestamp, origin(node), Format::NEWEST));
+        let write = Write { record: conflict.record().unwrap(), command };
+        applier.apply(&store, [write], &[], UnixMillis(NOW), Flush::Later).unwrap();
+        let chunk = with_view(&store, 100, |view| {
+            read_chunk(view, &Prefix::Root, position.clone(), true, usize::MAX, &mut sent)
+        });
+        position = chunk.position;
+        chunk.text.matches("event: conflict").count()
+    });
+    assert_eq!(conflicts, [1, 0]);
 }

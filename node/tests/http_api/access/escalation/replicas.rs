@@ -23,6 +23,7 @@ fn elsewhere(key: &Key, millis: u64, body: Body) -> Write {
         owner: None,
         expires_at: None,
         replaced: VersionVector::default(),
+        fields: None,
         body,
     };
     Write { record: RecordId::value(key.clone()), command: Command::Merge(version) }
