@@ -1,5 +1,6 @@
 // Writes that lost against concurrent ones, with a way to put them back.
 import { useState } from "preact/hooks";
+import { accountLink } from "../accounts/members";
 import { type ApiError, ifThere, keyRoute } from "../api/client";
 import type { Conflict } from "../api/types";
 import { curl, kvs } from "../commands";
@@ -52,7 +53,8 @@ export function ConflictsPage({ place }: { place: Place }) {
       <h1>Conflicts</h1>
       <p class="soft">
         Two writes of a key conflict if they reach different nodes before either knows the other. The later one stays.
-        The others are listed here for 7 days, so that nothing is lost unseen.
+        The others are listed here for 7 days, so that nothing is lost unseen. So are two changes of the same setting of
+        a key, user or group.
       </p>
       <Failure error={conflicts.error ?? failure} />
       {conflicts.data === undefined && conflicts.error === undefined && <Loading />}
@@ -72,9 +74,11 @@ export function ConflictsPage({ place }: { place: Place }) {
             </thead>
             <tbody>
               {items.map((conflict) => (
-                <tr key={conflict.lost.uuid}>
+                <tr
+                  key={conflict.lost.uuid + (pageOfField(conflict) === null ? "" : JSON.stringify(conflict.lost.data))}
+                >
                   <td class="key">
-                    <a href={placeLink("keys", conflict.key)}>
+                    <a href={pageOfField(conflict) ?? placeLink("keys", conflict.key)}>
                       <Name>{conflict.key}</Name>
                     </a>
                   </td>
@@ -85,9 +89,11 @@ export function ConflictsPage({ place }: { place: Place }) {
                     <Side version={conflict.winner} />
                   </td>
                   <td class="actions">
-                    <button type="button" onClick={() => choose(conflict)}>
-                      {isDelete(conflict) ? "Delete…" : "Compare and restore…"}
-                    </button>
+                    {pageOfField(conflict) === null && (
+                      <button type="button" onClick={() => choose(conflict)}>
+                        {isDelete(conflict) ? "Delete…" : "Compare and restore…"}
+                      </button>
+                    )}
                   </td>
                 </tr>
               ))}
@@ -119,6 +125,13 @@ export function ConflictsPage({ place }: { place: Place }) {
 
 /** Whether a delete lost. There is no value to restore then, but the key can be deleted again. */
 const isDelete = ({ lost }: Conflict) => lost.op === "delete";
+
+/** The page on which a field of metadata or of an account is changed; `null` for the conflict of a value. */
+function pageOfField({ key }: Conflict): string | null {
+  const [, kind, name] = /^\/api\/(user|group)s\/(.+?)(?:\/members\/.*)?$/.exec(key) ?? [];
+  if (name !== undefined) return accountLink(kind === "user" ? "user" : "group", name);
+  return key.endsWith("/_metadata") ? placeLink("keys", key.slice(0, -"/_metadata".length), { tab: "access" }) : null;
+}
 
 const EXCERPT = 60;
 

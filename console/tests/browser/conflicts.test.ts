@@ -99,3 +99,24 @@ test("a delete that lost can be repeated", async () => {
   await expect.poll(() => first.kvs("ls")).not.toContain("gone");
   await close(page);
 });
+
+test("a setting that lost shows both values, and links to where it is changed", async () => {
+  const patch = ({ url }: TestNode, ttl: string) =>
+    fetch(`${url}/kv/settings/_metadata`, {
+      method: "PATCH",
+      headers: { authorization: `Bearer ${first.token}`, "content-type": "application/json" },
+      body: JSON.stringify({ ttl }),
+    });
+  const conflicts = async () => {
+    await Promise.all([patch(first, "1h"), patch(second, "2h")]);
+    return first.kvs("conflicts", "settings", "--json");
+  };
+  await expect.poll(conflicts).toContain("settings/_metadata");
+  const page = await open(first, "#/conflicts/settings");
+  const row = page.getByRole("row", { name: "settings/_metadata" }).first();
+  for (const ttl of ["1h", "2h"]) await row.getByText(`{"ttl":"${ttl}"}`).waitFor();
+  expect(await row.getByRole("button").count()).toBe(0);
+  await row.getByRole("link").click();
+  await page.getByText("What you set here applies to this key").waitFor();
+  await close(page);
+});
