@@ -2,7 +2,8 @@
 CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN.
 
     terraform.py PROGRAM check     applies the configuration in standard input and one with a subtree, restores what other
-                                   clients have changed, and destroys all; on a node without other keys
+                                   clients have changed, tries a path with `//`, and destroys all; on a node without
+                                   other keys
     terraform.py PROGRAM refused   applies what KVS does not support, and prints the error
 """
 
@@ -28,9 +29,13 @@ variable "socks" {
   default = "red"
 }
 
+variable "drawer" {
+  default = "socks"
+}
+
 resource "consul_key_prefix" "room" {
   path_prefix = "room/"
-  subkeys     = { "lamp" = "on", "socks/left" = var.socks }
+  subkeys     = { "lamp" = "on", "${var.drawer}/left" = var.socks }
 }
 
 resource "consul_keys" "door" {
@@ -117,6 +122,12 @@ def check(tofu):
     tofu.apply("-var=socks=blue", **{"socks/left": "blue"})
     if (flags := call("GET", "shop/door")[0]["Flags"]) != 7:
         sys.exit(f"shop/door has the flags {flags}, not 7")
+    # If this wrote room/socks//left as room/socks/left, the provider would then delete that as a key that it does not want.
+    for _ in range(2):
+        printed = tofu.run("apply", "-auto-approve", "-var=socks=blue", "-var=drawer=socks/", code=1)
+        if "empty segments" not in " ".join(printed.split()) or "room/socks/left" not in call("GET", "room/?keys"):
+            sys.exit(f"tofu apply with // in a path: {printed}")
+    tofu.apply("-var=socks=blue", **{"socks/left": "blue"})
     tofu.run("destroy", "-auto-approve")
     if (left := call("GET", "?keys")) != ["shop/price"]:
         sys.exit(f"after tofu destroy: {left}")

@@ -4,9 +4,12 @@ use percent_encoding::percent_decode_str;
 
 use crate::key::{Key, KeyError, rows_of_prefix};
 
-/// What follows `/v1/kv/`, without empty segments. `a//b` is `a/b`: some clients join paths carelessly.
+/// What follows `/v1/kv/`, without empty segments. `a//b` reads `a/b`: some clients join paths carelessly.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct KeyPath(String);
+pub struct KeyPath {
+    text: String,
+    had_double_slash: bool,
+}
 
 impl KeyPath {
     /// Decodes the path of a URL. `%2F` is a slash, since some clients encode the key as a whole.
@@ -21,26 +24,31 @@ impl KeyPath {
                 text.push(character);
             }
         }
-        Ok(Self(text))
+        Ok(Self { text, had_double_slash: decoded.trim_start_matches('/').contains("//") })
+    }
+
+    /// Whether the client named the key with `//` behind its first segment, and so differently from how lists name it.
+    pub fn had_double_slash(&self) -> bool {
+        self.had_double_slash
     }
 
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
     }
 
     /// The key, if there can be one.
     pub fn key(&self) -> Result<Key, KeyError> {
-        Key::client(&self.0)
+        Key::client(&self.text)
     }
 
     /// `a/`, which Consul's clients write as a folder. Here a folder exists while there is a key in it.
     pub fn is_folder(&self) -> bool {
-        self.0.ends_with('/')
+        self.text.ends_with('/')
     }
 
     /// What the rows of all keys begin with that begin with this text: `ab` finds `abc` and `ab/c`.
     pub fn rows_of_prefix(&self) -> Vec<u8> {
-        rows_of_prefix(&self.0)
+        rows_of_prefix(&self.text)
     }
 }
 
@@ -52,7 +60,7 @@ mod tests {
     use crate::key::RecordId;
 
     fn parsed(path: &str) -> String {
-        KeyPath::parse(path).unwrap().0
+        KeyPath::parse(path).unwrap().text
     }
 
     #[test]
@@ -79,11 +87,11 @@ mod tests {
             prefix in "[ab/\u{1}\0-]{0,4}",
             key in "[ab-]{1,3}(/[ab-]{1,3})?",
         ) {
-            let path = KeyPath(prefix);
+            let path = KeyPath { text: prefix, had_double_slash: false };
             let key = Key::client(&key).unwrap();
             let row = RecordId::value(key.clone()).encode();
             let is_found = row.starts_with(&path.rows_of_prefix());
-            prop_assert_eq!(is_found, key.as_str().starts_with(&path.0));
+            prop_assert_eq!(is_found, key.as_str().starts_with(&path.text));
         }
     }
 }

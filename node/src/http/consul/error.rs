@@ -18,6 +18,10 @@ const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 pub enum ConsulError {
     #[error("Missing key name")]
     NoKey,
+    #[error(
+        "Invalid key: keys have no empty segments, so the path must not contain \"//\"; use {0:?}"
+    )]
+    DoubleSlash(String),
     #[error("Invalid index")]
     Index,
     #[error("Invalid wait time")]
@@ -64,6 +68,7 @@ impl ConsulError {
     pub(in crate::http) const fn status(&self) -> StatusCode {
         match self {
             Self::NoKey
+            | Self::DoubleSlash(_)
             | Self::Index
             | Self::Wait
             | Self::Conflicting(_)

@@ -22,6 +22,7 @@ const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several node
 
 pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
     check_parameters(&call.node, &mut call.query)?;
+    check_path(&path)?;
     if call.query.take("acquire").is_some() || call.query.take("release").is_some() {
         return Err(LOCKS.into());
     }
@@ -58,6 +59,7 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
 
 pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
     check_parameters(&call.node, &mut call.query)?;
+    check_path(&path)?;
     let is_recursive = call.query.take("recurse").is_some();
     let cas = take_cas(&call.node, &mut call.query)?;
     if is_recursive {
@@ -85,6 +87,15 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
     } else {
         response::json(&false)
     }
+}
+
+/// Refuses to change `a/b` under the name `a//b`. Terraform's `consul_key_prefix` writes the names that it wants, and then
+/// deletes all others that a list returns: it would delete what it has just written.
+fn check_path(path: &KeyPath) -> Result<(), ConsulError> {
+    if path.had_double_slash() {
+        return Err(ConsulError::DoubleSlash(path.as_str().to_owned()));
+    }
+    Ok(())
 }
 
 /// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
