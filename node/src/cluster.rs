@@ -155,26 +155,22 @@ impl Cluster {
         self.failure_detector.view().reachable().next().is_none()
     }
 
-    /// Waits until another member has everything that this node has accepted so far. Returns that member; `None` after
-    /// `timeout`, or at once if no other node can be reached.
+    /// Waits until another member has everything that this node has accepted so far, also before its start. Returns that
+    /// member; `None` after `timeout`, or at once if no other node can be reached.
     ///
-    /// What was only sent is lost if the stream ends before the member has read it, so a member must also confirm the
-    /// last write. Members of the first release cannot: among only those, sending has to do.
+    /// What was only sent is lost if the stream ends before the member has read it, so a member must confirm the last
+    /// write. Members of the first release cannot: among only those, sending has to do.
     pub async fn hand_over(&self, database: &Database, timeout: Duration) -> Option<NodeId> {
         if self.is_isolated() {
             return None;
         }
-        let position = *database.writer().committed().borrow();
-        let accepted = database.recent_writes().interval();
-        let handed_over = async {
-            let receiver = self.replication.wait_until_sent(position).await;
-            let can_confirm = !self.engine.latest().coverage.confirming.is_empty();
-            match accepted.filter(|_| can_confirm) {
-                Some(accepted) => self.acks.wait(database, accepted.up_to, 1, timeout).await.pop(),
-                None => receiver,
-            }
-        };
-        tokio::time::timeout(timeout, handed_over).await.ok().flatten()
+        let coverage = self.engine.latest().coverage.clone();
+        if coverage.confirming.is_empty() && !coverage.predating_seen.is_empty() {
+            let position = *database.writer().committed().borrow();
+            let sent = self.replication.wait_until_sent(position, &coverage.predating_seen);
+            return tokio::time::timeout(timeout, sent).await.ok().flatten();
+        }
+        self.acks.wait(database, database.recent_writes().last_accepted(), 1, timeout).await.pop()
     }
 
     /// Announces to other nodes that this one stops. They would find out by themselves, but later.

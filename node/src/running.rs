@@ -139,7 +139,12 @@ impl Running {
     /// write is lost.
     pub async fn stop(self) -> Result<(), StoreError> {
         if let Some(cluster) = self.node.cluster.get() {
-            cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await;
+            let receiver = cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await;
+            if receiver.is_none() && !cluster.engine.latest().coverage.others_with_data.is_empty() {
+                tracing::info!(
+                    "no other member has confirmed the last writes of this node: keep its disk until it runs again"
+                );
+            }
             cluster.announce_stop().await;
         }
         self.node.ending_tasks().cancel();

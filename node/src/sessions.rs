@@ -216,9 +216,9 @@ impl Node {
         let needed = needed.saturating_sub(1);
         let others = async {
             let Some(cluster) = self.cluster() else { return 0 };
-            // A request that changed nothing may be the first one.
-            let Some(accepted) = self.recent_writes().interval() else { return needed };
-            cluster.acks.wait(&self.database, accepted.up_to, needed, limit).await.len()
+            // A request that changed nothing relies on earlier writes, which may be from before a restart.
+            let last = self.recent_writes().last_accepted();
+            cluster.acks.wait(&self.database, last, needed, limit).await.len()
         };
         let (is_here, others) = tokio::join!(self.writer().make_durable(), others);
         usize::from(is_here) + others

@@ -74,9 +74,9 @@ impl ReplicationMetrics {
         Follower { metrics: self.clone(), number, node }
     }
 
-    /// Waits until some peer was sent this node's log up to `position`; returns which one.
-    pub async fn wait_until_sent(&self, position: u64) -> Option<NodeId> {
-        let has_all = |(_, sent): &&(NodeId, u64)| *sent >= position;
+    /// Waits until one of `peers` was sent this node's log up to `position`; returns which one.
+    pub async fn wait_until_sent(&self, position: u64, peers: &[NodeId]) -> Option<NodeId> {
+        let has_all = |(node, sent): &&(NodeId, u64)| *sent >= position && peers.contains(node);
         let mut followers = self.followers.subscribe();
         let found = followers.wait_for(|all| all.values().any(|one| has_all(&one))).await.ok()?;
         found.values().find(has_all).map(|(node, _)| *node)
@@ -124,8 +124,10 @@ mod tests {
         drop(disconnected);
         let connected = metrics.add_follower(second);
         connected.record_sent(6);
-        assert_eq!(metrics.wait_until_sent(6).await, Some(second));
-        let waiting = tokio::time::timeout(Duration::ZERO, metrics.wait_until_sent(7)).await;
-        assert!(waiting.is_err());
+        assert_eq!(metrics.wait_until_sent(6, &[first, second]).await, Some(second));
+        for (position, peers) in [(7, &[first, second][..]), (6, &[first][..])] {
+            let sent = metrics.wait_until_sent(position, peers);
+            assert!(tokio::time::timeout(Duration::ZERO, sent).await.is_err());
+        }
     }
 }

@@ -82,6 +82,13 @@ impl RecentWrites {
         self.lock().interval
     }
 
+    /// The timestamp of the last write that this node has accepted, also before its start. [`Timestamp::MIN`] if there is
+    /// none that another member could lack.
+    pub fn last_accepted(&self) -> Timestamp {
+        let recent = self.lock();
+        recent.interval.map_or(recent.previous, |interval| interval.up_to)
+    }
+
     /// The position after which the tail begins.
     pub fn start(&self) -> u64 {
         self.lock().start
@@ -199,6 +206,14 @@ mod tests {
             Some((160, 170)),
             "after versions that were dropped"
         );
+    }
+
+    #[test]
+    fn the_last_accepted_write_is_known_across_a_restart() {
+        let tail = RecentWrites::after(10, EARLIER);
+        assert_eq!(tail.last_accepted(), EARLIER);
+        tail.extend(&mut outcome(&[11, 13], 1), 15);
+        assert_eq!(tail.last_accepted().bits(), 130);
     }
 
     #[test]

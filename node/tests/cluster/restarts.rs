@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::{ClientError, ClusterStatus, Drained};
+use kvs_client::{ClientError, ClusterStatus, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -103,6 +103,30 @@ async fn a_drain_counts_only_writes_that_another_node_has_confirmed() {
     let confirmed = async || draining.client().drain().await.unwrap().to;
     let (member, _) = wait::until("the other node confirms", confirmed).await;
     assert_eq!(Some(member), other.client().health().await.unwrap().node_id);
+    assert_eq!(other.text("last").await.as_deref(), Some("1"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_and_acks_count_the_writes_from_before_a_restart() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("session_wait: 300ms\nserve_while_syncing: true\n");
+    let [draining, other] = homes.each_ref().map(Home::start);
+    all_connected(&[&draining, &other]).await;
+    other.kill();
+    draining.put("last", "1").await;
+    draining.kill();
+    let [draining, other] = homes.each_ref().map(Home::start);
+    all_connected(&[&draining, &other]).await;
+    // Whatever was sent to the other node by now, it has confirmed nothing.
+    let client = draining.client().with_acks("2");
+    let nothing = MetadataPatch::default();
+    let unconfirmed = async { tokio::join!(client.patch_metadata("a", &nothing), client.drain()) };
+    let (unchanged, drained) = other.frozen(unconfirmed).await;
+    assert_eq!(unchanged.unwrap_err().status(), Some(202));
+    assert_eq!(drained.unwrap(), Drained { flushed: false, to: None });
+
+    wait::until("the other node confirms", async || client.drain().await.unwrap().to).await;
+    draining.kill();
     assert_eq!(other.text("last").await.as_deref(), Some("1"));
 }
 
