@@ -15,6 +15,7 @@ mod operator;
 mod problem;
 #[cfg(feature = "openapi")]
 mod schema;
+mod transfer;
 mod value;
 
 #[cfg(test)]
@@ -43,5 +44,6 @@ pub use self::{
     },
     operator::{Duties, DutyOrder, DutyRequest, RelayAnswer, RelayRequest},
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem},
+    transfer::{TransferRequest, Transferred},
     value::{JSON_CONTENT_TYPE, RestoreRequest, Stored, Value, ValueError, Written},
 };

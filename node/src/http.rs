@@ -45,6 +45,8 @@ mod session;
 mod sign_in;
 mod sse;
 mod streams;
+mod strict;
+mod transfer;
 mod unread_body;
 mod value;
 

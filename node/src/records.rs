@@ -7,6 +7,7 @@ mod conflicts;
 mod listing;
 mod page;
 mod search;
+mod subtree;
 mod text_prefix;
 
 use std::cell::RefCell;

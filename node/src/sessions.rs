@@ -10,7 +10,7 @@ use kvs_core::engine::{Coverage, Phase};
 use kvs_core::id::NodeTag;
 use kvs_core::members::MemberRecords;
 use kvs_core::seen::Interval;
-use kvs_core::session::{Session, SessionKey};
+use kvs_core::session::{ClientSession, Session, SessionKey};
 use kvs_core::{Format, NodeId, Timestamp};
 use thiserror::Error;
 
@@ -253,10 +253,12 @@ impl Node {
     }
 
     /// The text of a session, without what every node has.
-    pub fn session_text(&self, session: &mut Session) -> String {
+    pub fn session_text(&self, session: &mut ClientSession) -> String {
         let Some(cluster) = self.cluster() else { return self.session_key().seal(session) };
         let engine = cluster.engine.latest();
-        session.retain(|_, timestamp| timestamp > engine.peer_check.watermarks.purge_horizon);
+        let horizon = engine.peer_check.watermarks.purge_horizon;
+        session.known.retain(|_, timestamp| timestamp > horizon);
+        session.rules.retain(|_, timestamp| timestamp > horizon);
         engine.digest_key.session_key().seal(session)
     }
 }

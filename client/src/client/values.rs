@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, FullMetadata,
-    FullMetadataPatch, JSON_CONTENT_TYPE, Metadata, MetadataPatch, RestoreRequest, Stored, Value,
-    Written,
+    FullMetadataPatch, JSON_CONTENT_TYPE, Metadata, MetadataPatch, RestoreRequest, Stored,
+    TransferRequest, Transferred, Value, Written,
 };
 
 /// The content type of RFC 7396.
@@ -208,8 +208,57 @@ impl Client {
 
     /// Writes an older version of a key again, as a new version.
     pub async fn restore(&self, key: &str, uuid: Uuid) -> Result<Written, ClientError> {
-        let request = self.request(Method::POST, self.sub_url(key, "_restore")?);
+        self.restore_with(key, uuid, Condition::Always).await
+    }
+
+    /// As [`Client::restore`], under a condition.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] with status 412 if the condition is not met.
+    pub async fn restore_with(
+        &self,
+        key: &str,
+        uuid: Uuid,
+        condition: Condition,
+    ) -> Result<Written, ClientError> {
+        let request = condition.apply(self.request(Method::POST, self.sub_url(key, "_restore")?));
         self.call(with_json(request, &RestoreRequest { uuid })?).await
+    }
+
+    /// Copies keys with their expiries, flags and metadata. Call it again with `next` of the result as `after`, until there is
+    /// none.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] with status 412 if a new key has another value that is not to be replaced.
+    pub async fn copy_keys(
+        &self,
+        request: &TransferRequest,
+        after: Option<&str>,
+    ) -> Result<Transferred, ClientError> {
+        self.transfer("kv/_copy", request, after).await
+    }
+
+    /// As [`Client::copy_keys`], and deletes each old key once its copy is written.
+    ///
+    /// # Errors
+    /// As [`Client::copy_keys`], and with status 409 if old keys remain.
+    pub async fn move_keys(
+        &self,
+        request: &TransferRequest,
+        after: Option<&str>,
+    ) -> Result<Transferred, ClientError> {
+        self.transfer("kv/_move", request, after).await
+    }
+
+    async fn transfer(
+        &self,
+        route: &str,
+        request: &TransferRequest,
+        after: Option<&str>,
+    ) -> Result<Transferred, ClientError> {
+        let mut url = self.route(route);
+        add_parameter(&mut url, "after", after);
+        self.call(with_json(self.request(Method::POST, url), request)?).await
     }
 
     /// Reads the metadata that applies to a key or prefix.

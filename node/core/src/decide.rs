@@ -62,6 +62,8 @@ pub enum Expiry {
     Never,
     /// This long after the write.
     After(Duration),
+    /// At this time, as the value that it is a copy of.
+    At(UnixMillis),
     /// When the version that it replaces does; if there is none, after this long.
     Keep(Option<Duration>),
 }
@@ -255,6 +257,7 @@ fn put(
     let expires_at = match (expiry, live) {
         (Expiry::Never, _) => None,
         (Expiry::After(duration), _) => Some(after(duration)),
+        (Expiry::At(time), _) => Some(time),
         (Expiry::Keep(_), Some(head)) => head.expires_at,
         (Expiry::Keep(duration), None) => duration.map(after),
     };

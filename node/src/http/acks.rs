@@ -7,6 +7,7 @@ use http::{HeaderName, HeaderValue, Response, StatusCode};
 use kvs_core::acks::RequiredAcksError;
 use kvs_core::{Key, RequiredAcks};
 use utoipa::openapi::path::OperationBuilder;
+use utoipa::openapi::{RefOr, Schema};
 
 use super::openapi::describe::{Describe as _, response_with, text_like};
 use super::{Call, Problem, session};
@@ -100,10 +101,12 @@ fn describe_with(operation: OperationBuilder, default: &str) -> OperationBuilder
     let accepted = "The write is on this node, but in the time of `session_wait` on fewer others than `acks` asks \
                     for. `Kvs-Acks` has their number, with this node.";
     operation
-        .query(
-            "acks",
-            text_like("^([1-9][0-9]?|1[0-9]{2}|2[0-4][0-9]|25[0-5]|majority|all)$"),
-            acks,
-        )
+        .query("acks", schema(), acks)
         .answers_with(202, response_with(accepted, &[]))
+        .refuses(&[409])
+}
+
+/// The values of the parameter.
+pub(super) fn schema() -> impl Into<RefOr<Schema>> {
+    text_like("^([1-9][0-9]?|1[0-9]{2}|2[0-4][0-9]|25[0-5]|majority|all)$")
 }

@@ -23,6 +23,7 @@ use super::session::{RequestSession, overwrites};
 use super::unread_body::UnreadBody;
 use super::{
     Access, App, BodyRule, Call, Denial, HandlerResult, Problem, Route, auth, rate_limit, sse,
+    strict,
 };
 use crate::caller::Caller;
 use crate::node::Node;
@@ -108,18 +109,18 @@ async fn handle(
         headers: &headers,
     };
     if !matches!(route.access, Access::Public | Access::PublicIf(_)) {
-        session.read(&app.node, &headers)?;
+        session.read(&app.node, route, &headers)?;
     }
     // Checked first: what arrives after that may be a change of accounts.
     let is_behind = session.is_behind(&app.node);
     let mut caller = auth::authenticate(&app.node, route, &credentials).await;
-    let waits = if is_behind && !is_allowed(&app.node, route, path, &caller, &credentials) {
-        may_be_allowed_later(&caller)
-    } else {
-        !overwrites(route, &headers)
-    };
-    if waits {
-        session.wait(&app.node, &headers).await?;
+    let is_denied = is_behind && !is_allowed(&app.node, route, path, &caller, &credentials);
+    if !is_denied || may_be_allowed_later(&caller) {
+        if is_denied || !overwrites(route, &headers) {
+            session.wait(&app.node, &headers).await?;
+        } else if is_behind {
+            session.wait_for_rules(&app.node, &headers).await?;
+        }
         if is_behind {
             caller = auth::authenticate(&app.node, route, &credentials).await;
         }
@@ -142,8 +143,10 @@ async fn handle(
         session.write_after(&app.node).await?;
     }
     let has_weak_tag = condition::has_weak_tag(&headers);
+    let is_strict = strict::is_preferred(&headers);
     let call = call(app, caller, query, headers, body, session.clone());
     let result = target.call(call).await;
+    let result = if is_strict { result.and_then(strict::check) } else { result };
     result.map_err(|problem| match problem {
         Problem::Precondition(_) if has_weak_tag => Problem::WeakTag,
         problem => problem,

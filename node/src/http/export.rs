@@ -29,9 +29,9 @@ const PAGE: usize = 5_000;
 const KEY_LENGTH: usize = 128;
 
 /// The number of keys that the format cannot hold.
-const LEFT_OUT: HeaderName = HeaderName::from_static("kvs-left-out");
+pub(super) const LEFT_OUT: HeaderName = HeaderName::from_static("kvs-left-out");
 /// The first of them with the reasons, percent-encoded.
-const REASONS: HeaderName = HeaderName::from_static("kvs-left-out-reasons");
+pub(super) const REASONS: HeaderName = HeaderName::from_static("kvs-left-out-reasons");
 /// The most bytes of reasons. Proxies allow few kilobytes of headers.
 const MAX_REASONS: usize = 2_000;
 
@@ -94,7 +94,7 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
         .summary(Some("Returns a key and all keys below it as one file, as `kvs export` does"))
         .query("as", one_of(&NAMES), formats)
         .answers_with(200, with_header(file, "kvs-left-out-reasons", reasons))
-        .refuses(&[413])
+        .refuses(&[409, 413])
 }
 
 enum Output {

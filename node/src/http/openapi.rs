@@ -212,6 +212,8 @@ fn components() -> Components {
     schema::<api::RestoreRequest>(&mut schemas);
     schema::<api::BatchRequest>(&mut schemas);
     schema::<api::BatchResponse>(&mut schemas);
+    schema::<api::TransferRequest>(&mut schemas);
+    schema::<api::Transferred>(&mut schemas);
     schema::<api::FullMetadata>(&mut schemas);
     schema::<api::FullMetadataPatch>(&mut schemas);
     schema::<api::Page<api::Revision>>(&mut schemas);

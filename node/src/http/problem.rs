@@ -98,6 +98,12 @@ pub enum Problem {
          when they compress answers: leave out the W/"
     )]
     WeakTag,
+    /// A copy or move would replace something, and was not asked to.
+    #[error("{0}")]
+    TargetExists(String),
+    /// Only a part of the work was done, and that part stands.
+    #[error("{0}")]
+    Incomplete(String),
     /// Too many attempts failed because of concurrent writes.
     #[error("the key is being changed by others at the same time; try again")]
     Contended,
@@ -315,6 +321,8 @@ impl Problem {
             Self::Precondition(_) | Self::WeakTag => {
                 info(S::PRECONDITION_FAILED, "condition-failed", "Condition failed")
             }
+            Self::TargetExists(_) => info(S::PRECONDITION_FAILED, "target-exists", "Key exists"),
+            Self::Incomplete(_) => info(S::CONFLICT, "incomplete", "Done only in part"),
             Self::Contended => info(S::CONFLICT, "contended", "Contended key"),
             Self::ReadOnly => info(S::FORBIDDEN, "read-only", "Read-only mode"),
             Self::Departing(_) => info(S::SERVICE_UNAVAILABLE, "departing", "Leaving the cluster"),

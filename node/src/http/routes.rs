@@ -8,7 +8,7 @@ use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
     console, consul, docs, export, health, history, import, kv, listing, metadata, metrics,
-    openapi, sign_in,
+    openapi, sign_in, transfer,
 };
 
 const READ: Access = Access::Keys(&[Right::Read]);
@@ -37,6 +37,14 @@ pub static ROUTES: &[Route] = &[
         .access(Access::EachItem)
         .body(BodyRule::Batch)
         .describe(batch::describe),
+    Route::post("copy_keys", "/kv/_copy", Endpoint::Plain(&transfer::copy_keys))
+        .access(Access::EachItem)
+        .body(BodyRule::Value)
+        .describe(transfer::describe_copy),
+    Route::post("move_keys", "/kv/_move", Endpoint::Plain(&transfer::move_keys))
+        .access(Access::EachItem)
+        .body(BodyRule::Value)
+        .describe(transfer::describe_move),
     Route::get("list_revisions", "/kv/{key}/_history", Endpoint::Key(&history::list))
         .access(READ)
         .describe(history::describe_list),

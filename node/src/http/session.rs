@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use kvs_core::session::Session;
+use kvs_core::session::{ClientSession, Session};
 use kvs_core::{Command, NodeId, Version};
 use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::path::OperationBuilder;
@@ -27,34 +27,65 @@ const PREFER: HeaderName = HeaderName::from_static("prefer");
 /// The session of one request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RequestSession {
-    /// What the client knows, by its request and the response.
-    known: Arc<Mutex<Session>>,
+    state: Arc<Mutex<State>>,
     lost: Vec<NodeId>,
     /// Whether the request has a session.
     is_given: bool,
 }
 
+#[derive(Debug, Default)]
+struct State {
+    /// What the client knows, by its request and the response.
+    session: ClientSession,
+    /// Whether the request shows or changes metadata or accounts.
+    is_of_rules: bool,
+}
+
+impl State {
+    /// Lets `add` add what the response tells the client.
+    fn learn(&mut self, add: impl Fn(&mut Session)) {
+        // First, since the node may accept more in between, and the rules must be a part of what is known.
+        if self.is_of_rules {
+            add(&mut self.session.rules);
+        }
+        add(&mut self.session.known);
+    }
+}
+
 impl RequestSession {
     /// Reads the session of a request. Several are merged.
-    pub(super) fn read(&mut self, node: &Node, headers: &HeaderMap) -> Result<(), Problem> {
+    pub(super) fn read(
+        &mut self,
+        node: &Node,
+        route: &Route,
+        headers: &HeaderMap,
+    ) -> Result<(), Problem> {
+        if matches!(route.access, Access::Accounts(_)) || route.path.ends_with("/_metadata") {
+            self.note_rules();
+        }
         if !headers.contains_key(SESSION) {
             return Ok(());
         }
-        let (key, mut known) = (node.session_key(), Session::default());
+        let (key, mut session) = (node.session_key(), ClientSession::default());
         for value in headers.get_all(SESSION) {
             let text = value.to_str().map_err(|_bytes| Problem::header(SESSION_NAME))?;
             for text in text.split(',').map(str::trim).filter(|text| !text.is_empty()) {
-                known.merge(&key.open(text)?);
+                session.merge(&key.open(text)?);
             }
         }
-        self.is_given = !known.is_empty();
-        *self.lock() = known;
+        self.is_given = !session.known.is_empty();
+        self.lock().session = session;
         Ok(())
+    }
+
+    /// Makes later writes of the client wait for what this request writes, and shows from now on.
+    pub(super) fn note_rules(&self) {
+        self.lock().is_of_rules = true;
     }
 
     /// Whether the node lacks something that the client knows.
     pub(super) fn is_behind(&self, node: &Node) -> bool {
-        self.is_given && !node.missing(&self.lock()).is_empty()
+        self.is_given && !node.missing(&self.lock().session.known).is_empty()
     }
 
     /// Waits until the node has everything that the client knows.
@@ -62,16 +93,27 @@ impl RequestSession {
         if !self.is_given {
             return Ok(());
         }
-        let limit = longest_wait(node, headers);
-        let mut session = self.lock().clone();
-        self.lost = node.wait_for_session(&mut session, limit).await?;
-        *self.lock() = session;
+        let mut known = self.lock().session.known.clone();
+        self.lost = node.wait_for_session(&mut known, longest_wait(node, headers)).await?;
+        self.lock().session.known = known;
+        Ok(())
+    }
+
+    /// Waits until the node has the metadata and accounts that the client knows.
+    pub(super) async fn wait_for_rules(
+        &self,
+        node: &Node,
+        headers: &HeaderMap,
+    ) -> Result<(), Problem> {
+        let mut rules = self.lock().session.rules.clone();
+        // Members that were given up are reported by the next request that waits for the whole session.
+        node.wait_for_session(&mut rules, longest_wait(node, headers)).await?;
         Ok(())
     }
 
     /// Makes the next write of this node later than everything that the client knows.
     pub(super) async fn write_after(&self, node: &Node) -> Result<(), Problem> {
-        let session = self.lock().clone();
+        let session = self.lock().session.known.clone();
         if session.is_empty() {
             return Ok(());
         }
@@ -83,7 +125,7 @@ impl RequestSession {
 
     /// Lets a write replace what the client knows and this node lacks.
     pub(super) fn knowing(&self, node: &Node, write: Write) -> Write {
-        let missing = node.missing(&self.lock());
+        let missing = node.missing(&self.lock().session.known);
         if missing.is_empty() {
             return write;
         }
@@ -92,11 +134,11 @@ impl RequestSession {
 
     /// Adds a version that the response shows.
     pub(super) fn show(&self, version: &Version) {
-        self.lock().add(version.origin.node, version.timestamp);
+        self.lock().learn(|session| session.add(version.origin.node, version.timestamp));
     }
 
     pub(super) fn merge(&self, shown: &Session) {
-        self.lock().merge(shown);
+        self.lock().learn(|session| session.merge(shown));
     }
 
     /// Adds the session to a response. Every response to a request with a session has it, since clients
@@ -109,13 +151,13 @@ impl RequestSession {
         headers: &mut HeaderMap,
     ) {
         let Some(route) = route.filter(|route| has_session(route) || self.is_given) else { return };
-        let mut session = self.lock();
+        let mut state = self.lock();
         if has_session(route) && !method.is_safe() {
-            node.note_writes(&mut session);
+            state.learn(|session| node.note_writes(session));
         }
-        if !session.is_empty()
+        if !state.session.known.is_empty()
             && let Ok(text) =
-                HeaderValue::from_maybe_shared(Bytes::from(node.session_text(&mut session)))
+                HeaderValue::from_maybe_shared(Bytes::from(node.session_text(&mut state.session)))
         {
             headers.insert(SESSION, text);
         }
@@ -128,8 +170,8 @@ impl RequestSession {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Session> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -145,7 +187,8 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
     operation.header("Kvs-Session", text(), session).header(
         "Prefer",
         text(),
-        "`wait=SECONDS`: wait for at most this time instead of `session_wait`.",
+        "`wait=SECONDS`: wait for at most this time instead of `session_wait`. `handling=strict`: answer \
+         409 instead of 202 for too few acknowledgements, and instead of an export that leaves out keys.",
     )
 }
 
@@ -157,8 +200,8 @@ pub(super) fn describe_header() -> RefOr<Header> {
 /// Base64 for URLs.
 const TEXT: &str = "^[A-Za-z0-9_-]+$";
 
-/// Whether a request writes a key whatever it was before. It need not wait for what the client knows: it
-/// is dated later.
+/// Whether a request writes a key whatever it was before. It need not wait for the values that the client knows:
+/// it is dated later.
 pub(super) fn overwrites(route: &Route, headers: &HeaderMap) -> bool {
     let is_put = route.method == Method::PUT && matches!(route.endpoint, Endpoint::Key(_));
     is_put && route.path == "/kv/{key}" && !condition::is_conditional(headers)
@@ -174,13 +217,16 @@ pub(super) fn longest_wait(node: &Node, headers: &HeaderMap) -> Duration {
 
 /// The seconds of `Prefer: wait=…`. Preferences that are not understood are ignored.
 fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
+    preference(headers, "wait")?.parse().ok().map(Duration::from_secs)
+}
+
+/// The value of a preference in the header `Prefer`.
+pub(super) fn preference<'a>(headers: &'a HeaderMap, wanted: &str) -> Option<&'a str> {
     let values = headers.get_all(PREFER).into_iter().filter_map(|value| value.to_str().ok());
     let mut preferences = values.flat_map(|text| text.split([',', ';']));
     preferences.find_map(|preference| {
-        let (name, seconds) = preference.split_once('=')?;
-        let is_wait = name.trim().eq_ignore_ascii_case("wait");
-        let seconds = seconds.trim().trim_matches('"').parse().ok()?;
-        is_wait.then(|| Duration::from_secs(seconds))
+        let (name, value) = preference.split_once('=')?;
+        name.trim().eq_ignore_ascii_case(wanted).then(|| value.trim().trim_matches('"'))
     })
 }
 

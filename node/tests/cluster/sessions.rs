@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use kvs_client::{
     BatchItem, ChangesOptions, Client, ClientError, Condition, Field, MetadataPatch, PageOptions,
-    PutOptions, Value, WatchEvent,
+    PutOptions, TransferRequest, Value, WatchEvent,
 };
 use kvs_system::time::monotonic;
 use tokio::task::JoinSet;
 
 use crate::partitions::PartitionedSite;
-use crate::process::{Process, problem};
+use crate::process::{Process, json, problem};
 use crate::site::{Home, Site, TestClock};
 use crate::wait::{all_connected, all_converged};
 
@@ -64,6 +64,43 @@ async fn a_node_that_lacks_a_write_says_so_and_answers_once_it_has_it() {
     all_converged(&nodes.each_ref()).await;
     let read = continue_at(first, &elsewhere).get("a").await.unwrap();
     assert_eq!(read.value.as_bytes(), b"2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_write_waits_for_the_defaults_that_its_session_knows() {
+    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
+    let nodes = site.start();
+    let [first, _, third] = &nodes;
+    all_connected(&nodes.each_ref()).await;
+    first.put("billing/old", "{}").await;
+    all_converged(&nodes.each_ref()).await;
+    site.network.isolate(3);
+    let (author, reader) = (first.client(), first.client());
+    let ttl = MetadataPatch { ttl: Field::Set("1h".to_owned()), ..MetadataPatch::default() };
+    author.patch_metadata("billing", &ttl).await.unwrap();
+    // Other responses keep what the session knows of metadata.
+    author.put("other", json("1")).await.unwrap();
+    reader.metadata("billing/invoice").await.unwrap();
+    let behind = Some((503, "session-behind".to_owned()));
+    for client in [&author, &reader].map(|client| continue_at(third, client)) {
+        assert_eq!(problem(client.put("billing/invoice", json("1")).await), behind);
+    }
+    let client = continue_at(third, &author);
+    assert_eq!(problem(client.patch("billing/old", &1).await), behind);
+    assert_eq!(problem(client.delete("billing/old").await), behind);
+    assert_eq!(problem(client.batch(vec![BatchItem::put("billing/a", json("1"))]).await), behind);
+    let of_consul = reqwest::Client::new().put(format!("{}/v1/kv/billing/a", third.url()));
+    let of_consul = of_consul.header("kvs-session", author.session().unwrap()).body("1");
+    assert_eq!(of_consul.send().await.unwrap().status(), 503);
+
+    site.network.heal();
+    all_connected(&nodes.each_ref()).await;
+    all_converged(&nodes.each_ref()).await;
+    site.network.isolate(3);
+    // The node lacks this value, but has the defaults.
+    author.put("other", json("2")).await.unwrap();
+    continue_at(third, &author).put("billing/invoice", json("1")).await.unwrap();
+    assert!(third.client().metadata("billing/invoice").await.unwrap().expires.is_some());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -279,6 +316,24 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
     let (problem, _) = refused.await;
     assert_eq!((problem.status, problem.kind.as_str()), (503, "urn:kvs:problem:too-few-nodes"));
     first.client().with_acks("1").put("a", Value::json(&3).unwrap()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn too_few_acknowledgements_fail_a_move_and_a_strict_request() {
+    let site = Site::new();
+    let [first, second] = site.cluster::<2>("session_wait: 300ms\n").map(|home| home.start());
+    all_connected(&[&first, &second]).await;
+    first.put("old", "1").await;
+    let (from, to) = ("old".to_owned(), "new".to_owned());
+    let request = TransferRequest { from, to, ..TransferRequest::default() };
+    let client = first.client().with_acks("2");
+    let strict = reqwest::Client::new().put(format!("{}/kv/a?acks=2", first.url()));
+    let strict = strict.header("prefer", "handling=strict").body("1");
+    let requests = async { tokio::join!(client.move_keys(&request, None), strict.send()) };
+    let (moved, strict) = second.frozen(requests).await;
+    assert_eq!(problem(moved), Some((409, "incomplete".to_owned())));
+    assert_eq!(first.text("old").await.as_deref(), Some("1"), "its copy is not safe");
+    assert_eq!(strict.unwrap().status(), 409);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,3 +12,4 @@ mod matrix;
 mod modes;
 mod rates;
 mod tokens;
+mod transfer;

@@ -15,4 +15,5 @@ mod limits;
 mod metadata;
 mod serving;
 mod sessions;
+mod transfer;
 mod values;

@@ -61,6 +61,9 @@ fn example(route: &Route, token: &str) -> Example {
         "write_value" | "consul_write" => (("", "1".to_owned()), 200),
         "patch_value" => (("", "2".to_owned()), 200),
         "batch" => (("", r#"{"items":[{"op":"get","key":"home/x"}]}"#.to_owned()), 200),
+        "copy_keys" | "move_keys" => {
+            (("", r#"{"from":"home/x","to":"home/y","replace":true}"#.to_owned()), 200)
+        }
         "restore_revision" => (("", json!({ "uuid": Uuid::nil() }).to_string()), 404),
         "patch_metadata" | "replace_metadata" => (("", r#"{"ttl":"1h"}"#.to_owned()), 200),
         "cluster_mode" => (("", r#"{"mode":"normal"}"#.to_owned()), 200),

@@ -1,0 +1,183 @@
+//! Copies and moves values.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use kvs_core::decide::{Condition, Expiry};
+use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, UnixMillis, Version, consul};
+
+use super::Transfer;
+use crate::caller::Caller;
+use crate::http::acks::Acks;
+use crate::http::key_access::{self, WriteNeeds};
+use crate::http::{Problem, denial, dispatch, response, value};
+use crate::records::{Entry, Page, View};
+use crate::writer::{Write, WriteError};
+
+impl Transfer<'_> {
+    /// A page of the old values that the caller may read.
+    pub(super) async fn read_values(
+        &self,
+        after: Option<Key>,
+    ) -> Result<Page<Entry, Key>, Problem> {
+        let limit = self.call.node.settings().limits.batch_size.as_len();
+        let reading = self.read_page(Kind::Value, after, move |view, keys| {
+            let (mut items, mut bytes) = (Vec::new(), 0);
+            for key in keys.items {
+                let Ok(version) = view.current(&key)? else { continue };
+                if let Body::Value(value) = &version.body {
+                    bytes += value.len();
+                }
+                items.push(Entry { key: key.clone(), version });
+                if bytes >= limit {
+                    return Ok(Page { items, next: Some(key) });
+                }
+            }
+            Ok(Page { items, next: keys.next })
+        });
+        reading.await
+    }
+
+    /// The error if there is no value to transfer.
+    pub(super) async fn nothing_found(&self) -> Result<Problem, Problem> {
+        denial::record_if_hidden(self.call, &self.from).await;
+        let version = self.call.node.newest(&self.call.caller, &self.from).await?;
+        let absence = version.and_then(|version| version.absence(self.call.node.now()));
+        Ok(Problem::Absent(absence.unwrap_or(Absence::NeverWritten)))
+    }
+
+    /// Finds what would make [`Self::write_values`] fail, and changes nothing.
+    pub(super) async fn check_values(&self, entries: &[Entry]) -> Result<(), Problem> {
+        for entry in entries {
+            self.prepare_copy(entry, false).await?;
+            self.prepare_delete(entry).await?;
+        }
+        self.required_acks(entries).await.map(drop)
+    }
+
+    pub(super) async fn write_values(&self, entries: &[Entry]) -> Result<(), Problem> {
+        dispatch::check_writable(&self.call.node)?;
+        let (mut copies, mut deletes) = (Vec::new(), Vec::new());
+        for entry in entries {
+            copies.push(self.prepare_copy(entry, true).await?);
+            deletes.push(self.prepare_delete(entry).await?);
+        }
+        let acks = self.required_acks(entries).await?;
+        let copied = self.commit(copies, acks).await?;
+        // An old key that has changed meanwhile stays, which the last stage reports.
+        let deletes = deletes.into_iter().zip(&copied).filter(|(_, is_copied)| **is_copied);
+        self.commit(deletes.filter_map(|(delete, _)| delete).collect(), acks).await?;
+        match entries.iter().zip(copied).find(|(_, is_copied)| !is_copied) {
+            None => Ok(()),
+            Some((entry, _)) => Err(Problem::Incomplete(format!(
+                "{} was written meanwhile, and was not replaced by {}",
+                self.target(&entry.key)?,
+                entry.key
+            ))),
+        }
+    }
+
+    /// Fails if a page of the old keys has any value. Returns where the next page begins.
+    pub(super) async fn check_nothing_remains(
+        &self,
+        after: Option<Key>,
+    ) -> Result<Option<Key>, Problem> {
+        let reading = self.read_page(Kind::Value, after, |view, keys| {
+            let view = View { caller: &Caller::local_admin(), ..*view };
+            for key in &keys.items {
+                if view.current(key)?.is_ok() {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(keys.next))
+        });
+        reading.await?.ok_or_else(|| {
+            Problem::Incomplete(format!(
+                "values remain at or below {}: they were written meanwhile, or you may not read them; all others \
+                 were moved",
+                self.from
+            ))
+        })
+    }
+
+    /// The write of the new key. With `protects`, the metadata that it needs is written now.
+    async fn prepare_copy(&self, entry: &Entry, protects: bool) -> Result<Write, Problem> {
+        let (call, Entry { key, version }) = (self.call, entry);
+        let target = self.target(key)?;
+        let condition = self.condition(&target, version).await?;
+        let author = self.protect_value(key, &target, &version.head(), protects).await?;
+        let left = |at: UnixMillis| at.0.saturating_sub(call.node.now().0);
+        let ttl = version.expires_at.map(left).map(Duration::from_millis);
+        let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
+        let guard = key_access::check_put(call, &target, needs).await?;
+        let command = Command::Put {
+            body: version.body.clone(),
+            // Not the default of the new place, by which a value that was to stay would disappear.
+            expiry: version.expires_at.map_or(Expiry::Never, Expiry::At),
+            condition,
+            uuid: consul::with_flags(value::new_version_id(), consul::flags(version.uuid)),
+            author,
+        };
+        Ok(Write { record: RecordId::value(target), command: command.guarded(guard) })
+    }
+
+    /// What the new key may have when it is written.
+    async fn condition(&self, target: &Key, version: &Version) -> Result<Condition, Problem> {
+        if self.replaces {
+            return Ok(Condition::Always);
+        }
+        let node = &self.call.node;
+        let existing = node.newest(&self.call.caller, target).await?;
+        match existing.filter(|existing| existing.absence(node.now()).is_none()) {
+            None => Ok(Condition::Absent),
+            Some(existing) if is_copy(&existing, version) => Ok(Condition::Is(vec![existing.uuid])),
+            Some(_) => Err(Problem::TargetExists(format!("{target} has another value"))),
+        }
+    }
+
+    async fn prepare_delete(&self, entry: &Entry) -> Result<Option<Write>, Problem> {
+        if !self.moves {
+            return Ok(None);
+        }
+        let condition = Condition::Is(vec![entry.version.uuid]);
+        let needs = WriteNeeds::for_condition(&condition);
+        let guard = key_access::check_delete(self.call, &entry.key, needs).await?;
+        let command = Command::Delete { condition, uuid: value::new_version_id() }.guarded(guard);
+        Ok(Some(Write { record: RecordId::value(entry.key.clone()), command }))
+    }
+
+    async fn required_acks(&self, entries: &[Entry]) -> Result<Acks, Problem> {
+        let targets: Vec<Key> =
+            entries.iter().map(|entry| self.target(&entry.key)).collect::<Result<_, _>>()?;
+        let deleted: Vec<&Key> =
+            entries.iter().filter(|_| self.moves).map(|entry| &entry.key).collect();
+        Acks::check(self.call, self.acks, targets.iter().chain(deleted)).await
+    }
+
+    /// Writes with one flush, and waits for other nodes. Returns for each write whether its condition held.
+    async fn commit(&self, writes: Vec<Write>, acks: Acks) -> Result<Vec<bool>, Problem> {
+        if writes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let call = self.call;
+        let results = call.node.write_for(call.caller.subject(), writes).await?;
+        let written = results.into_iter().map(|result| match result {
+            Ok(_) => Ok(true),
+            Err(WriteError::Rejected(_)) => Ok(false),
+            Err(error) => Err(error),
+        });
+        let written = written.collect::<Result<_, _>>()?;
+        if acks.wait(call, response::no_content()).await.status() == StatusCode::ACCEPTED {
+            let reason = "the last writes are on fewer nodes than `acks` asks for";
+            return Err(Problem::Incomplete(reason.to_owned()));
+        }
+        Ok(written)
+    }
+}
+
+/// Whether nothing is lost if `version` replaces `existing`.
+fn is_copy(existing: &Version, version: &Version) -> bool {
+    existing.body == version.body
+        && existing.expires_at == version.expires_at
+        && consul::flags(existing.uuid) == consul::flags(version.uuid)
+}
