@@ -1,21 +1,22 @@
 //! `kvs cp` and `kvs mv`.
 
-use clap::Args;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use kvs_client::{
-    Client, ClientError, Condition, Field, Metadata, MetadataPatch, ModeSetting, PutOptions,
-    Stored, TreeItem, TreeOptions,
-};
-use kvs_system::config::Environment;
-use uuid::Uuid;
+use std::time::Duration;
 
-use crate::format::{counted, ttl_until};
+use clap::Args;
+use kvs_client::{Client, ClientError, TransferRequest};
+use kvs_system::config::Environment;
+
+use crate::format::counted;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, get, output, terminal};
 
-/// Copy a key, or with -r also all keys below it.
+const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Copy a key, or with -r also all keys below it that you can read.
 ///
-/// Copies mode, group and expiry too. Asks before it replaces a value.
+/// Keeps content type, flags and expiry, and the metadata that is set at or below the key. A copy has only the permissions
+/// that both the old key and the new place grant. Checks all keys before it changes one, and asks before it replaces a
+/// value. After an interruption, run it again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -29,8 +30,8 @@ pub struct Copy {
 
 /// Move a key, or with -r also all keys below it.
 ///
-/// Moves owner, mode, group and expiry too. Copies each key first, and then deletes the old one unless it changed
-/// meanwhile. The history stays at the old key.
+/// Works as `kvs cp`, keeps owner and group, and deletes each old key once its copy is written. The exit code is 1 if old
+/// keys remain, because they changed meanwhile or you cannot read them. History and metadata also stay at the old key.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -63,169 +64,114 @@ struct Arguments {
 
 impl Copy {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        Transfer::new(self.arguments, environment, false).await?.run().await
+        self.arguments.run(environment, false).await
     }
 }
 
 impl Move {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        Transfer::new(self.arguments, environment, true).await?.run().await
+        self.arguments.run(environment, true).await
     }
 }
 
-struct Transfer {
-    client: Client,
-    arguments: Arguments,
-    deletes_old: bool,
-    /// The user of the credentials, who becomes the owner of new keys. `None` for the admin socket.
-    user: Option<Uuid>,
-    transferred: u64,
-}
-
-impl Transfer {
-    async fn new(
-        mut arguments: Arguments,
-        environment: &Environment,
-        deletes_old: bool,
-    ) -> Result<Self, Failure> {
-        let from = arguments.from.trim_end_matches('/').to_owned();
-        if let Some(folder) = arguments.to.strip_suffix('/') {
-            let name = from.rsplit('/').next().unwrap_or_default();
-            let is_root = folder.is_empty();
-            arguments.to = if is_root { name.to_owned() } else { format!("{folder}/{name}") };
+impl Arguments {
+    async fn run(self, environment: &Environment, moves: bool) -> CommandResult {
+        let request = self.request()?;
+        let client = self.remote.client(environment)?;
+        let mut transfer = Transfer { client, request, moves, keys: 0 };
+        let mut result = transfer.run().await;
+        // Once keys were written, declining would not mean that nothing was changed.
+        if let Err(ClientError::Problem(problem)) = &result
+            && problem.status == 412
+            && transfer.keys == 0
+        {
+            let others = if self.recursive { ", and all others that are in the way" } else { "" };
+            terminal::confirm(false, &format!("{}. Replace it{others}?", problem.detail))?;
+            transfer.request.replace = true;
+            result = transfer.run().await;
         }
-        let to = &arguments.to;
+        match result {
+            Ok(()) => self.report(&transfer),
+            Err(error) => Err(transfer.explain(error).await),
+        }
+    }
+
+    fn request(&self) -> Result<TransferRequest, Failure> {
+        let from = self.from.trim_matches('/').to_owned();
+        let name = if self.to.ends_with('/') { from.rsplit('/').next() } else { None };
+        let to = format!("{}{}", self.to.trim_start_matches('/'), name.unwrap_or_default());
         let is_below = to.strip_prefix(&from).is_some_and(|rest| rest.starts_with('/'));
-        if *to == from || is_below && arguments.recursive {
+        if to == from || is_below && self.recursive {
             return Err(Failure::usage(format!("{to} is {from} itself or below it")));
         }
-        arguments.from = from;
-        let client = arguments.remote.client(environment)?;
-        let user = client.whoami().await.ok().and_then(|whoami| whoami.id);
-        Ok(Self { client, arguments, deletes_old, user, transferred: 0 })
+        Ok(TransferRequest { from, to, recursive: self.recursive, replace: self.yes })
     }
 
-    async fn run(mut self) -> CommandResult {
-        let Arguments { from, to, recursive, yes, .. } = &self.arguments;
-        let (recursive, yes) = (*recursive, *yes);
-        let mut items = if recursive {
-            self.protect(from, to).await?;
-            self.client.subtree_all(from, TreeOptions::default())
-        } else {
-            stream::iter([Ok(self.read_one().await?)]).boxed()
-        };
-        let mut existing = Vec::new();
-        while let Some(item) = items.try_next().await? {
-            if !self.transfer(&item, yes).await? {
-                existing.push(item);
-            }
-        }
-        if self.transferred == 0 && existing.is_empty() {
-            let from = &self.arguments.from;
-            return Err(Failure::new(format!("there is no key at or below {from}")));
-        }
-        if let [first, ..] = existing.as_slice() {
-            let key = self.new_key(&first.key);
-            terminal::confirm(
-                false,
-                &match existing.len() {
-                    1 => format!("Replace the value of {key}?"),
-                    count => format!("Replace the values of {count} keys, the first being {key}?"),
-                },
-            )?;
-        }
-        for item in existing {
-            self.transfer(&item, true).await?;
-        }
-        self.report()
-    }
-
-    fn report(&self) -> CommandResult {
-        let verb = if self.deletes_old { "moved" } else { "copied" };
-        if self.arguments.remote.json {
-            output::json(&serde_json::json!({ verb: self.transferred }))
-        } else if output::is_terminal() && self.arguments.recursive {
-            output::line(format_args!("{verb} {}", counted(self.transferred, "key")))
+    fn report(&self, transfer: &Transfer) -> CommandResult {
+        if self.remote.json {
+            output::json(&serde_json::json!({ transfer.verb(): transfer.keys }))
+        } else if output::is_terminal() && self.recursive {
+            output::line(format_args!("{} {}", transfer.verb(), counted(transfer.keys, "key")))
         } else {
             Ok(())
         }
     }
-
-    async fn read_one(&self) -> Result<TreeItem, Failure> {
-        let key = self.arguments.from.clone();
-        let Stored { uuid, timestamp, value } = get::read(&self.client, &key).await?;
-        let expires = self.client.metadata(&key).await?.expires;
-        Ok(TreeItem { key, uuid, timestamp, expires, value })
-    }
-
-    fn new_key(&self, key: &str) -> String {
-        let Arguments { from, to, .. } = &self.arguments;
-        format!("{to}{}", key.strip_prefix(from.as_str()).unwrap_or_default())
-    }
-
-    /// Returns `false` if the new key has a value and `replace` is not set.
-    async fn transfer(&mut self, item: &TreeItem, replace: bool) -> Result<bool, Failure> {
-        let key = self.new_key(&item.key);
-        let condition = if replace { Condition::Always } else { Condition::Absent };
-        if !replace && self.client.head(&key).await?.is_some() {
-            return Ok(false);
-        }
-        self.protect(&item.key, &key).await?;
-        let options = PutOptions { ttl: item.expires.map(ttl_until), condition };
-        match self.client.put_with(&key, item.value.clone(), &options).await {
-            Err(error) if error.status() == Some(412) => return Ok(false),
-            written => written.map_err(|error| Failure::for_key(&key, error))?,
-        };
-        if self.deletes_old {
-            let unchanged = Condition::Matches(item.uuid);
-            let deleted = self.client.delete_with(&item.key, unchanged).await;
-            deleted.map_err(|error| {
-                Failure::for_key(
-                    &format!("copied {} to {key}, but did not delete it", item.key),
-                    error,
-                )
-            })?;
-        }
-        self.transferred += 1;
-        Ok(true)
-    }
-
-    /// Gives the new key only the permissions that both the old key and the new place grant. This comes before the
-    /// value, so that others cannot read it in between.
-    async fn protect(&self, from: &str, to: &str) -> CommandResult {
-        let Some(old) = governing_metadata(&self.client, from).await? else { return Ok(()) };
-        let new = governing_metadata(&self.client, to).await?;
-        // A copy belongs to the user who makes it. A moved key keeps its owner, as does a copy made without a user.
-        let keeps_owner = self.deletes_old || self.user.is_none();
-        let is_owner = |owner: &Uuid| new.as_ref().and_then(|new| new.owner) == Some(*owner);
-        let owner =
-            old.owner.filter(|owner| keeps_owner && Some(*owner) != self.user && !is_owner(owner));
-        let bits = old.mode.bits & new.as_ref().map_or(u16::MAX, |new| new.mode.bits);
-        let is_protected = match &new {
-            Some(new) => new.mode.bits == bits && (!keeps_owner || new.group == old.group),
-            None => old.governed_by.is_none(),
-        };
-        if is_protected && owner.is_none() {
-            return Ok(());
-        }
-        let group = old.group.map_or(Field::Clear, Field::Set);
-        let patch = MetadataPatch {
-            owner: owner.map_or(Field::Keep, Field::Set),
-            group: if keeps_owner { group } else { Field::Keep },
-            mode: Some(ModeSetting::Bits(bits)),
-            ttl: Field::Keep,
-        };
-        let patched = self.client.patch_metadata(to, &patch).await;
-        patched.map(drop).map_err(|error| {
-            Failure::for_key(&format!("cannot give {to} the permissions of {from}"), error)
-        })
-    }
 }
 
-/// `None` if the key has neither a value nor metadata, and no key above has metadata.
-async fn governing_metadata(client: &Client, key: &str) -> Result<Option<Metadata>, ClientError> {
-    match client.metadata(key).await {
-        Err(error) if error.absence().is_some() => Ok(None),
-        metadata => metadata.map(Some),
+/// The node does the work, a part in each request.
+struct Transfer {
+    client: Client,
+    request: TransferRequest,
+    moves: bool,
+    /// The number of keys that are done.
+    keys: u64,
+}
+
+impl Transfer {
+    const fn verb(&self) -> &'static str {
+        if self.moves { "moved" } else { "copied" }
+    }
+
+    async fn run(&mut self) -> Result<(), ClientError> {
+        let (mut after, mut has_waited) = (None::<String>, false);
+        loop {
+            let result = if self.moves {
+                self.client.move_keys(&self.request, after.as_deref()).await
+            } else {
+                self.client.copy_keys(&self.request, after.as_deref()).await
+            };
+            // Beginning again would check all keys again, and could reach the rate limit at the same place.
+            if result.as_ref().is_err_and(|error| error.status() == Some(429)) {
+                if !std::mem::replace(&mut has_waited, true) {
+                    output::notice("waiting for the rate limit of the node");
+                }
+                tokio::time::sleep(RATE_LIMIT_PAUSE).await;
+                continue;
+            }
+            let done = result?;
+            done.notes.iter().for_each(output::notice);
+            (self.keys, after) = (done.keys, done.next);
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn explain(&self, error: ClientError) -> Failure {
+        let from = &self.request.from;
+        if self.keys > 0 {
+            let done = format!("{} at least {}", self.verb(), counted(self.keys, "key"));
+            return Failure::for_key(&format!("{done}, and the command can be repeated"), error);
+        }
+        match error.status() {
+            Some(405) => Failure::new(
+                "the node runs an earlier release, which cannot copy or move keys; upgrade it, or use another node",
+            ),
+            _ if error.absence().is_none() => error.into(),
+            _ if self.request.recursive => {
+                Failure::new(format!("there is no key at or below {from}"))
+            }
+            _ => get::explain_absence(&self.client, from, error).await,
+        }
     }
 }

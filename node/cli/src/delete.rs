@@ -90,7 +90,8 @@ impl Delete {
 
     fn report(&self, deleted: usize, kept: &[String]) -> CommandResult {
         if self.remote.json {
-            output::json(&serde_json::json!({ "deleted": deleted, "kept": kept }))?;
+            let summary = serde_json::json!({ "deleted": deleted, "kept": kept });
+            output::even_if_closed(output::json(&summary))?;
         } else if output::is_terminal() {
             output::line(format_args!("deleted {}", counted(deleted, "key")))?;
         }

@@ -101,7 +101,7 @@ impl Export {
         writer.finish()?;
         progress.finish_and_clear();
         let exported = progress.position();
-        match &self.output {
+        output::even_if_closed(match &self.output {
             None => Ok(()),
             Some(_) if self.remote.json => {
                 output::json(&serde_json::json!({ "exported": exported }))
@@ -111,7 +111,7 @@ impl Export {
                 counted(exported, "key"),
                 path.display()
             )),
-        }?;
+        })?;
         if left_out == 0 { Ok(()) } else { Err(Failure::Printed { code: FAILED }) }
     }
 

@@ -3,7 +3,8 @@
 use clap::Args;
 use futures_util::stream::{self, TryStreamExt as _};
 use kvs_client::{
-    Client, ClientError, Page, PageOptions, Revision, RevisionOp, Stored, Superseded, Value,
+    Client, ClientError, Condition, Page, PageOptions, Revision, RevisionOp, Stored, Superseded,
+    Value,
 };
 use kvs_system::config::Environment;
 use kvs_system::text::escaped_lines;
@@ -77,6 +78,10 @@ pub struct Restore {
 
     /// Version to restore; `kvs history` lists them [default: the previous one]
     version: Option<IdPrefix>,
+
+    /// Restore only if this is the current version on the node that receives the request
+    #[arg(long, value_name = "VERSION")]
+    if_match: Option<IdPrefix>,
 
     #[command(flatten)]
     remote: Remote,
@@ -163,7 +168,11 @@ impl Restore {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
         let version = version_or_previous(self.version.as_ref(), &client, &self.key).await?;
-        let written = client.restore(&self.key, version).await?;
+        let condition = match &self.if_match {
+            Some(current) => Condition::Matches(current.version(&client, &self.key).await?),
+            None => Condition::Always,
+        };
+        let written = client.restore_with(&self.key, version, condition).await?;
         let (key, version) = (&self.key, format::short_id(version));
         put::print_written(
             &written,

@@ -53,6 +53,7 @@ Examples:
   consul kv export | kvs import - --under consul
   kvs import values.yaml --under app/config --split --dry-run
   kvs import products.csv --under products --key sku")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct Import {
     /// File or folder to read, or - for standard input [default: -]
     file: Option<PathBuf>,
@@ -85,6 +86,10 @@ pub struct Import {
     /// Also overwrite what others have changed since an interrupted import began
     #[arg(long)]
     overwrite: bool,
+
+    /// Write only keys that have no value
+    #[arg(long, conflicts_with = "overwrite")]
+    if_absent: bool,
 
     #[command(flatten)]
     remote: Remote,
@@ -171,7 +176,8 @@ impl fmt::Display for Summary {
 
 impl Import {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let Self { file, under, from, split, key, rename, dry_run, overwrite, remote } = self;
+        let Self { file, under, from, split, key, rename, dry_run, overwrite, if_absent, remote } =
+            self;
         let client = remote.client(environment)?;
         let path = file.as_deref().and_then(|file| file.canonicalize().ok()).unwrap_or_default();
         let identity = format!("{}\n{under}\n{}", cluster(&client).await, path.display());
@@ -181,7 +187,7 @@ impl Import {
         let reading = Reading { format: from, options: Options { split, key_column: key }, keys };
         let open = move || Source::open(file.as_deref(), reading);
         let (mut batches, progress) = Batches::start(open).await?;
-        let mode = Mode { dry_run, overwrite, prints_changes: dry_run && !remote.json };
+        let mode = Mode { dry_run, overwrite, if_absent, prints_changes: dry_run && !remote.json };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
         let mut sender = Sender::new(client, journal, mode, progress.clone());
         let sent = sender.send_all(&mut batches).await;
@@ -193,9 +199,12 @@ impl Import {
         }
         let mut counts = sender.finish()?;
         counts.failed += invalid;
-        counts.explain();
+        if !if_absent {
+            counts.explain();
+        }
         let summary = Summary { counts, left_out, dry_run };
-        if remote.json { output::json(&summary) } else { output::line(summary) }?;
+        let printed = if remote.json { output::json(&summary) } else { output::line(summary) };
+        output::even_if_closed(printed)?;
         if counts.failed == 0 { Ok(()) } else { Err(Failure::Printed { code: FAILED }) }
     }
 }

@@ -210,12 +210,13 @@ impl Target {
     async fn patch_key(&self, client: &Client, key: &str, patch: &MetadataPatch) -> CommandResult {
         let metadata = client.patch_metadata(key, patch).await;
         let metadata = metadata.map_err(|error| Failure::for_key(key, error))?;
-        if self.remote.json {
-            return output::json(&metadata);
-        }
         let id = |id: Option<Uuid>| id.map_or_else(|| "-".to_owned(), |id| id.to_string());
         let (owner, group) = (id(metadata.owner), id(metadata.group));
-        output::line(format_args!("{}  {owner}:{group}  {key}", metadata.mode.text))
+        output::even_if_closed(if self.remote.json {
+            output::json(&metadata)
+        } else {
+            output::line(format_args!("{}  {owner}:{group}  {key}", metadata.mode.text))
+        })
     }
 }
 

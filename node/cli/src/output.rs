@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use kvs_system::text::escaped_lines;
 use serde::Serialize;
 
-use crate::CommandResult;
+use crate::{CommandResult, Failure};
 
 /// Whether a person reads the output. Programs get the same format in every release.
 pub fn is_terminal() -> bool {
@@ -27,6 +27,15 @@ pub fn bytes(bytes: &[u8]) -> CommandResult {
     let mut out = io::stdout().lock();
     out.write_all(bytes)?;
     Ok(out.flush()?)
+}
+
+/// Lets a command go on after printing, also if nobody reads its output any more, as after `head`. Otherwise it would end
+/// with exit code 0 before its work is done, or before it has reported a failure.
+pub fn even_if_closed(printed: CommandResult) -> CommandResult {
+    match printed {
+        Err(Failure::OutputClosed) => Ok(()),
+        other => other,
+    }
 }
 
 /// Prints a message to standard error, if that is open.

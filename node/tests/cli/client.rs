@@ -240,6 +240,60 @@ fn keys_are_copied_and_moved_with_their_expiry_and_replace_others_only_after_con
 }
 
 #[test]
+fn a_move_of_many_keys_is_whole_or_changes_nothing() {
+    let node = OneNode::new();
+    let keys =
+        (0..1_100).map(|at| format!("a/b/f{at:04}")).chain(["a/b/b/x", "a/b/x"].map(String::from));
+    let lines: Vec<String> =
+        keys.map(|key| format!(r#"{{"key":"{key}","data":"{key}"}}"#)).collect();
+    node.machine.file("keys.ndjson", &lines.join("\n"));
+    node.run(["import", "keys.ndjson"]);
+    node.run(["put", "c/x", "1"]);
+    let before = node.run(["export"]);
+    one_line(
+        &node.kvs(["mv", "-r", "--yes", "a/b", "a"]).assert().code(1),
+        ["a/b/b/x", "unused key"],
+    );
+    one_line(&node.kvs(["mv", "-r", "a/b", "c"]).assert().code(2), ["c/x", "nothing was changed"]);
+    assert_eq!(node.run(["export"]), before);
+    assert_eq!(node.json(["mv", "-r", "--yes", "--json", "a/b", "c"])["moved"], 1_102);
+    assert_eq!(node.run(["ls"]), "c/\n");
+    assert_eq!(node.run(["get", "c/b/x"]), "\"a/b/b/x\"\n");
+}
+
+#[test]
+fn a_copy_waits_for_the_rate_limit() {
+    let machine = Machine::new();
+    let config = machine.config("node1");
+    let limits = "rate_limit: 2\nrate_limit_window: 1s\nlimits: {batch_items: 2}\n";
+    std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + limits).unwrap();
+    let url = machine.start_configured("node1");
+    for key in ["a/1", "a/2", "a/3"] {
+        machine.run(["put", key, "1", "--local", "node1"]);
+    }
+    machine.run(["cp", "-r", "a", "b", "--server", &url]);
+    assert_eq!(machine.run(["ls", "b", "--local", "node1"]), "1\n2\n3\n");
+}
+
+#[test]
+fn a_closed_output_neither_ends_changes_early_nor_hides_a_failure() {
+    let node = OneNode::new();
+    let unread = |command: [&str; 4]| {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let [name, first, second, third] = command;
+        let arguments = [name, first, second, third, "--server", &node.url];
+        node.machine.spawn_into(arguments, writer.into()).wait().unwrap().code()
+    };
+    node.run(["put", "home/lamp", "1"]);
+    node.run(["chmod", "cdwrcdwrcdwr", "home/lamp"]);
+    assert_eq!(unread(["chmod", "-R", "cdwr--------", "home"]), Some(0));
+    assert_eq!(node.json(["stat", "home/lamp", "--json"])["mode"]["text"], "cdwr--------");
+    node.machine.file("bad.env", "_A=1\n");
+    assert_eq!(unread(["import", "bad.env", "--under", "home"]), Some(1));
+}
+
+#[test]
 fn a_copy_keeps_the_mode_of_a_private_key() {
     let node = OneNode::new();
     node.run(["put", "diary/today", "1"]);

@@ -182,6 +182,9 @@ fn the_cluster_status_is_printed_as_text_and_json() {
     assert_eq!((line["name"].as_str(), line["outcome"].as_str()), (Some("node2"), Some("equal")));
     let synced = machine.kvs(["cluster", "sync", "--wait", "--server", &second]).assert().success();
     assert_eq!(stdout(&synced), "node1: equal\n");
+    machine.run(["stop", "node2"]);
+    let synced = machine.kvs(["cluster", "sync", "--server", &first]).assert().code(1);
+    assert_eq!(stdout(&synced), "node2: cannot be reached\n");
 }
 
 #[test]

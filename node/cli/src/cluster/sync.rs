@@ -23,14 +23,14 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Compare the data of a node with all others now, and repair differences.
 ///
-/// Nodes do this by themselves every `sync_interval`. Prints what differed for each reachable member. The exit code is 1
-/// if a comparison takes more than a minute; with --wait, the command waits until all members have the same data, also
-/// for unreachable ones.
+/// Nodes do this by themselves every `sync_interval`. Prints what differed for each member. With exit code 0, every member
+/// has what this node had when the command began, and this node has what they had. It is 1 if a member cannot be reached or
+/// compared, or a comparison takes more than a minute; with --wait, the command waits for all members instead.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs cluster sync
-  kvs cluster sync --wait        until all members have the same data")]
+  kvs cluster sync --wait        also for members that are away")]
 pub struct Sync {
     /// Wait for all members, without a time limit
     #[arg(long)]
@@ -38,6 +38,13 @@ pub struct Sync {
 
     #[command(flatten)]
     remote: Remote,
+}
+
+/// When the two rounds of comparisons were requested, by the clock of the node.
+#[derive(Clone, Copy, Debug)]
+struct Started {
+    first: u64,
+    proof: u64,
 }
 
 /// The result of a comparison with one member.
@@ -54,60 +61,64 @@ struct Comparison {
 impl Sync {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
-        let started = client.sync().await?;
-        let includes = |peer: &&PeerStatus| is_joined(peer) && (self.wait || peer.reachable);
+        let first = client.sync().await?;
         let mut pending: BTreeSet<Uuid> =
-            started.peers.iter().filter(includes).map(|peer| peer.id).collect();
+            first.peers.iter().filter(|peer| is_joined(peer)).map(|peer| peer.id).collect();
         if pending.is_empty() {
             output::notice("there is no other member to compare with");
+            return Ok(());
         }
-        let deadline = monotonic() + TIMEOUT;
+        // A comparison leaves the newest writes to the streams. So only a later one proves that they have arrived.
+        tokio::time::sleep(IN_FLIGHT).await;
+        let times = Started { first: first.now, proof: client.sync().await?.now };
+        let (deadline, mut failed) = (monotonic() + TIMEOUT, Vec::new());
         while !pending.is_empty() {
             let status = client.cluster().await?;
+            // Members that left meanwhile are not compared.
+            pending.retain(|id| status.peers.iter().any(|peer| peer.id == *id && is_joined(peer)));
             for peer in &status.peers {
                 if pending.contains(&peer.id)
-                    && let Some(comparison) = self.comparison(&status, peer, started.now)
+                    && let Some(result) = self.comparison(&status, peer, times)
                 {
-                    self.print(&comparison)?;
+                    let (Ok(comparison) | Err(comparison)) = &result;
+                    output::even_if_closed(self.print(comparison))?;
+                    failed.extend(result.err().map(|comparison| comparison.name));
                     pending.remove(&peer.id);
                 }
             }
-            // Members that left meanwhile, or became unreachable without --wait, are not compared.
-            let included: BTreeSet<Uuid> =
-                status.peers.iter().filter(includes).map(|peer| peer.id).collect();
-            pending.retain(|id| included.contains(id));
             if !self.wait && !pending.is_empty() && monotonic() > deadline {
                 return Err(timed_out(&status, &pending));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        if !self.wait {
-            let status = client.cluster().await?;
-            for peer in status.peers.iter().filter(|peer| is_joined(peer) && !peer.reachable) {
-                self.print(&Comparison::new(&status, peer, "cannot be reached"))?;
-            }
+        if failed.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        Err(Failure::new(format!(
+            "not compared with {}; see `kvs cluster status`",
+            failed.join(", ")
+        )))
     }
 
-    /// `None` while the comparison runs.
+    /// `None` while the comparison runs; an error if there is none.
     fn comparison(
         &self,
         status: &ClusterStatus,
         peer: &PeerStatus,
-        started: u64,
-    ) -> Option<Comparison> {
-        let is_compared = peer.compared.is_some_and(|compared| compared >= started);
+        Started { first, proof }: Started,
+    ) -> Option<Result<Comparison, Comparison>> {
+        let is_compared = peer.compared.is_some_and(|compared| compared >= proof);
         // The peer may have begun a comparison by itself, which proves the same.
         let is_synced =
-            peer.agreed.is_some_and(|agreed| UnixMillis(agreed).after(IN_FLIGHT).0 >= started);
+            peer.agreed.is_some_and(|agreed| UnixMillis(agreed).after(IN_FLIGHT).0 >= proof);
         if !is_compared && !is_synced {
-            let refusal = peer.refusal.as_deref().filter(|_| !self.wait)?;
-            return Some(Comparison::new(status, peer, refusal));
+            let reason =
+                if peer.reachable { peer.refusal.as_deref()? } else { "cannot be reached" };
+            return (!self.wait).then(|| Err(Comparison::new(status, peer, reason)));
         }
-        let repair = peer.last_repair.filter(|repair| repair.at >= started);
+        let repair = peer.last_repair.filter(|repair| repair.at >= first);
         let outcome = if repair.is_some() { "repaired" } else { "equal" };
-        Some(Comparison { repair, ..Comparison::new(status, peer, outcome) })
+        Some(Ok(Comparison { repair, ..Comparison::new(status, peer, outcome) }))
     }
 
     fn print(&self, comparison: &Comparison) -> CommandResult {

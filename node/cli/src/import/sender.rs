@@ -44,11 +44,14 @@ pub(super) struct Sender {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub(super) struct Mode {
     /// Reads and compares, and writes nothing.
     pub(super) dry_run: bool,
     /// Replaces what others have changed, too.
     pub(super) overwrite: bool,
+    /// Keeps every value that a key has.
+    pub(super) if_absent: bool,
     pub(super) prints_changes: bool,
 }
 
@@ -116,6 +119,9 @@ impl Sender {
                 Change::None => counts.unchanged += 1,
                 Change::Expired => counts.expired += 1,
                 Change::Write(_) if author == Author::Other => counts.kept += 1,
+                Change::Write(_) if self.mode.if_absent && current.status == 200 => {
+                    counts.kept += 1
+                }
                 Change::Write(write) => {
                     let is_repeated =
                         author == Author::Import && !is_stored(&queued.record, current);
