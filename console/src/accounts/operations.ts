@@ -1,6 +1,6 @@
 // What this page can do at the node. The page sends the same request that it shows as commands.
 import type { Api } from "../api/client";
-import { curl, kvs, type Option } from "../commands";
+import { curl, curlPages, kvs, type Option } from "../commands";
 import type { Identity } from "../identity";
 import type { CommandLines } from "../ui/parts";
 
@@ -11,6 +11,8 @@ export interface Operation {
   path: string;
   query?: Record<string, string>;
   json?: object;
+  /** Whether the response is a page of a list. */
+  isList?: true;
   kvs: {
     command: string;
     /** Names and keys after the command. */
@@ -27,6 +29,7 @@ export const whoAmI: Operation = { path: "api/whoami", kvs: { command: "token wh
 
 export const listAccounts = (kind: AccountKind): Operation => ({
   path: `api/${kind}s`,
+  isList: true,
   kvs: { command: `${kind} list` },
 });
 
@@ -66,6 +69,7 @@ export const setMember = (group: string, user: string, isMember: boolean): Opera
 export const listTokens = (user: string | null): Operation => ({
   path: "api/tokens",
   ...(user === null ? {} : { query: { user } }),
+  isList: true,
   kvs: { command: "token list", options: user === null ? [] : [["--user", user]] },
 });
 
@@ -109,12 +113,12 @@ export const send = <T>(api: Api, { path, kvs: _, ...call }: Operation, signal?:
 
 export function commandLines(
   { server, who }: Identity,
-  { method = "GET", path, query, json, kvs: { command, values = [], options } }: Operation,
+  { method = "GET", path, query, json, isList, kvs: { command, values = [], options } }: Operation,
 ): CommandLines {
   const search = new URLSearchParams(query).toString();
   return {
     kvs: kvs(server, command, values, options),
-    curl: curl({
+    curl: (isList ? curlPages : curl)({
       method,
       url: `${server}/${path}${search === "" ? "" : `?${search}`}`,
       authenticated: who !== null,

@@ -2,10 +2,10 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { usePage } from "../ui/context";
-import { Command, Failure, Name } from "../ui/parts";
+import { Command, type CommandLines, Failure, Name } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import { type Call, commandLines } from "./commands";
-import { compareNow } from "./compare";
+import { compareLines, compareNow } from "./compare";
 import { mayAdminister, type Snapshot } from "./data";
 import { ForgetDialog } from "./forget";
 import { ModeDialog } from "./mode";
@@ -40,19 +40,17 @@ interface ActionProps {
   button: ComponentChildren;
   /** What it does. */
   children: ComponentChildren;
-  words: [string, ...string[]];
-  call: Call;
+  lines: () => CommandLines;
   dialog?: ComponentChildren;
 }
 
 /** An action, with the commands that do the same. */
-function Entry({ button, children, words, call, dialog }: ActionProps) {
-  const { identity } = usePage();
+function Entry({ button, children, lines, dialog }: ActionProps) {
   return (
     <div class="row">
       {button}
       <span class="what">{children}</span>
-      <Command lines={() => commandLines(identity, words, call)} />
+      <Command lines={lines} />
       {dialog}
     </div>
   );
@@ -71,7 +69,7 @@ function Compare({ reload }: { reload: () => void }) {
     </button>
   );
   return (
-    <Entry button={button} words={["cluster sync"]} call={{ method: "POST", path: "cluster/sync" }}>
+    <Entry button={button} lines={() => compareLines(identity)}>
       Compares the data of this node with the others, and repairs differences. Nodes also do this by themselves.
       <Failure error={compare.error} />
     </Entry>
@@ -79,6 +77,7 @@ function Compare({ reload }: { reload: () => void }) {
 }
 
 function Mode({ snapshot: { health, cluster }, reload }: Props) {
+  const { identity } = usePage();
   const [asks, setAsks] = useState(false);
   const isRefusing = health.mode === "read_only" || health.status === "draining";
   const mode = isRefusing ? "normal" : "read_only";
@@ -91,7 +90,7 @@ function Mode({ snapshot: { health, cluster }, reload }: Props) {
   const call: Call = { method: "POST", path: "cluster/mode", json: { mode } };
   const dialog = asks && <ModeDialog mode={mode} onClose={() => setAsks(false)} reload={reload} />;
   return (
-    <Entry button={button} words={["cluster mode", mode]} call={call} dialog={dialog}>
+    <Entry button={button} lines={() => commandLines(identity, ["cluster mode", mode], call)} dialog={dialog}>
       {isRefusing
         ? "Clients can write to this node again."
         : "Clients can then read from this node, but not write to it."}
@@ -100,6 +99,7 @@ function Mode({ snapshot: { health, cluster }, reload }: Props) {
 }
 
 function Forget({ node, reload }: { node: ClusterNode; reload: () => void }) {
+  const { identity } = usePage();
   const [asks, setAsks] = useState(false);
   const button = (
     <button type="button" class="danger" onClick={() => setAsks(true)}>
@@ -109,7 +109,7 @@ function Forget({ node, reload }: { node: ClusterNode; reload: () => void }) {
   const call: Call = { method: "POST", path: "cluster/forget", json: { node: node.id } };
   const dialog = asks && <ForgetDialog node={node} onClose={() => setAsks(false)} reload={reload} />;
   return (
-    <Entry button={button} words={["member forget", node.id]} call={call} dialog={dialog}>
+    <Entry button={button} lines={() => commandLines(identity, ["member forget", node.id], call)} dialog={dialog}>
       Only if it is lost for good. A node that is only stopped returns by itself when it is started.
     </Entry>
   );

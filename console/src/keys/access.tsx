@@ -102,21 +102,20 @@ function Permissions({ path, rights, metadata, accounts, onChange }: Permissions
     onChange();
   });
   const lines = () => {
+    const request = { url: `${identity.server}/${keyRoute(path, "_metadata")}`, authenticated: identity.who !== null };
+    if (Object.keys(changes).length === 0) return { kvs: kvs(identity.server, "stat", [path]), curl: curl(request) };
+    const body = JSON.stringify(changes);
+    const patch = curl({ ...request, method: "PATCH", headers: ["content-type: application/json"], body });
+    // `kvs` has no command that sets these.
+    if ("ttl" in changes || "acks" in changes) return { curl: patch };
+    const owner = "owner" in changes ? draft.owner || "-" : "";
+    const group = "group" in changes ? `:${draft.group || "-"}` : "";
+    // The mode comes last, since it may take away the permission to change the rest.
     const all = [
+      owner + group !== "" && kvs(identity.server, "chown", [owner + group, path]),
       "mode" in changes && kvs(identity.server, "chmod", [modeText(draft.mode), path]),
-      ("owner" in changes || "group" in changes) &&
-        kvs(identity.server, "chown", [`${draft.owner || "-"}:${draft.group || "-"}`, path]),
-    ].filter((line) => line !== false);
-    return {
-      kvs: all.length === 0 ? kvs(identity.server, "stat", [path]) : all.join(" && "),
-      curl: curl({
-        method: "PATCH",
-        url: `${identity.server}/${keyRoute(path, "_metadata")}`,
-        headers: ["content-type: application/json"],
-        body: JSON.stringify(changes),
-        authenticated: identity.who !== null,
-      }),
-    };
+    ];
+    return { kvs: all.filter((line) => line !== false).join(" && "), curl: patch };
   };
   const isFixed = !rights.metadata;
   const inherited = metadata?.governed_by;

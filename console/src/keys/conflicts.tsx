@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { accountLink } from "../accounts/members";
 import { type ApiError, ifThere, keyRoute } from "../api/client";
 import type { Conflict } from "../api/types";
-import { curl, kvs } from "../commands";
+import { curlPages, kvs } from "../commands";
 import { type Place, placeLink } from "../router";
 import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, Time } from "../ui/parts";
@@ -43,7 +43,7 @@ export function ConflictsPage({ place }: { place: Place }) {
   };
   const lines = () => ({
     kvs: kvs(identity.server, "conflicts", place.path === "" ? [] : [place.path]),
-    curl: curl({
+    curl: curlPages({
       url: `${identity.server}/${keyRoute(place.path, "_conflicts")}`,
       authenticated: identity.who !== null,
     }),

@@ -1,7 +1,7 @@
 // Forms that create, copy, rename and delete keys.
 import { useState } from "preact/hooks";
 import { ApiError, keyRoute } from "../api/client";
-import { curl, inline, kvs, type Option, shell } from "../commands";
+import { curl, curlBatch, curlPages, kvs, STRICT, shell } from "../commands";
 import type { Identity } from "../identity";
 import { go, placeLink } from "../router";
 import { usePage } from "../ui/context";
@@ -9,10 +9,13 @@ import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name } from "../ui/parts";
 import { type Resource, useAction, useResource } from "../ui/resource";
 import type { Stored } from "./key";
-import { copyEntries, deleteEntries, type Entry, entries, MOST_KEYS } from "./subtree";
+import { putLines } from "./put_lines";
+import { deleteEntries, entries, MOST_KEYS, transfer } from "./subtree";
 import { jsonFault } from "./value";
 
 const cleanKey = (typed: string) => typed.trim().replace(/^\/+|\/+$/g, "");
+
+const hasDots = (key: string) => key.split("/").some((segment) => segment === "." || segment === "..");
 
 interface NewKeyProps {
   /** The folder that the new key is suggested for. */
@@ -31,6 +34,8 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
   const fault = json && text !== "" ? jsonFault(text) : undefined;
   const create = useAction(async () => {
     const path = cleanKey(key);
+    // Browsers resolve these in URLs, so the value would arrive at another key.
+    if (hasDots(path)) throw ApiError.own("This is no valid key", "A part of a key cannot be . or ..");
     const query = ttl.trim() === "" ? {} : { ttl: ttl.trim() };
     await identity.api
       .json(keyRoute(path), {
@@ -47,22 +52,13 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
     onDone(path);
     go(placeLink("keys", path));
   });
-  const lines = () => {
-    const path = cleanKey(key);
-    const options: Option[] = [["--if-absent"]];
-    if (!json) options.push(["--content-type", contentType]);
-    if (ttl.trim() !== "") options.push(["--ttl", ttl.trim()]);
-    return {
-      kvs: kvs(identity.server, "put", [path, inline(text)], options),
-      curl: curl({
-        method: "PUT",
-        url: `${identity.server}/${keyRoute(path)}${ttl.trim() === "" ? "" : `?ttl=${encodeURIComponent(ttl.trim())}`}`,
-        headers: [`content-type: ${contentType}`, "if-none-match: *"],
-        body: inline(text),
-        authenticated: identity.who !== null,
-      }),
-    };
-  };
+  const lines = () =>
+    putLines(identity, cleanKey(key), {
+      content: { body: text },
+      contentType,
+      replaces: null,
+      ttl: ttl.trim() || undefined,
+    });
   return (
     <Dialog
       title="New key"
@@ -110,7 +106,7 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
       <Field label="Delete after" help="Such as 90s, 15m, 12h or 30d. Empty: never, or as the folder says.">
         <input value={ttl} onInput={(event) => setTtl(event.currentTarget.value)} autocomplete="off" />
       </Field>
-      <Command lines={lines} />
+      {!hasDots(cleanKey(key)) && <Command lines={lines} />}
     </Dialog>
   );
 }
@@ -129,42 +125,31 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
   const [typed, setTyped] = useState(path);
   const [done, setDone] = useState(0);
   const below = useResource(`below ${path}`, (signal) =>
-    stored === undefined ? entries(identity.api, path, signal) : Promise.resolve([entryOf(path, stored)]),
+    stored === undefined
+      ? entries(identity.api, path, signal)
+      : Promise.resolve([{ key: path, uuid: stored.value.uuid }]),
   );
   const to = cleanKey(typed);
   const all = below.data;
   const isWithin = stored === undefined && to.startsWith(`${path}/`);
+  const route = moves ? "kv/_move" : "kv/_copy";
+  const request = { from: path, to, recursive: stored === undefined };
   const copy = useAction(async () => {
-    if (all === undefined) return;
-    await copyEntries(identity.api, all, { from: path, to, moves, who: identity.who }, setDone);
-    notify(`${count(all.length, "key")} ${moves ? "moved" : "copied"}`);
+    const { keys, notes } = await transfer(identity.api, route, request, setDone);
+    notify([`${count(keys, "key")} ${moves ? "moved" : "copied"}`, ...notes].join("; "));
     if (moves) onDone(path);
     onDone(to);
     go(placeLink("keys", to));
   });
-  const lines = () => {
-    const authenticated = identity.who !== null;
-    const url = (route: string) => `${identity.server}/${route}`;
-    const line = kvs(identity.server, `${moves ? "mv" : "cp"}${stored === undefined ? " -r" : ""}`, [path, to]);
-    if (stored === undefined) {
-      const query = "limit=5000&self";
-      const accept = "accept: application/x-ndjson";
-      const read = curl({ url: url(`${keyRoute(path, "_tree")}?${query}`), headers: [accept], authenticated });
-      const parse = curl({ method: "POST", url: url("api/import?from=kvs"), body: "@-", authenticated });
-      const rename = `.key = ${JSON.stringify(to)} + .key[${[...path].length}:] | .if_none_match = "*"`;
-      const write = curl({ method: "POST", url: url("kv/_batch"), body: "@-", authenticated });
-      const remove = moves ? ` && ${removeFolder(identity, path, all)}` : "";
-      return {
-        kvs: line,
-        curl: `${read} | ${parse} | ${shell("jq", `{items: [.items[] | ${rename}]}`)} | ${write}${remove}`,
-      };
-    }
-    const headers = ["if-none-match: *", `content-type: ${stored.value.contentType}`];
-    const read = curl({ url: url(`${keyRoute(path)}?raw`), authenticated });
-    const write = curl({ method: "PUT", url: url(keyRoute(to)), headers, body: "@-", authenticated });
-    const remove = curl({ method: "DELETE", url: url(keyRoute(path)), authenticated });
-    return { kvs: line, curl: `${read} | ${write}${moves ? ` && ${remove}` : ""}` };
-  };
+  const lines = () => ({
+    kvs: kvs(identity.server, `${moves ? "mv" : "cp"}${request.recursive ? " -r" : ""}`, [path, to]),
+    curl: curlPages({
+      method: "POST",
+      url: `${identity.server}/${route}`,
+      body: JSON.stringify(request),
+      authenticated: identity.who !== null,
+    }),
+  });
   return (
     <Dialog
       title={moves ? "Rename" : "Copy"}
@@ -194,12 +179,6 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
   );
 }
 
-const entryOf = (key: string, { value, metadata }: Stored): Entry => ({
-  key,
-  uuid: value.uuid,
-  ...(typeof metadata.expires === "number" ? { expires: metadata.expires } : {}),
-});
-
 interface DeleteProps {
   path: string;
   uuid: string;
@@ -219,7 +198,7 @@ export function DeleteKey({ path, uuid, onClose, onDone }: DeleteProps) {
     curl: curl({
       method: "DELETE",
       url: `${identity.server}/${keyRoute(path)}`,
-      headers: [`if-match: "${uuid}"`],
+      headers: [`if-match: "${uuid}"`, STRICT],
       authenticated: identity.who !== null,
     }),
   });
@@ -234,12 +213,12 @@ export function DeleteKey({ path, uuid, onClose, onDone }: DeleteProps) {
   );
 }
 
-/** The route for everything below a key leaves its own value. */
-function removeFolder({ server, who }: Identity, path: string, all: Entry[] | undefined): string {
+/** Lists the versions at and below a key, and deletes those that nobody has changed. */
+function removeFolder({ server, who }: Identity, path: string): string {
   const authenticated = who !== null;
-  const below = curl({ method: "DELETE", url: `${server}/v1/${keyRoute(path)}/?recurse`, authenticated });
-  if (all?.[0]?.key !== path) return below;
-  return `${below} && ${curl({ method: "DELETE", url: `${server}/${keyRoute(path)}`, authenticated })}`;
+  const url = `${server}/${keyRoute(path, "_tree")}?self&format=bytes`;
+  const deletes = shell("jq", "-c", '{items: [.items[] | {op: "delete", key, if_match: (.uuid | tojson)}]}');
+  return curlPages({ url, authenticated }, `${deletes} | ${curlBatch(server, authenticated, 404)}`);
 }
 
 /** Deletes a folder. Its name has to be typed, so that no click does it by accident. */
@@ -262,7 +241,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
   const name = path.split("/").at(-1) ?? "";
   const lines = () => ({
     kvs: kvs(identity.server, "delete -r", [path]),
-    curl: removeFolder(identity, path, all),
+    curl: removeFolder(identity, path),
   });
   return (
     <Dialog

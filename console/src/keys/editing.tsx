@@ -1,13 +1,13 @@
 // Editing a value without losing what others write meanwhile.
 import { useState } from "preact/hooks";
-import { type Api, ApiError, ifThere, keyRoute } from "../api/client";
-import { curl, inline, kvs, type Option } from "../commands";
+import { type Api, ApiError, ifThere } from "../api/client";
 import { useLeaveWarning } from "../router";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, Failure } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import type { Stored } from "./key";
+import { putLines } from "./put_lines";
 import { DifferenceView, TextView } from "./text";
 import {
   type Form,
@@ -60,23 +60,13 @@ export function Editing({ path, stored, isDeleted, draft, setDraft, leave, onCha
     onChange();
   });
   useLeaveWarning(isChanged);
-  const lines = () => {
-    const body = inline(textOf(text, form));
-    const ttl = ttlUntil(stored.metadata.expires);
-    const options: Option[] = [["--if-match", base.uuid]];
-    if (!json) options.push(["--content-type", base.contentType]);
-    if (ttl !== undefined) options.push(["--ttl", ttl]);
-    return {
-      kvs: kvs(identity.server, "put", [path, body], options),
-      curl: curl({
-        method: "PUT",
-        url: `${identity.server}/${keyRoute(path)}${ttl === undefined ? "" : `?ttl=${ttl}`}`,
-        headers: [`content-type: ${base.contentType}`, `if-match: "${base.uuid}"`],
-        body,
-        authenticated: identity.who !== null,
-      }),
-    };
-  };
+  const lines = () =>
+    putLines(identity, path, {
+      content: { body: textOf(text, form) },
+      contentType: base.contentType,
+      replaces: base.uuid,
+      ttl: ttlUntil(stored.metadata.expires),
+    });
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.key !== "s" || !(event.ctrlKey || event.metaKey)) return;
     event.preventDefault();

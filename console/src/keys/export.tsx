@@ -1,7 +1,7 @@
 // Saves a key with all keys below it as a file.
 import { useState } from "preact/hooks";
 import { type Api, keyRoute, TOO_LARGE, tooLarge } from "../api/client";
-import { curl, kvs, type Option } from "../commands";
+import { curl, curlPages, kvs, type Option, STRICT, shell } from "../commands";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, count, Name } from "../ui/parts";
@@ -87,18 +87,16 @@ export function Export({ path, onClose }: { path: string; onClose: () => void })
   const lines = () => {
     const options: Option[] = format === LINES ? [] : [["--as", format.name]];
     if (format.name === "dir") options.push(["--output", name]);
-    const route =
-      format.as === undefined
-        ? `${keyRoute(path, "_tree")}?limit=5000${path === "" ? "" : "&self"}`
-        : `${keyRoute(path, "_export")}?as=${format.as}`;
+    const url = (route: string) => `${identity.server}/${keyRoute(path, route)}`;
+    const authenticated = identity.who !== null;
+    const pages = { url: `${url("_tree")}?limit=5000${path === "" ? "" : "&self"}`, authenticated };
+    const output = format.name === "dir" ? `${name}.zip` : undefined;
     return {
       kvs: kvs(identity.server, "export", path === "" ? [] : [path], options),
-      curl: curl({
-        url: `${identity.server}/${route}`,
-        headers: format.as === undefined ? ["accept: application/x-ndjson"] : [],
-        output: format.name === "dir" ? `${name}.zip` : undefined,
-        authenticated: identity.who !== null,
-      }),
+      curl:
+        format.as === undefined
+          ? curlPages({ ...pages, headers: ["accept: application/x-ndjson"] }, shell("sed", '/^{"next":/d; /^$/d'))
+          : curl({ url: `${url("_export")}?as=${format.as}`, headers: [STRICT], output, authenticated }),
     };
   };
   return (

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { keyRoute } from "../api/client";
 import type { ListItem } from "../api/types";
-import { curl, kvs } from "../commands";
+import { curlPages, kvs } from "../commands";
 import { may } from "../identity";
 import { placeLink } from "../router";
 import { usePage } from "../ui/context";
@@ -58,7 +58,10 @@ export function FolderView({ path, hasValue, rights, onChange }: Props) {
   };
   const lines = () => ({
     kvs: kvs(identity.server, "ls -l", path === "" ? [] : [path]),
-    curl: curl({ url: `${identity.server}/${keyRoute(path, "_ls")}?metadata`, authenticated: identity.who !== null }),
+    curl: curlPages({
+      url: `${identity.server}/${keyRoute(path, "_ls")}?metadata`,
+      authenticated: identity.who !== null,
+    }),
   });
   const hasKeys = items.length > 0;
   return (

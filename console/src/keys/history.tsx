@@ -4,7 +4,7 @@ import { userNames } from "../accounts/user_names";
 import { keyRoute } from "../api/client";
 import type { AuditHead, AuditPage, Revision } from "../api/types";
 import { callerOf } from "../cluster/audit_entries";
-import { curl, kvs } from "../commands";
+import { curl, curlPages, kvs, STRICT } from "../commands";
 import { type Identity, may } from "../identity";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
@@ -45,7 +45,7 @@ export function HistoryView({ path, current, rights, onChange }: Props) {
   const hasAuthors = (authors.data?.size ?? 0) > 0;
   const lines = () => ({
     kvs: kvs(identity.server, "history", [path]),
-    curl: curl({ url: `${identity.server}/${keyRoute(path, "_history")}`, authenticated: identity.who !== null }),
+    curl: curlPages({ url: `${identity.server}/${keyRoute(path, "_history")}`, authenticated: identity.who !== null }),
   });
   const compareLines = () => {
     const version = compared?.uuid ?? "";
@@ -54,10 +54,14 @@ export function HistoryView({ path, current, rights, onChange }: Props) {
     const old = read(`raw&revision=${version}`);
     // Of a deleted key, there is only the old value.
     if (current === null) return { kvs: kvs(identity.server, "get", [path], [["--revision", version]]), curl: old };
-    return {
-      kvs: kvs(identity.server, "diff", [path], [["--revision", version]]),
-      curl: `diff <(${old}) <(${read("raw")})`,
-    };
+    const steps = [
+      `folder=$(mktemp -d) && trap 'rm -r "$folder"' EXIT`,
+      `${old} > "$folder/old"`,
+      `${read("raw")} > "$folder/current"`,
+      // 1 only means that they differ.
+      '{ diff "$folder/old" "$folder/current" || [ $? = 1 ]; }',
+    ];
+    return { kvs: kvs(identity.server, "diff", [path], [["--revision", version]]), curl: `(${steps.join(" && ")})` };
   };
   return (
     <div class="history">
@@ -173,11 +177,11 @@ export function RestoreVersion({ path, version, now, onClose, onDone }: RestoreP
     onDone();
   });
   const lines = () => ({
-    kvs: kvs(identity.server, "restore", [path, version]),
+    kvs: kvs(identity.server, "restore", [path, version], now === null ? [] : [["--if-match", now.uuid]]),
     curl: curl({
       method: "POST",
       url: `${identity.server}/${keyRoute(path, "_restore")}`,
-      headers: ["content-type: application/json"],
+      headers: ["content-type: application/json", ...(now === null ? [] : [`if-match: "${now.uuid}"`]), STRICT],
       body: JSON.stringify({ uuid: version }),
       authenticated: identity.who !== null,
     }),

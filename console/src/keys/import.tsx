@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { ApiError, TOO_LARGE, tooLarge } from "../api/client";
 import type { operations } from "../api/schema";
-import { curl, kvs, type Option } from "../commands";
+import { capture, curl, curlBatch, kvs, type Option, shell } from "../commands";
 import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name, size } from "../ui/parts";
@@ -82,14 +82,14 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
     let existing = 0;
     for (let at = 0; at < found.items.length; at += BATCH) {
       const items = found.items.slice(at, at + BATCH).map((item) => (replace ? item : { ...item, if_none_match: "*" }));
-      const result: { items: { status: number; error?: { detail?: string } }[] } = await identity.api.json(
+      const result: { items: { status: number; problem?: { detail?: string } }[] } = await identity.api.json(
         "kv/_batch",
         { method: "POST", json: { items } },
       );
       const failed = result.items.findIndex(({ status }) => status >= 300 && status !== 412);
       if (failed >= 0) {
-        const reason = result.items[failed]?.error?.detail ?? "It was refused.";
-        throw ApiError.own(`${items[failed]?.key} could not be written`, `${reason} The keys before it are written.`);
+        const reason = result.items[failed]?.problem?.detail ?? "It was refused.";
+        throw ApiError.own(`${items[failed]?.key} could not be written`, `${reason} Other keys may be written.`);
       }
       existing += result.items.filter(({ status }) => status === 412).length;
       setDone(at + items.length);
@@ -104,18 +104,29 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
       value === undefined ? [] : value === true ? [[`--${option}`]] : [[`--${option}`, value]],
     );
     words.push(...rulesOf(renames).map((rule): Option => ["--rename", rule]));
+    if (!replace) words.push(["--if-absent"]);
     const address = identity.api.url("api/import", { name, ...options });
     const authenticated = identity.who !== null;
     const parse = curl({
       method: "POST",
       url: `${identity.server}/api/import${address.search}`,
-      body: `@${name}`,
+      input: name,
       authenticated,
     });
-    const batch = curl({ method: "POST", url: `${identity.server}/kv/_batch`, body: "@-", authenticated });
+    const withParsed = (...words: string[]) => `printf '%s\\n' "$parsed" | ${shell("jq", ...words)}`;
+    const condition = replace ? "" : ' | .if_none_match = "*"';
+    const batches = `.items | range(0; length; ${BATCH}) as $at | {items: [.[$at:$at + ${BATCH}][]${condition}]}`;
+    const write = `printf %s "$batch" | ${curlBatch(identity.server, authenticated, 412)} || exit`;
+    const steps = [
+      capture("parsed", parse),
+      `batches=$(${withParsed("-c", batches)}) || exit`,
+      `printf '%s\\n' "$batches" | while read -r batch; do [ "$batch" ] || continue; ${write}; done || exit`,
+      withParsed("if .invalid == [] then {left_out} else error(.invalid | tojson) end"),
+    ];
     return {
-      kvs: kvs(identity.server, "import", [name], words),
-      curl: `${parse} | jq '{items}' | ${batch}`,
+      // A hyphen alone would be standard input.
+      kvs: kvs(identity.server, "import", [name === "-" ? "./-" : name], words),
+      curl: `(${steps.join("; ")})`,
     };
   };
   return (

@@ -2,7 +2,7 @@
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { type Api, ApiError, keyRoute } from "../api/client";
 import type { ListItem, Page } from "../api/types";
-import { curl, kvs } from "../commands";
+import { curlPages, kvs } from "../commands";
 import type { Identity } from "../identity";
 import { go, placeLink } from "../router";
 import { usePage } from "../ui/context";
@@ -47,7 +47,7 @@ async function* find(api: Api, typed: string, signal: AbortSignal): AsyncGenerat
 function commandLines({ server, who }: Identity, typed: string): CommandLines {
   const { folder, match } = parse(typed);
   const query = match === "" ? "" : `?match=${encodeURIComponent(match)}&recurse`;
-  const line = curl({ url: `${server}/${keyRoute(folder, "_ls")}${query}`, authenticated: who !== null });
+  const line = curlPages({ url: `${server}/${keyRoute(folder, "_ls")}${query}`, authenticated: who !== null });
   // `kvs` lists folders, but does not search them.
   return match === "" ? { kvs: kvs(server, "ls", folder === "" ? [] : [folder]), curl: line } : { curl: line };
 }

@@ -1,13 +1,12 @@
 // Replaces a value by the content of a file.
 import { useState } from "preact/hooks";
-import { keyRoute } from "../api/client";
-import { curl, kvs, type Option } from "../commands";
 import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
 import { Command } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import type { Stored } from "./key";
-import { isJson, ttlUntil, writeValue } from "./value";
+import { putLines } from "./put_lines";
+import { ttlUntil, writeValue } from "./value";
 
 interface Props {
   path: string;
@@ -31,22 +30,13 @@ export function Upload({ path, stored, onClose, onDone }: Props) {
     notify("Uploaded");
     onDone();
   });
-  const lines = () => {
-    const source = `@${file?.name ?? "FILE"}`;
-    const ttl = ttlUntil(stored.metadata.expires);
-    const options: Option[] = isJson(type) ? [] : [["--content-type", type]];
-    if (ttl !== undefined) options.push(["--ttl", ttl]);
-    return {
-      kvs: kvs(identity.server, "put", [path, source], options),
-      curl: curl({
-        method: "PUT",
-        url: `${identity.server}/${keyRoute(path)}${ttl === undefined ? "" : `?ttl=${ttl}`}`,
-        headers: [`content-type: ${type}`],
-        body: source,
-        authenticated: identity.who !== null,
-      }),
-    };
-  };
+  const lines = () =>
+    putLines(identity, path, {
+      content: { input: file?.name ?? "FILE" },
+      contentType: type,
+      replaces: stored.value.uuid,
+      ttl: ttlUntil(stored.metadata.expires),
+    });
   return (
     <Dialog
       title="Replace the value by a file"

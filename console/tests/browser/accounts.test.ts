@@ -1,6 +1,7 @@
 // Users, groups and tokens.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { close, closeBrowser, open, settled, visit } from "./browser";
+import { lines, run } from "./lines";
 import { startNode, type TestNode } from "./node";
 
 let node: TestNode;
@@ -56,5 +57,51 @@ test("access is explained for any user", async () => {
   const page = await open(node, "#/keys/diary?tab=access");
   await page.getByLabel("User", { exact: true }).selectOption("bob");
   await page.getByText(/does not let others read/).waitFor();
+  await close(page);
+});
+
+test("the command lines of every action do it", async () => {
+  const page = await open(node, "#/accounts");
+  const dialog = page.getByRole("dialog");
+  for (const at of [0, 1]) {
+    /** Runs a line of a page, or of the dialog behind a button. */
+    const runIn = async (place: string, button?: string | RegExp, fill?: () => Promise<void>) => {
+      await visit(page, `#/accounts${place}`);
+      await page.reload();
+      if (button !== undefined) await page.getByRole("button", { name: button, exact: true }).click();
+      await fill?.();
+      return run(node, (await lines(button === undefined ? page.locator("main") : dialog))[at] ?? "");
+    };
+    const [user, group] = [`user${at}`, `group${at}`];
+    const shown = () => JSON.parse(node.kvs("user", "show", user, "--json"));
+    const type = (label: string | RegExp, text: string) => () => dialog.getByLabel(label).first().fill(text);
+    const checkRead = () => dialog.getByRole("checkbox", { name: "read all keys" }).check();
+    const [ofUser, ofGroup] = [`?name=${user}`, `/groups?name=${group}`];
+
+    await runIn("", "Create a user", type("Name", user));
+    await runIn("/groups", "Create a group", type("Name", group));
+    expect(await runIn("")).toContain(user);
+    await runIn(ofUser, "Change scopes", checkRead);
+    await runIn(ofGroup, "Change scopes", checkRead);
+    expect(await runIn("/groups")).toMatch(new RegExp(`${group}.*read`));
+    await runIn(ofGroup, "Add a member", type(/^User/, user));
+    expect(shown()).toMatchObject({ scopes: ["read"], groups: [group] });
+    await runIn(ofGroup, `Remove ${user}`);
+    await runIn(ofUser, "Disable");
+    expect(shown()).toMatchObject({ groups: [], disabled: true });
+    await runIn(ofUser, "Enable");
+    expect(await runIn(`/explain?key=a&action=read&user=${user}`)).toContain("allowed");
+
+    await runIn(`/tokens?user=${user}`, "Create a token");
+    const tokens = () => node.kvs("token", "list", "--user", user, "--json");
+    expect(await runIn(`/tokens?user=${user}`)).toContain(JSON.parse(tokens()).id.slice(0, 8));
+    await runIn(`/tokens?user=${user}`, /^Revoke /);
+    expect(tokens()).toBe("");
+    expect(await runIn("/me")).toContain("root");
+
+    await runIn(ofUser, "Delete", type(/to confirm/, user));
+    await runIn(ofGroup, "Delete", type(/to confirm/, group));
+    expect(node.kvs("user", "list") + node.kvs("group", "list")).not.toMatch(new RegExp(`${user}|${group}`));
+  }
   await close(page);
 });

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { close, closeBrowser, open } from "./browser";
+import { fail, lines, run } from "./lines";
 import { clusterFile, startNode, type TestNode } from "./node";
 
 const folder = mkdtempSync(join(tmpdir(), "kvs-console-cluster-"));
@@ -46,5 +47,46 @@ test("a backup is made and listed", async () => {
   await expect.poll(() => first.kvs("backup", "list")).toMatch(/^kvs-.* ok$/m);
   await page.getByRole("cell", { name: /^kvs-/ }).waitFor();
   expect(await page.getByText("There is no backup yet").count()).toBe(0);
+  await close(page);
+});
+
+test("the command lines of every action do it", async () => {
+  const [first, second] = nodes as [TestNode, TestNode];
+  const page = await open(first, "#/cluster");
+  const beside = (name: string | RegExp) => lines(page.locator(".row", { has: page.getByRole("button", { name }) }));
+  const backups = () => first.kvs("backup", "list").match(/^kvs-.* ok$/gm)?.length ?? 0;
+  await page.getByRole("button", { name: "Compare now" }).click();
+  await page.getByText("Not compared with db3").waitFor();
+  for (const line of await beside("Compare now")) expect(fail(first, line)).toContain("db3");
+  const [, forget = ""] = await beside(/^Remove db3/);
+  run(first, forget);
+  for (const line of await beside("Compare now")) run(first, line);
+
+  for (const at of [0, 1]) {
+    run(first, (await beside("Make read-only…"))[at] ?? "");
+    expect(() => first.kvs("put", "a", "1")).toThrow();
+    run(first, (await beside("Accept writes…"))[at] ?? "");
+    first.kvs("put", "a", "1");
+
+    const before = backups();
+    run(first, (await beside("Back up now"))[at] ?? "");
+    await expect.poll(backups).toBe(before + 1);
+    await page.reload();
+    await page
+      .getByRole("region", { name: "Backups" })
+      .getByRole("button", { name: /^Delete/ })
+      .first()
+      .click();
+    run(first, (await lines(page.getByRole("dialog")))[at] ?? "");
+    expect(backups()).toBe(before);
+    await page.keyboard.press("Escape");
+  }
+  for (const line of await lines(page.getByRole("region", { name: "Audit log" }))) {
+    expect(run(first, line)).toContain("admin");
+  }
+  await second.stop();
+  nodes.pop();
+  run(first, (await beside(/^Remove db2/))[0] ?? "");
+  expect(first.kvs("member", "list").match(/forgotten/g)).toHaveLength(2);
   await close(page);
 });
