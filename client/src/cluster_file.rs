@@ -13,7 +13,7 @@ mod tests;
 
 use uuid::{Builder, Uuid};
 
-pub use self::disk::FileError;
+pub use self::disk::{FileError, MAX_SIZE};
 pub use self::secret::{Secret, SigningKey};
 pub use self::text::ParseError;
 
@@ -30,6 +30,15 @@ pub struct ClusterFile {
     /// 1 to [`MAX_SECRETS`] different ones. Nodes use the first and accept all.
     secrets: Vec<Secret>,
     signing_key: SigningKey,
+}
+
+/// A cluster file with addresses of members, which is all that a new node needs. It serves as a cluster file too.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Invitation {
+    /// The secrets of the cluster.
+    pub file: ClusterFile,
+    /// As in the setting of this name. A plain cluster file has none.
+    pub seed_nodes: Vec<String>,
 }
 
 /// Why the secrets cannot be changed in this way. The file is unchanged.

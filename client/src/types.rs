@@ -31,8 +31,8 @@ pub use self::{
     backup::{Backup, BackupFailure, BackupProgress, BackupStarted, BackupStatus, Backups},
     batch::{BatchItem, BatchOutcome, BatchRequest, BatchResponse, BatchResult, ParsedFile},
     cluster::{
-        ClusterStatus, Convergence, Drained, ForgetRequest, Health, Member, Members, ModeRequest,
-        NodeMode, PeerStatus, Repair,
+        ClusterStatus, Convergence, Drained, ForgetRequest, Health, KeptStore, Member, Members,
+        ModeRequest, NodeMode, PeerStatus, Repair,
     },
     conflict::{Conflict, ConflictVersion},
     list::{

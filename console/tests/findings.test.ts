@@ -55,6 +55,15 @@ describe("findings", () => {
     expect(findingsOf({ ...snapshot([]), cluster: null })).toEqual([]);
   });
 
+  test("another store and a kept one are named once each", () => {
+    const apart = peer("db9", { standing: null, stream: "off", founded_apart: true, refusal: "founded apart" });
+    const split = snapshot([peer("db2"), apart], { kept_stores: [{ path: "kept/a.tar.zst", bytes: 1 }] });
+    expect(sentences(split)).toEqual([
+      "critical: The store of db9 was founded apart from this one",
+      "warning: This node has started over, and keeps its earlier store",
+    ]);
+  });
+
   test("members that are down come before lesser faults", () => {
     const faulty = snapshot([peer("db2", { clock_offset: 9_000 }), peer("db3", down)]);
     expect(sentences(faulty)).toEqual(["critical: db3 is down", "warning: The clock of db2 is ahead"]);

@@ -63,6 +63,11 @@ impl AdminState {
         *self.departure.borrow()
     }
 
+    /// Whether the node is no longer a member. Its data is then out of date, and is not served.
+    pub fn has_left(&self) -> bool {
+        self.departure() == Some(Departure::Left)
+    }
+
     pub(crate) fn watch_departure(&self) -> watch::Receiver<Option<Departure>> {
         self.departure.subscribe()
     }

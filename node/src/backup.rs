@@ -31,8 +31,8 @@ use tokio::runtime::Handle;
 use tokio::time::MissedTickBehavior;
 
 pub use archive::{DamageError, Progress};
-pub use catalog::{CatalogError, Found, find, verify};
-pub use create::CreateError;
+pub use catalog::{CatalogError, Found, find, unpack, verify};
+pub use create::{CreateError, create_in};
 use kvs_system::time::monotonic;
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;

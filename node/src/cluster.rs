@@ -4,6 +4,7 @@
 mod address;
 mod audit_heads;
 mod cluster_file;
+mod discovery;
 mod error;
 mod peer_api;
 mod start;
@@ -22,9 +23,10 @@ use kvs_core::{Format, NodeId};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use cluster_file::standalone as standalone_cluster_file;
+pub use address::advertised as advertised_address;
+pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
 pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
-pub use start::{Plan, has_other_members, plan, start};
+pub use start::{Plan, plan, start};
 pub use status::{convergence, phase_name};
 
 use kvs_network::failure_detector::FailureDetector;
@@ -127,7 +129,7 @@ impl Cluster {
         self.engine.input(Input::SyncAll).await;
     }
 
-    /// Makes an empty node create the cluster, if no other node is reachable.
+    /// Makes an empty node create the cluster, if no reachable node has data.
     pub async fn create_cluster(&self) {
         self.engine.input(Input::CreateCluster).await;
     }
@@ -136,6 +138,12 @@ impl Cluster {
     pub async fn leave(&self, database: &Database) {
         database.start_leaving();
         self.engine.input(Input::Leave).await;
+    }
+
+    /// Gives up the store and joins as a new node: at once beside a store that was founded apart, and after leaving as
+    /// soon as a member serves. Otherwise it does nothing.
+    pub async fn rejoin(&self) {
+        self.engine.input(Input::Rejoin).await;
     }
 
     /// Removes a member that does not come back.

@@ -6,7 +6,7 @@ mod read;
 mod tasks;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kvs_config::Settings;
@@ -66,7 +66,10 @@ pub struct Database {
     audit: Arc<Audit>,
     /// Cancelled to request a restart.
     restart: CancellationToken,
+    /// Whether the restart is to read the configuration again.
+    wants_new_settings: AtomicBool,
     draining: CancellationToken,
+    ending_streams: CancellationToken,
     finishing_requests: CancellationToken,
     ending_tasks: CancellationToken,
     /// The fatal error after which the node stops.
@@ -147,6 +150,7 @@ impl Database {
     pub(crate) fn finish_leaving(&self) {
         self.start_leaving();
         self.admin.depart(Departure::Left);
+        self.ending_streams.cancel();
     }
 
     /// Whether less space is free than `disk_reserve`, so that new data is refused.
@@ -181,6 +185,16 @@ impl Database {
     /// Requests a restart of the node within its process, with what its store has then.
     pub fn request_restart(&self) {
         self.restart.cancel();
+    }
+
+    /// Like [`Self::request_restart`], with the settings that the configuration has then.
+    pub fn request_restart_with_new_settings(&self) {
+        self.wants_new_settings.store(true, Ordering::Release);
+        self.request_restart();
+    }
+
+    pub fn wants_new_settings(&self) -> bool {
+        self.wants_new_settings.load(Ordering::Acquire)
     }
 
     pub fn is_restart_requested(&self) -> bool {
@@ -219,6 +233,11 @@ impl Database {
     /// keep a client waiting ends then: streams of changes and blocking queries. Replication goes on.
     pub const fn finishing_requests(&self) -> &CancellationToken {
         &self.finishing_requests
+    }
+
+    /// Cancelled with [`Self::finishing_requests`], or when the node has left its cluster and learns of no more changes.
+    pub const fn ending_streams(&self) -> &CancellationToken {
+        &self.ending_streams
     }
 
     /// Cancelled after the last request of a client, when another node was sent its writes. Replication, backups and

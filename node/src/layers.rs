@@ -7,7 +7,7 @@ use std::path::Path;
 const ORDER: &str = "
     jwt store audit_log digest local admin caller writer records auth audit database
     replication cluster
-    backup identities rate_limiter node sessions accounts running
+    backup start_over identities rate_limiter node sessions accounts running
     http server
     mount_check planted_conflict restamp program
 ";

@@ -26,6 +26,7 @@ pub mod node;
 pub mod rate_limiter;
 pub mod running;
 pub mod sessions;
+pub mod start_over;
 
 pub mod http;
 pub mod server;

@@ -2,7 +2,9 @@
 
 pub mod backup;
 pub mod cluster;
+pub mod kept;
 mod reset;
+pub mod start_over;
 
 use std::path::Path;
 
@@ -12,7 +14,7 @@ use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use self::reset::{reset_if_scheduled, schedule_reset, schedule_reset_to_join};
+pub use self::reset::{reset_if_scheduled, schedule_reset_to_join};
 use crate::store::rows::{self, local};
 use crate::store::{Batch, Column, Flush, OpenError, OwnedRow, Read, Store, StoreError};
 

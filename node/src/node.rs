@@ -94,7 +94,8 @@ impl Node {
 
     /// Starts a backup in the background.
     pub fn begin_backup(&self) -> Result<BackupName, BeginError> {
-        if !self.is_synced() {
+        // The disk of a node that has left may be the last copy of a lost cluster.
+        if !self.is_synced() && !self.admin().has_left() {
             return Err(BeginError::NotCaughtUp);
         }
         self.backups.begin(&self.database)
@@ -117,6 +118,11 @@ impl Node {
     /// Whether the node has synced with its cluster since it started. A standalone node always has.
     pub fn is_synced(&self) -> bool {
         self.phase().is_none_or(|phase| phase == Phase::Serving)
+    }
+
+    /// Whether the node lacks data of its cluster that is older than its start.
+    pub fn is_empty(&self) -> bool {
+        self.phase().is_some_and(|phase| !phase.has_data())
     }
 
     pub async fn wait_until_synced(&self) {

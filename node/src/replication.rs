@@ -7,7 +7,6 @@
 //! - [`connections`]: sends requests to peers. Their requests arrive in `cluster/peer_api.rs`.
 //! - [`log_stream`]: follows the logs of peers, and streams this node's log to them.
 //! - [`metrics`]: metrics, and what the status API shows of replication.
-//! - [`rescue`]: exports what only this node has before it starts over.
 //! - [`spread`]: whether all members have what a client was shown.
 
 pub mod acks;
@@ -16,7 +15,6 @@ pub mod driver;
 pub mod host;
 pub mod log_stream;
 pub mod metrics;
-pub mod rescue;
 pub mod spread;
 
 pub use acks::Acks;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kvs_config::Settings;
 use kvs_core::Format;
+use kvs_core::members::MemberState;
 use kvs_system::data_dir::DataLock;
 use kvs_system::open_files::OpenFiles;
 use kvs_system::time::Clock;
@@ -21,6 +22,8 @@ use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::identities::Identities;
 use crate::node::Node;
 use crate::rate_limiter::RateLimiter;
+use crate::replication::stored_members;
+use crate::start_over::{self, StartOverError};
 use crate::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::writer::WriterThread;
 
@@ -48,6 +51,8 @@ pub enum StartError {
     Cluster(#[from] ClusterError),
     #[error(transparent)]
     Backups(#[from] BackupStorageError),
+    #[error(transparent)]
+    StartOver(#[from] StartOverError),
 }
 
 /// A node that was started, and must be stopped by [`Running::stop`].
@@ -78,6 +83,7 @@ impl Running {
         backup::prepare_for_node(&settings.data_dir)?;
         check_room(&settings)?;
         let store = Arc::new(RocksStore::open(&settings.data_dir, &rocks_options(&settings))?);
+        start_over::before_start(&store, &settings, clock.now(), newest)?;
         let backups = Backups::new(&settings, Some(store.clone()))?;
         Self::start_on(store, backups, lock, settings, clock, client, newest)
     }
@@ -99,12 +105,17 @@ impl Running {
             path: data_dir.clone(),
             reason: error.to_string(),
         };
-        let has_others = cluster::has_other_members(opened.store(), opened.identity());
-        let is_only_node = plan.is_none() && !has_others.map_err(failed)?;
+        let (me, members) =
+            (opened.identity().node, stored_members(opened.store()).map_err(failed)?);
+        let is_only_node = plan.is_none() && members.joined().all(|member| member.node == me);
         let (database, thread) = opened.start(settings, clock).map_err(|error| match error {
             StartDatabaseError::Store(error) => failed(error).into(),
             StartDatabaseError::Thread(error) => StartError::Thread(error),
         })?;
+        // Before the first request, and also if clustering is switched off.
+        if members.get(me).is_some_and(|member| member.state == MemberState::Left) {
+            database.finish_leaving();
+        }
         let slot = Arc::new(ClusterSlot::default());
         let node = Arc::new(Node {
             identities: Identities::new(database.settings(), &database.clock()),
@@ -123,7 +134,8 @@ impl Running {
             node.spawn(accounts::maintain(node.clone()));
         }
         let scheduled = node.clone();
-        let begin = move || scheduled.begin_backup().is_ok();
+        // The newest backup in a shared target must not be one of old data.
+        let begin = move || !scheduled.admin().has_left() && scheduled.begin_backup().is_ok();
         node.spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;

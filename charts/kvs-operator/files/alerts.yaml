@@ -43,6 +43,19 @@ groups:
     annotations:
       summary: Two processes use the same node id.
       description: "Another process uses the node id of {{ $labels.pod }}, since a disk was copied. Stop one of them."
+  - alert: KvsStoresApart
+    expr: max by (namespace, pod) (kvs_peers_founded_apart) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: A cluster has two stores, which do not replicate.
+      description: "{{ $labels.pod }} reaches nodes whose store was founded apart from its own. Run `kvs cluster rejoin` on each node of one store, and then `kvs cluster kept --merge` there."
+  - alert: KvsStoreKept
+    expr: max by (namespace, pod) (kvs_kept_stores) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A node started over, and keeps its earlier store.
+      description: "That store of {{ $labels.pod }} may have writes that the cluster lacks. `kvs cluster kept` merges or deletes it."
   - alert: KvsErrors
     expr: >-
       sum by (namespace, pod) (rate(kvs_requests_total{status="5xx"}[5m]))

@@ -73,6 +73,29 @@ tests:
         description: "Another process uses the node id of db-2, since a disk was copied. Stop one of them."
 - interval: 1m
   input_series:
+  - series: kvs_peers_founded_apart{namespace="a", pod="db-0"}
+    values: 0x5 2x5 0x10
+  - series: kvs_kept_stores{namespace="a", pod="db-0"}
+    values: 0x11 1x10
+  alert_rule_test:
+  - {eval_time: 6m, alertname: KvsStoresApart}
+  - {eval_time: 8m, alertname: KvsStoreKept}
+  - eval_time: 8m
+    alertname: KvsStoresApart
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: a, pod: db-0}
+      exp_annotations:
+        summary: A cluster has two stores, which do not replicate.
+        description: "db-0 reaches nodes whose store was founded apart from its own. Run `kvs cluster rejoin` on each node of one store, and then `kvs cluster kept --merge` there."
+  - eval_time: 14m
+    alertname: KvsStoreKept
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, pod: db-0}
+      exp_annotations:
+        summary: A node started over, and keeps its earlier store.
+        description: "That store of db-0 may have writes that the cluster lacks. `kvs cluster kept` merges or deletes it."
+- interval: 1m
+  input_series:
   - series: kvs_operator_crd_fields_unserved{pod="kvs-operator-0"}
     values: 0x5 3x20
   alert_rule_test:

@@ -86,6 +86,19 @@ impl Client {
         self.call(self.request(Method::POST, self.route("cluster/leave"))).await
     }
 
+    /// Makes the node give up its store and join as a new one. Returns its status before.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless it has left its cluster, or reaches a store that was founded apart.
+    pub async fn rejoin(&self) -> Result<ClusterStatus, ClientError> {
+        self.call(self.request(Method::POST, self.route("cluster/rejoin"))).await
+    }
+
+    /// Restarts the node with its present configuration. Returns before the node has stopped.
+    pub async fn restart(&self) -> Result<Health, ClientError> {
+        self.call(self.request(Method::POST, self.route("cluster/restart"))).await
+    }
+
     /// Removes another member, given by id or name. Writes that only it has are lost to the cluster.
     ///
     /// # Errors

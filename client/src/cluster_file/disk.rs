@@ -6,10 +6,10 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::{ClusterFile, ParseError};
+use super::{ClusterFile, Invitation, ParseError};
 
-/// In bytes. A file with eight secrets has less than 1 KiB.
-const MAX_SIZE: u64 = 64 << 10;
+/// The most bytes of a file. One with eight secrets has less than 1 KiB.
+pub const MAX_SIZE: u64 = 64 << 10;
 const MODE: u32 = 0o600;
 /// The permission bits of users outside the group.
 const OTHERS: u32 = 0o007;
@@ -58,6 +58,16 @@ pub enum FileError {
     },
 }
 
+impl Invitation {
+    /// Reads an invitation or a plain cluster file, as [`ClusterFile::load`] does.
+    pub fn load(path: &Path) -> Result<Self, FileError> {
+        let text =
+            read(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;
+        check_mode(path)?;
+        Self::parse(&text).map_err(|wrong| FileError::Wrong { path: path.to_owned(), wrong })
+    }
+}
+
 impl ClusterFile {
     /// Reads a cluster file.
     ///
@@ -65,10 +75,7 @@ impl ClusterFile {
     ///
     /// The file cannot be read, is invalid, or is accessible to users outside its group.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        let text =
-            read(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;
-        check_mode(path)?;
-        Self::parse(&text).map_err(|wrong| FileError::Wrong { path: path.to_owned(), wrong })
+        Invitation::load(path).map(|invitation| invitation.file)
     }
 
     /// Writes the file with mode 0600, and atomically replaces an existing one.

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use serde_saphyr::DuplicateKeyPolicy;
 
 use super::secret::{self, Secret, SigningKey};
-use super::{CLUSTER_FILE_FORMAT, ClusterFile, MAX_SECRETS};
+use super::{CLUSTER_FILE_FORMAT, ClusterFile, Invitation, MAX_SECRETS};
 
 const MAX_KEY_ID: usize = 64;
 
@@ -44,12 +44,8 @@ pub enum ParseError {
     },
 }
 
-impl ClusterFile {
-    /// Parses the text of a cluster file.
-    ///
-    /// # Errors
-    ///
-    /// The text is not a cluster file, has a later format, or an invalid field.
+impl Invitation {
+    /// Parses an invitation or a plain cluster file, as [`ClusterFile::parse`] does.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut fields = Fields::of(text)?;
         check_format(&fields.take("format")?)?;
@@ -57,8 +53,29 @@ impl ClusterFile {
         let cluster = cluster.parse().map_err(|_why| wrong("cluster", "is not a UUID"))?;
         let secrets = read_secrets(fields.take("secrets")?)?;
         let signing_key = read_signing_key(fields.take("signing_key")?)?;
+        let seed_nodes = fields.map.remove("seed_nodes").map(serde_json::from_value).transpose();
+        let seed_nodes =
+            seed_nodes.map_err(|_why| wrong("seed_nodes", "must be a list of addresses"))?;
         fields.end()?;
-        Ok(Self { cluster, secrets, signing_key })
+        let file = ClusterFile { cluster, secrets, signing_key };
+        Ok(Self { file, seed_nodes: seed_nodes.unwrap_or_default() })
+    }
+
+    /// The text of the file, for [`Self::parse`].
+    pub fn to_text(&self) -> String {
+        let (file, seeds) = (self.file.to_text(), Value::from(self.seed_nodes.as_slice()));
+        format!("{file}# Members to join through, for `kvs cluster join`.\nseed_nodes: {seeds}\n")
+    }
+}
+
+impl ClusterFile {
+    /// Parses the text of a cluster file.
+    ///
+    /// # Errors
+    ///
+    /// The text is not a cluster file, has a later format, or an invalid field.
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
+        Invitation::parse(text).map(|invitation| invitation.file)
     }
 
     /// The text of the file, for [`Self::parse`].

@@ -120,6 +120,12 @@ pub struct ClusterStatus {
     /// Another process with the id of this node, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub twin: Option<String>,
+    /// What an empty node waits for before it joins or founds a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
+    /// The stores that this node set aside when it started over. They stay until a person deletes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_stores: Vec<KeptStore>,
     /// All other nodes: members, former members, and reachable nodes that are not members.
     pub peers: Vec<PeerStatus>,
 }
@@ -139,6 +145,16 @@ impl ClusterStatus {
             _ => format!("{name} ({id})"),
         }
     }
+}
+
+/// A store that a node set aside when it started over. It may have writes that are nowhere else.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeptStore {
+    /// The file on the machine of the node: a backup, or a rescue file of an earlier release.
+    pub path: String,
+    /// The size of the file in bytes.
+    pub bytes: u64,
 }
 
 /// Another node, as seen by this one.
@@ -166,6 +182,10 @@ pub struct PeerStatus {
     /// Why the two nodes do not connect, or why this node does not accept its writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
+    /// Whether the node has another store, which was founded apart from this one. The two do not replicate, and both keep
+    /// their data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub founded_apart: bool,
     /// The positions in the log of the node that have not been replicated here: at least the number of missing versions.
     pub versions_behind: u64,
     /// The minimum size of the missing versions in bytes.

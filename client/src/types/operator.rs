@@ -38,6 +38,8 @@ pub enum DutyOrder {
     Leave,
     /// Remove another member.
     Forget(Uuid),
+    /// After leaving: join again as a new, empty node, as soon as a member that serves is reached.
+    Join,
 }
 
 /// The state of a node that orders can change.
@@ -56,7 +58,7 @@ pub struct Duties {
     /// have to be encrypted with a new secret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
-    /// Whether the data directory has a rescue file with writes that may exist only on this node.
+    /// Whether the data directory has a kept store or a rescue file, with writes that may exist only on this node.
     #[serde(default)]
     pub rescue: bool,
 }

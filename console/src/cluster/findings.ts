@@ -25,10 +25,11 @@ export function findingsOf(snapshot: Snapshot): Finding[] {
   const nodes = nodesOf(snapshot);
   const findings = [
     ...aboutThisNode(snapshot),
+    ...aboutStores(snapshot, nodes),
     ...aboutDisk(snapshot),
     ...aboutUnreachable(nodes),
     ...nodes
-      .filter((node) => node.peer?.reachable && !isFormer(node))
+      .filter((node) => node.peer?.reachable && !node.peer.founded_apart && !isFormer(node))
       .flatMap((node) => [...aboutPeer(node, snapshot)]),
     ...aboutAudit(snapshot, nodes),
     ...aboutBackups(snapshot),
@@ -57,7 +58,7 @@ function* aboutThisNode({ cluster, health }: Snapshot): Generator<Finding> {
     yield {
       severity: "critical",
       what: "This node has left its cluster",
-      advice: "Stop it. It can join again only as a new, empty node, after `kvs reset-identity`.",
+      advice: "It serves no data. Stop it, or let it join again as a new node with `kvs cluster rejoin`.",
       docs: "operate-linux.md#remove-a-node",
     };
   } else if (health.status !== "ok") {
@@ -75,8 +76,7 @@ function* aboutThisNode({ cluster, health }: Snapshot): Generator<Finding> {
     yield {
       severity: "critical",
       what: "This node has no data, and waits for a member that has",
-      advice:
-        "No seed answers, a seed has another cluster file, or no member serves yet. Check addresses and firewalls, for TCP and UDP on the peer port.",
+      advice: `It waits for ${cluster.waiting ?? "a member"}. Check the cluster file, addresses and firewalls, for TCP and UDP on the peer port.`,
       docs: "troubleshooting.md#a-node-stays-syncing",
     };
   } else if (health.mode === "syncing") {
@@ -93,6 +93,28 @@ function* aboutThisNode({ cluster, health }: Snapshot): Generator<Finding> {
       what: "This node is read-only",
       advice: "It refuses writes of clients until `kvs cluster mode normal`.",
       docs: "monitoring.md#states-of-a-node",
+    };
+  }
+}
+
+function* aboutStores({ cluster }: Snapshot, nodes: ClusterNode[]): Generator<Finding> {
+  const apart = nodes.filter((node) => node.peer?.founded_apart);
+  if (apart.length > 0) {
+    yield {
+      severity: "critical",
+      what: `The store of ${listOf(apart)} was founded apart from this one`,
+      advice:
+        "Both keep their data, and do not replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`.",
+      docs: "troubleshooting.md#two-stores-were-founded-apart",
+    };
+  }
+  if (cluster?.kept_stores?.length) {
+    yield {
+      severity: "warning",
+      what: "This node has started over, and keeps its earlier store",
+      advice:
+        "That store may have writes that the cluster lacks. On its machine, `kvs cluster kept --merge --dry-run` shows them, and `kvs cluster kept --delete` deletes it.",
+      docs: "troubleshooting.md#a-node-started-over",
     };
   }
 }

@@ -1,6 +1,7 @@
 //! The actions of `kvs cluster`, which `node/src/program/cluster.rs` lists.
 
 pub mod file;
+pub mod rejoin;
 pub mod status;
 pub mod sync;
 
@@ -46,8 +47,8 @@ enum ModeArgument {
 /// Remove a node from its cluster permanently, without losing data.
 ///
 /// The node refuses writes, waits until another member has all of its data, and is then no member any more, so that
-/// purging tombstones no longer depends on it. Stop it afterwards. Its data directory stays; to join again, it must be
-/// emptied with `kvs reset-identity`. For a restart or an update, just stop the node.
+/// purging tombstones no longer depends on it. Stop it afterwards. Its data directory stays, but it serves no data, also
+/// after a restart, until `kvs cluster rejoin`. For a restart or an update, just stop the node.
 ///
 /// A node that is lost cannot leave: use `kvs member forget` on another one.
 #[derive(Debug, Args)]

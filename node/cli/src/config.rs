@@ -1,5 +1,7 @@
 //! `kvs config`, and the options that override settings.
 
+pub mod edit;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};

@@ -14,6 +14,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use kvs_client::Client;
 use kvs_formats::import::{Format, Keys, Options, Rename};
 use kvs_system::config::Environment;
+use kvs_system::data_dir::is_rescue_file;
 use serde::Serialize;
 
 use self::batches::{Batches, Skipped};
@@ -36,6 +37,7 @@ use crate::{CommandResult, Failure, output};
 ///
 /// Invalid entries are reported and skipped; the exit code is then 1. Keys that already have the same value are not
 /// written again. An interrupted import can be repeated: it keeps what others have changed or deleted since it began.
+/// The rescue file of a node replaces and deletes only what is older than its own writes.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Records of kvs, one a line, indented or in an array, are objects with these fields:
@@ -83,7 +85,7 @@ pub struct Import {
     #[arg(long, short = 'n')]
     dry_run: bool,
 
-    /// Also overwrite what others have changed since an interrupted import began
+    /// Also overwrite what others have changed since an interrupted import began, or after the writes of a rescue file
     #[arg(long)]
     overwrite: bool,
 
@@ -109,8 +111,11 @@ struct Counts {
     /// The expiry was in the past.
     expired: u64,
     failed: u64,
-    /// Others had changed or deleted the key since the import began.
+    /// Others had changed or deleted the key since the import began, or after the write in a rescue file.
     kept: u64,
+    /// Written in place of a value that is newer than the exported one, and counted in `written` too.
+    #[serde(skip_serializing_if = "is_zero")]
+    reverted: u64,
     /// Written in place of an earlier record of the same key, and counted in `written` too.
     #[serde(skip_serializing_if = "is_zero")]
     repeated: u64,
@@ -132,10 +137,16 @@ impl Counts {
             let records = counted(self.repeated, "record");
             output::notice(format_args!("{records} replaced an earlier one with the same key"));
         }
+        if self.reverted > 0 {
+            let keys = counted(self.reverted, "key");
+            output::notice(format_args!(
+                "for {keys}, the file has an older value than the store; `kvs history` shows the one that is replaced"
+            ));
+        }
         if self.kept > 0 {
             let keys = counted(self.kept, "key");
             output::notice(format_args!(
-                "kept {keys} as others changed or deleted them since this import began; --overwrite \
+                "kept {keys} as others changed or deleted them later; --overwrite \
                  writes them too"
             ));
         }
@@ -181,13 +192,15 @@ impl Import {
         let client = remote.client(environment)?;
         let path = file.as_deref().and_then(|file| file.canonicalize().ok()).unwrap_or_default();
         let identity = format!("{}\n{under}\n{}", cluster(&client).await, path.display());
+        let is_rescue_file =
+            path.file_name().and_then(|name| name.to_str()).is_some_and(is_rescue_file);
 
         let keys = Keys { under, renames: rename };
         keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
         let reading = Reading { format: from, options: Options { split, key_column: key }, keys };
         let open = move || Source::open(file.as_deref(), reading);
         let (mut batches, progress) = Batches::start(open).await?;
-        let mode = Mode { dry_run, overwrite, if_absent, prints_changes: dry_run && !remote.json };
+        let mode = Mode { dry_run, overwrite, if_absent, is_rescue_file, prints_changes: dry_run && !remote.json };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
         let mut sender = Sender::new(client, journal, mode, progress.clone());
         let sent = sender.send_all(&mut batches).await;

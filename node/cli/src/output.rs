@@ -39,7 +39,7 @@ pub fn even_if_closed(printed: CommandResult) -> CommandResult {
 }
 
 /// Prints a message to standard error, if that is open.
-pub(crate) fn notice(text: impl fmt::Display) {
+pub fn notice(text: impl fmt::Display) {
     let _ = writeln!(io::stderr().lock(), "kvs: {}", escaped_lines(&text.to_string()));
 }
 

@@ -220,7 +220,7 @@ impl Remote {
 }
 
 /// Connects to an admin socket, which grants all rights.
-pub(crate) fn connect_socket(path: &Path, timeout: Duration) -> Result<Client, Failure> {
+pub fn connect_socket(path: &Path, timeout: Duration) -> Result<Client, Failure> {
     Ok(Client::with_http(SOCKET_URL, None, socket_http(path, timeout)?)?)
 }
 

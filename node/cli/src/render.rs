@@ -1,6 +1,6 @@
 //! `kvs render`.
 
-mod output;
+pub(crate) mod output;
 mod template;
 
 use std::io::{self, Read as _};

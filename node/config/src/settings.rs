@@ -214,9 +214,16 @@ settings! {
 
         /// Other members of the cluster to join, as host:port with the port for clients, or as
         /// peer://host:port if the peer port is not 1000 higher. One that responds is enough. Names are
-        /// resolved repeatedly, and all their addresses are used. A new node waits until a member admits it.
-        /// Without seeds, it founds a cluster that others can join.
+        /// resolved repeatedly, and all their addresses are used. A new node waits until a member admits it,
+        /// or founds a cluster together with other new nodes. Without seeds, it founds one unless a member finds
+        /// it within seconds.
         seed_nodes: Vec<String> = Vec::new();
+
+        /// How long new nodes that reach only each other wait for a seed that does not answer, before they found
+        /// a cluster. That seed may have the data. Shorter: a cluster forms sooner while one of its machines is
+        /// missing, but new nodes may found a second store while the only member restarts.
+        seed_timeout: Duration = Duration::minutes(1),
+            between(Duration::seconds(1), Duration::hours(1));
 
         /// Prevents a new node from founding a cluster: it waits for a member to join. Otherwise, new nodes
         /// that reach only each other found a second cluster while all members of the first are unreachable.

@@ -13,7 +13,9 @@
 //! - [`handshake`]: which peers to replicate with, stale members.
 //! - [`follow_logs`]: following the logs of peers.
 //! - [`coverage`]: what this node has seen of each node's writes.
-//! - [`bootstrap`]: founding or joining a cluster, and copying its data.
+//! - [`founding`]: whether an empty node joins a cluster or founds one.
+//! - [`bootstrap`]: admission, and copying the data of the cluster.
+//! - [`start_over`]: when a node gives up its store.
 //! - [`clock_monitor`]: whether this node's clock can be trusted.
 //! - [`admin`]: leaving, forgetting a member, upgrading the format.
 //! - [`peer`], [`status`]: what the engine knows of each peer, and what it reports.
@@ -24,11 +26,13 @@ mod bootstrap_progress;
 mod clock_monitor;
 mod coverage;
 mod follow_logs;
+mod founding;
 mod handshake;
 mod initiator;
 mod interface;
 mod peer;
 mod responder;
+mod start_over;
 mod status;
 
 use std::collections::BTreeMap;
@@ -39,18 +43,20 @@ use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::members::{self, MemberRecords, MemberState};
 use crate::version::Version;
-use crate::watermarks::WatermarkTracker;
+use crate::watermarks::{self, WatermarkTracker};
 use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch};
 
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
 pub use clock_monitor::{ClockAhead, ClockMonitor};
 pub use coverage::Coverage;
+pub use founding::{WaitReason, Waiting};
 pub use interface::{
     Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, Report,
     RequestId, ScannedPage, UpgradeError,
 };
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
+pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
@@ -61,8 +67,8 @@ use peer::{Peer, ReportedIssue, SyncPriority};
 pub const MESSAGE_BYTES: usize = 1 << 20;
 /// How long a member waits for its peers before it goes on without them.
 const PEER_WAIT: Duration = Duration::from_secs(30);
-/// How long an empty node that has met only empty nodes looks for one with data before it founds
-/// the cluster.
+/// How long an empty node whose seeds have all answered looks for one with data before it founds the
+/// cluster.
 const FOUND_AFTER: Duration = Duration::from_secs(1);
 /// A failure that repeats is reported once in this time.
 const REPORT_INTERVAL: Duration = Duration::from_mins(1);
@@ -79,6 +85,10 @@ pub struct Engine {
     tracker: WatermarkTracker,
     log_positions: BTreeMap<NodeId, LogPosition>,
     peers: BTreeMap<NodeId, Peer>,
+    /// The seeds that have not answered; nothing until the failure detector has reported that.
+    silent_seeds: Option<Vec<String>>,
+    reported_waiting: Option<Waiting>,
+    rejoining: Rejoining,
     bootstrap: BootstrapProgress,
     /// The peer that the last request to join or for a page of data went to, while it is
     /// unanswered.
@@ -96,10 +106,12 @@ pub struct Engine {
     next_single_member_advance_at: Duration,
     clock_monitor: ClockMonitor,
     leaving: Option<LeaveState>,
+    /// The node has left, and was asked to join again.
+    is_rejoining: bool,
     last_failure: Option<(String, Duration)>,
     next_request_id: u64,
     last_step_at: Duration,
-    /// The node starts over or has left: no input is handled any more.
+    /// The node starts over: no input is handled any more.
     stopped: bool,
     effects: Vec<Effect>,
 }
@@ -112,7 +124,8 @@ impl Engine {
         now: Now,
         host: &H,
     ) -> Result<Self, H::Error> {
-        let PersistedState { initialized, log_positions, watermarks, bootstrap, seen } = resumed;
+        let PersistedState { initialized, log_positions, watermarks, bootstrap, seen, rejoining } =
+            resumed;
         let phase = match (initialized, &bootstrap) {
             (false, _) => Phase::Uninitialized,
             (true, Some(_)) => Phase::Bootstrapping,
@@ -125,6 +138,10 @@ impl Engine {
         tracker.set_members(&members);
         let clock_monitor = ClockMonitor::new(now, config.max_clock_drift);
         let coverage = Coverage { seen: seen.into(), ..Coverage::default() };
+        // The only member may be an old image of a node whose cluster has grown since. If so, it has missed purged
+        // tombstones, and must not claim to be up to date before the other members had time to find it.
+        let absence = watermarks::lag(tracker.replicated_up_to(), now.wall);
+        let may_be_stale = initialized && absence > config.tombstone_retention + PEER_WAIT;
         let mut engine = Self {
             config,
             phase,
@@ -133,6 +150,9 @@ impl Engine {
             tracker,
             log_positions,
             peers: BTreeMap::new(),
+            silent_seeds: None,
+            reported_waiting: None,
+            rejoining,
             bootstrap: bootstrap.unwrap_or_default(),
             bootstrap_request: None,
             next_page_at: Duration::ZERO,
@@ -140,9 +160,10 @@ impl Engine {
             session: None,
             next_sync_at: Duration::ZERO,
             coverage,
-            next_single_member_advance_at: Duration::ZERO,
+            next_single_member_advance_at: if may_be_stale { PEER_WAIT } else { Duration::ZERO },
             clock_monitor,
-            leaving: left.then(LeaveState::unfinished),
+            leaving: left.then(LeaveState::of_earlier_run),
+            is_rejoining: false,
             last_failure: None,
             next_request_id: 0,
             last_step_at: Duration::ZERO,
@@ -235,11 +256,16 @@ impl Engine {
                     peer.next_sync_at = now.uptime;
                 }
             }
-            Input::CreateCluster => self.create_on_request(now, host)?,
+            Input::EarlierRelease(peer) => {
+                self.peers.entry(peer).or_default().is_of_earlier_release = true;
+            }
+            Input::SilentSeeds(seeds) => self.silent_seeds = Some(seeds),
+            Input::CreateCluster => self.found_on_request(now, host)?,
             Input::JoinOnly(join_only) => self.config.join_only = join_only,
             Input::Forget(node) => self.forget_member(node, now, host)?,
             Input::UpgradeFormat => self.upgrade_format(now, host)?,
             Input::Leave => self.begin_leave(host)?,
+            Input::Rejoin => self.rejoin(),
         }
         Ok(())
     }
@@ -250,6 +276,9 @@ impl Engine {
         random: u64,
         host: &mut H,
     ) -> Result<(), H::Error> {
+        if self.stopped {
+            return Ok(());
+        }
         self.compare_clock_with_peers(now);
         self.advance_phase(now, random, host)?;
         self.send_hellos(now, host);
@@ -261,7 +290,8 @@ impl Engine {
             self.advance_purge_horizon(host)?;
         }
         self.note_peers();
-        self.reset_if_removed();
+        self.start_over_if_removed();
+        self.rejoin_after_leaving();
         self.advance_leave(now, host)
     }
 

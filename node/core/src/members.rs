@@ -80,42 +80,60 @@ pub struct MembershipSummary {
     pub oldest: UnixMillis,
 }
 
-/// Whether two nodes that have data are of one cluster; if not, which of the two clusters remains.
+/// Whether two nodes that have data are of one cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum ClusterRelation {
     Same,
-    /// The other node starts over.
+    /// The other node was removed from this one's cluster, and starts over.
     KeepThis,
-    /// This node starts over.
+    /// This node was removed from the other one's cluster, and starts over.
     KeepOther,
+    /// Two stores that were founded apart, or two halves that forgot each other. Neither knows the deletes of the other,
+    /// and only a person knows which of them matters.
+    Apart,
 }
 
 impl ClusterRelation {
-    /// Decides from both summaries alone, so that both nodes come to the same result. A node that
-    /// was forgotten starts over. If two halves forgot each other, or two clusters were founded
-    /// apart, neither side knows the deletes of the other, so only one can remain: the one with
-    /// more members, else the one with the oldest member.
+    /// Decides from both summaries alone, so that both nodes come to the same result.
     pub fn between(me: (NodeId, &MembershipSummary), other: (NodeId, &MembershipSummary)) -> Self {
         let ((my_id, mine), (their_id, theirs)) = (me, other);
-        let (forgotten, forgot_other) = (theirs.has_departed(my_id), mine.has_departed(their_id));
-        let apart = mine.shares_no_member_with(theirs);
+        let shares_member = mine.members.iter().any(|member| theirs.members.contains(member));
+        // One id proves nothing: two clusters may have admitted the same empty node, of which one received it.
+        let was_one_cluster = mine.all_ids().filter(|id| theirs.knows(*id)).count() >= 2;
         let each_other =
             mine.lists_departed_member_of(theirs) && theirs.lists_departed_member_of(mine);
-        let keep_other = match (forgotten, forgot_other) {
-            (false, false) if !apart => return Self::Same,
-            (true, false) if !apart && !each_other => true,
-            (false, true) if !apart && !each_other => false,
-            _ => (mine.rank(), my_id) < (theirs.rank(), their_id),
-        };
-        if keep_other { Self::KeepOther } else { Self::KeepThis }
+        match (theirs.has_departed(my_id), mine.has_departed(their_id)) {
+            (false, false) if shares_member => Self::Same,
+            (true, false) if was_one_cluster && !each_other => Self::KeepOther,
+            (false, true) if was_one_cluster && !each_other => Self::KeepThis,
+            _ => Self::Apart,
+        }
     }
 }
 
 impl MembershipSummary {
-    /// Whether no member with the same admission is in both.
-    pub fn shares_no_member_with(&self, other: &Self) -> bool {
-        !self.members.iter().any(|member| other.members.contains(member))
+    /// The ids of the joined members.
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().map(|(node, _)| *node)
+    }
+
+    /// Whether the node is a joined member.
+    pub fn lists(&self, node: NodeId) -> bool {
+        self.ids().any(|id| id == node)
+    }
+
+    /// Which of two stores without writes of clients gives way.
+    pub fn ranks_below(&self, other: &Self) -> bool {
+        self.rank() < other.rank()
+    }
+
+    fn all_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.ids().chain(self.departed.iter().copied())
+    }
+
+    fn knows(&self, node: NodeId) -> bool {
+        self.lists(node) || self.has_departed(node)
     }
 
     fn has_departed(&self, node: NodeId) -> bool {
@@ -123,7 +141,7 @@ impl MembershipSummary {
     }
 
     fn lists_departed_member_of(&self, other: &Self) -> bool {
-        other.members.iter().any(|(node, _)| self.has_departed(*node))
+        other.ids().any(|node| self.has_departed(node))
     }
 
     /// More members win, then the oldest member; the rest makes the order total.
@@ -249,7 +267,7 @@ mod tests {
         let (first, second) = ((id(first.0), first.1), (id(second.0), second.1));
         let verdict = ClusterRelation::between(first, second);
         let opposite = match verdict {
-            ClusterRelation::Same => ClusterRelation::Same,
+            ClusterRelation::Same | ClusterRelation::Apart => verdict,
             ClusterRelation::KeepThis => ClusterRelation::KeepOther,
             ClusterRelation::KeepOther => ClusterRelation::KeepThis,
         };
@@ -267,29 +285,26 @@ mod tests {
     }
 
     #[test]
-    fn of_two_halves_that_forgot_each_other_the_larger_remains() {
-        let pair = summary(&[(1, 9), (2, 8)], &[3]);
-        let one = summary(&[(3, 1)], &[1, 2]);
-        assert_eq!(relation((1, &pair), (3, &one)), ClusterRelation::KeepThis);
-        let (old, young) = (summary(&[(1, 1)], &[2]), summary(&[(2, 2)], &[1]));
-        assert_eq!(relation((1, &old), (2, &young)), ClusterRelation::KeepThis);
-        assert_ne!(
-            relation((1, &summary(&[(1, 1)], &[2])), (2, &summary(&[(2, 1)], &[1]))),
-            ClusterRelation::Same
-        );
+    fn a_forgotten_node_starts_over_although_all_members_that_it_knew_were_replaced() {
+        let (old, new) = (summary(&[(1, 1), (2, 2)], &[]), summary(&[(3, 3)], &[1, 2]));
+        assert_eq!(relation((1, &old), (3, &new)), ClusterRelation::KeepOther);
     }
 
     #[test]
-    fn a_node_that_joined_one_half_later_belongs_to_it() {
-        let (ours, theirs) =
-            (summary(&[(1, 1), (4, 4)], &[2, 3]), summary(&[(2, 2), (3, 3)], &[1]));
-        assert_eq!(relation((4, &ours), (2, &theirs)), relation((1, &ours), (3, &theirs)));
+    fn two_halves_that_forgot_each_other_both_remain() {
+        let (pair, one) = (summary(&[(1, 9), (2, 8)], &[3]), summary(&[(3, 1)], &[1, 2]));
+        assert_eq!(relation((1, &pair), (3, &one)), ClusterRelation::Apart);
+        let grown = summary(&[(3, 1), (4, 4)], &[1, 2]);
+        assert_eq!(relation((1, &pair), (4, &grown)), ClusterRelation::Apart);
     }
 
     #[test]
-    fn clusters_founded_apart_never_mix() {
+    fn clusters_founded_apart_both_remain() {
         let (ours, theirs) = (summary(&[(1, 1), (4, 4)], &[]), summary(&[(2, 2)], &[]));
-        assert_eq!(relation((4, &ours), (2, &theirs)), ClusterRelation::KeepThis);
+        assert_eq!(relation((4, &ours), (2, &theirs)), ClusterRelation::Apart);
+        // It was admitted by both, and later forgotten by the one that it never joined.
+        let forgot_it = summary(&[(2, 2)], &[4]);
+        assert_eq!(relation((4, &ours), (2, &forgot_it)), ClusterRelation::Apart);
     }
 
     #[test]

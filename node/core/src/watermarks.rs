@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::NodeId;
-use crate::members::{MemberListId, MemberRecords, MemberState, MembershipSummary};
+use crate::members::{MemberListId, MemberRecords, MemberState};
 use crate::reconciliation::IN_FLIGHT;
 use crate::wire::Admission;
 
@@ -89,6 +89,24 @@ pub struct SavedWatermarks {
     /// the cluster, that half may lack everything written later.
     #[serde(rename = "parted", default)]
     pub replicated_when_forgotten: BTreeMap<NodeId, Timestamp>,
+}
+
+impl SavedWatermarks {
+    /// Up to where a cluster with the members `others` has what the store of node `me` has, whose own members are `known`.
+    /// That is `replicated_up_to`, unless the store forgot some of them, or never was in one cluster with any.
+    pub fn replicated_to(
+        &self,
+        known: &MemberRecords,
+        me: NodeId,
+        others: impl Iterator<Item = NodeId>,
+    ) -> Timestamp {
+        let up_to = |node| {
+            let when_forgotten = self.replicated_when_forgotten.get(&node).copied();
+            when_forgotten.unwrap_or(Timestamp::MAX).min(self.replicated_up_to)
+        };
+        let common = others.filter(|node| *node != me && known.get(*node).is_some());
+        common.map(up_to).min().unwrap_or(Timestamp::MIN)
+    }
 }
 
 /// Computes the watermarks of one node.
@@ -166,25 +184,6 @@ impl WatermarkTracker {
                 MemberState::Left => {}
             }
         }
-    }
-
-    /// Up to where the cluster of a node that lists `others` has what this node has. That is
-    /// `replicated_up_to`, unless the two halves forgot each other or never were one cluster.
-    pub fn replicated_in(&self, mine: &MembershipSummary, others: &MembershipSummary) -> Timestamp {
-        if mine.shares_no_member_with(others)
-            && !others.members.iter().any(|(node, _)| self.has_forgotten(*node))
-        {
-            return Timestamp::MIN;
-        }
-        let forgotten = others
-            .members
-            .iter()
-            .filter_map(|(node, _)| self.saved.replicated_when_forgotten.get(node));
-        forgotten.copied().chain([self.saved.replicated_up_to]).min().unwrap_or_default()
-    }
-
-    fn has_forgotten(&self, node: NodeId) -> bool {
-        self.saved.replicated_when_forgotten.contains_key(&node)
     }
 
     /// For a node that copies the data of a peer and has published nothing yet: it has no more than

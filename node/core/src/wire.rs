@@ -36,7 +36,10 @@ use crate::seen::{LogInterval, Seen};
 use crate::watermarks::Watermarks;
 
 /// The newest version of this protocol that this build supports.
-pub const PROTOCOL: u16 = 3;
+pub const PROTOCOL: u16 = 4;
+/// The first version in which a node keeps its store when it meets one that was founded apart, and sends the flags of
+/// [`HelloHeader`].
+pub const KEEPING_PROTOCOL: u16 = 4;
 /// The first version with [`PeerRequest::Scan`].
 pub const SCAN_PROTOCOL: u16 = 3;
 /// The first version in which nodes report what they have seen ([`PeerRequest::Seen`],
@@ -145,6 +148,9 @@ pub enum Refusal {
         /// The newest that can be read.
         newest: u8,
     },
+    /// Neither node can tell which keys the other one has deleted. Never sent: each node finds out by itself.
+    #[error("the two nodes have different stores, which were founded apart")]
+    FoundedApart,
 }
 
 /// Identifies one run of a node's process. Every step of a sync session carries the run that the
@@ -215,7 +221,7 @@ pub enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     pub oldest_protocol: u16,
-    pub newest_protocol: u16,
+    pub header: HelloHeader,
     /// The cluster that the node belongs to or is to join.
     pub cluster: Uuid,
     pub node: NodeId,
@@ -232,6 +238,43 @@ pub struct Hello {
     pub format: u8,
     /// The newest format that it reads.
     pub newest_format: u8,
+}
+
+/// The newest protocol of a node, and flags in the bits above it. Earlier releases refuse a hello with further fields,
+/// but only compare this number with small ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "u16", into = "u16")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a bit of a message")]
+pub struct HelloHeader {
+    /// At most 255.
+    pub newest_protocol: u16,
+    /// The node has a store to which no client has written.
+    pub is_unused: bool,
+    /// The node founds no cluster.
+    pub joins_only: bool,
+    /// The node has no data, but knows that the cluster exists.
+    pub knows_cluster: bool,
+    /// The node is leaving, so no other can hand its data over to it.
+    pub is_leaving: bool,
+}
+
+impl From<u16> for HelloHeader {
+    fn from(bits: u16) -> Self {
+        let [is_unused, joins_only, knows_cluster, is_leaving] =
+            [8, 9, 10, 11].map(|at| (bits >> at) & 1 == 1);
+        Self { newest_protocol: bits & 0xff, is_unused, joins_only, knows_cluster, is_leaving }
+    }
+}
+
+impl From<HelloHeader> for u16 {
+    fn from(header: HelloHeader) -> Self {
+        let HelloHeader { newest_protocol, is_unused, joins_only, knows_cluster, is_leaving } =
+            header;
+        let flags = [(is_unused, 8), (joins_only, 9), (knows_cluster, 10), (is_leaving, 11)];
+        flags
+            .into_iter()
+            .fold(newest_protocol, |bits, (is_set, at)| bits | (Self::from(is_set) << at))
+    }
 }
 
 /// What an empty node receives when a member admits it. It copies that member's data, then follows
@@ -270,7 +313,7 @@ impl Hello {
         if self.cluster != cluster {
             return Some(Refusal::OtherCluster(cluster));
         }
-        if self.oldest_protocol > PROTOCOL || self.newest_protocol < OLDEST_PROTOCOL {
+        if self.oldest_protocol > PROTOCOL || self.header.newest_protocol < OLDEST_PROTOCOL {
             return Some(Refusal::Protocol { oldest: OLDEST_PROTOCOL, newest: PROTOCOL });
         }
         let refused =

@@ -13,5 +13,5 @@ pub use self::formats::{
     Content, Entries, Entry, Format, Found, Interrupted, Options, members, quoted,
 };
 pub use self::keys::{Keys, Rename};
-pub use self::record::{Expiry, Record, on_one_line};
+pub use self::record::{Effect, Expiry, Record, on_one_line};
 pub use self::steps::{Step, place, read, steps};

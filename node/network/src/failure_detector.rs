@@ -208,6 +208,8 @@ pub struct View {
     pub nodes: Vec<KnownNode>,
     /// Whether another node has answered since this one started.
     pub has_contact: bool,
+    /// The numbers of the seeds at which no node has answered; nothing before they were tried.
+    pub silent_seeds: Option<Vec<usize>>,
     /// Another process that runs with this node's id.
     pub duplicate: Option<DuplicateNode>,
     /// The response to nodes that pull the list.
@@ -226,7 +228,14 @@ impl View {
     /// The view of a node that has met no other.
     fn isolated(me: NodeInfo) -> Self {
         let introductions = vec![me.clone()];
-        Self { me, nodes: Vec::new(), has_contact: false, duplicate: None, introductions }
+        Self {
+            me,
+            nodes: Vec::new(),
+            has_contact: false,
+            silent_seeds: None,
+            duplicate: None,
+            introductions,
+        }
     }
 
     /// The view `elapsed` after the start, at wall time `now`.
@@ -240,6 +249,7 @@ impl View {
             me: state.me().clone(),
             nodes: state.nodes().into_iter().map(known).collect(),
             has_contact: state.has_contact(),
+            silent_seeds: Some(state.silent_seeds()),
             duplicate: state.duplicate(),
             introductions: state.introductions(),
         }
@@ -250,6 +260,7 @@ impl View {
         let summary = |view: &Self| (view.has_contact, view.duplicate, view.nodes.len());
         let same = |(a, b): (&KnownNode, &KnownNode)| a.info == b.info && a.liveness == b.liveness;
         self.me != other.me
+            || self.silent_seeds != other.silent_seeds
             || summary(self) != summary(other)
             || !self.nodes.iter().zip(&other.nodes).all(same)
     }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use kvs_client::Backup;
@@ -104,9 +105,19 @@ pub fn verify(
     name: &BackupName,
     progress: &Progress,
 ) -> Result<Manifest, CatalogError> {
+    unpack(storage, name, None, progress)
+}
+
+/// Like [`verify`]. With a folder, also writes the files of the store there.
+pub fn unpack(
+    storage: &dyn BackupStorage,
+    name: &BackupName,
+    into: Option<&Path>,
+    progress: &Progress,
+) -> Result<Manifest, CatalogError> {
     let manifest = read_manifest(storage, name)?;
     let data = storage.open(&name.archive())?;
-    archive::unpack(&manifest, data, None, progress)
+    archive::unpack(&manifest, data, into, progress)
         .map_err(|source| CatalogError::Damage { name: name.clone(), source })?;
     Ok(manifest)
 }

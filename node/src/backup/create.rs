@@ -4,13 +4,14 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kvs_config::Settings;
 use kvs_core::UnixMillis;
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, Packed, Progress};
-use super::storage::{BackupStorage, BackupStorageError};
-use super::{BackupName, Manifest, manifest};
+use super::storage::{BackupStorage, BackupStorageError, Folder};
+use super::{BackupName, Manifest, catalog, manifest};
 use crate::digest;
 use crate::local;
 use crate::store::{Column, OpenError, RocksOptions, RocksStore, StoreError};
@@ -53,6 +54,30 @@ pub(super) fn create(options: &CreateOptions<'_>) -> Result<Manifest, CreateErro
     let write = |out: &mut dyn io::Write| out.write_all(&bytes);
     options.storage.write(&options.name.manifest(), options.stop, &mut { write })?;
     Ok(manifest)
+}
+
+/// Makes a backup of the store of a node that has not started, and returns the path of its archive. Blocks.
+pub fn create_in(
+    folder: &Path,
+    store: &RocksStore,
+    settings: &Settings,
+    now: UnixMillis,
+) -> Result<PathBuf, CreateError> {
+    let node = local::backup::inspect(store)?.identity.node;
+    let (storage, name) =
+        (Folder::new(folder, settings.disk_reserve.as_len() as u64), BackupName::new(node, now));
+    catalog::remove_interrupted(&storage, node)?;
+    create(&CreateOptions {
+        store,
+        data_dir: &settings.data_dir,
+        storage: &storage,
+        name: &name,
+        node_name: settings.node_id.as_deref().unwrap_or_default(),
+        at: now,
+        stop: &CancellationToken::new(),
+        progress: &Progress::default(),
+    })?;
+    Ok(folder.join(name.archive()))
 }
 
 /// A snapshot of the store, which consists of hard links to its files. Deleted when dropped.

@@ -37,7 +37,7 @@ fn peer_port(settings: &Settings) -> Result<u16, ClusterError> {
 }
 
 /// The address that this node, whose peer port is `port`, introduces itself with.
-pub(super) fn advertised(settings: &Settings, seeds: &[Seed], port: u16) -> IpAddr {
+pub fn advertised(settings: &Settings, seeds: &[Seed], port: u16) -> IpAddr {
     let bound = settings.bind_address;
     if let Some(address) = settings.advertise_address {
         return address;

@@ -18,14 +18,14 @@ use tokio::net::lookup_host;
 use super::ClusterError;
 use crate::database::Database;
 use crate::local::{self, Identity};
-use crate::store::Store;
+use crate::store::{Column, Store};
 
 /// Interval of requests for the file.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The cluster file that a standalone node creates in its data directory. Its name is from the first release: the
 /// secrets in it protect the keys that sign tokens. It has no accounts, which are records in the store.
-const STANDALONE_CLUSTER_FILE: &str = "accounts.kvs";
+pub const STANDALONE_CLUSTER_FILE: &str = "accounts.kvs";
 
 /// Where the cluster file comes from.
 #[derive(Debug)]
@@ -58,6 +58,9 @@ pub(super) fn find_or_create(
         (true, true) if let Some(found) = identity.cluster => {
             Err(ClusterError::FileGone { data_dir: settings.data_dir.clone(), found, path })
         }
+        (_, true) if settings.join_only && store.last(Column::Data)?.is_none() => {
+            Err(ClusterError::NothingToJoin { path })
+        }
         (true, true) => {
             let file = ClusterFile::new(rand::random(), rand::random(), rand::random());
             file.save_new(&path)?;
@@ -67,8 +70,8 @@ pub(super) fn find_or_create(
         (true, false) => Ok(Some(Source::Seeds)),
         (false, true) => {
             tracing::warn!(
-                "this node is standalone: to let others join it, make a cluster file with `kvs \
-                 cluster new --out {}` and restart it",
+                "this node is standalone, since there is no {}: to let others join it, run `kvs \
+                 cluster invite`",
                 path.display()
             );
             Ok(None)

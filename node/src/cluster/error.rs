@@ -37,14 +37,21 @@ pub enum ClusterError {
         data_dir = .data_dir.display(), path = .path.display()
     )]
     FileGone { data_dir: PathBuf, found: Uuid, path: PathBuf },
-    /// A standalone node with data has seeds: its keys may contradict those of the cluster.
+    /// A standalone node with data is to join: its keys may contradict those of the cluster.
     #[error(
-        "{data_dir} has data of a standalone node, and a node joins a cluster empty: remove \
-         `seed_nodes` to go on alone, or `kvs export` the data, start with an empty data_dir, \
-         and `kvs import` it there",
+        "{data_dir} has data of a standalone node, and `join_only` forbids founding a cluster with it: \
+         remove that setting, or join with `kvs cluster join` and an invitation, which keeps the data \
+         as a backup",
         data_dir = .data_dir.display()
     )]
     HasData { data_dir: PathBuf },
+    #[error(
+        "this node is empty and has `join_only`, but no cluster file {path}: run `kvs cluster invite` on \
+         a member and `kvs cluster join` here, restore a backup, or remove `join_only` to begin with an \
+         empty store",
+        path = .path.display()
+    )]
+    NothingToJoin { path: PathBuf },
     #[error("the peer port would be {port} + 1000, and ports end at 65535; set `peer_port`")]
     NoPeerPort { port: u16 },
     #[error(transparent)]

@@ -7,30 +7,26 @@ use std::time::Duration;
 use kvs_client::ClusterFile;
 use kvs_config::{Seed, Settings};
 use kvs_core::digest::DigestKey;
-use kvs_core::engine::{Config, Engine, Input, Now, PersistedState};
-use kvs_core::failure_detector::{BootId, Event, Incarnation, NodeInfo};
-use kvs_core::members::MemberState;
+use kvs_core::engine::{Config, Engine, Now};
+use kvs_core::failure_detector::{BootId, Incarnation, NodeInfo};
 use kvs_core::wire::PROTOCOL;
-use kvs_network::failure_detector::{self, FailureDetector};
+use kvs_network::failure_detector;
 use kvs_network::peer::{
     Credentials, PeerClient, PeerLimits, PeerMetrics, PeerName, PeerServer, PeerServing, Trust,
 };
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 
 use super::cluster_file::{self, Source};
+use super::discovery::Discovery;
 use super::peer_api::PeerApi;
 use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring};
 use crate::database::Database;
 use crate::local::{self, Identity};
-use crate::replication::{
-    Acks, EngineHandle, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
-    stored_members,
-};
+use crate::replication::{Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver};
 use crate::store::{Column, Store, StoreError};
 
-/// Interval for repeating what the failure detector and the engine report to each other, in case an
-/// event was missed.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// In so many gossip intervals, each member contacts the address of a node that is down.
+const SEARCH_INTERVALS: u32 = 6;
 /// How long requests of peers in flight may take when the node stops.
 const PEER_SHUTDOWN: Duration = Duration::from_secs(2);
 
@@ -58,17 +54,11 @@ pub fn plan(
     let cluster_file = cluster_file::find_or_create(settings, store, identity, &seeds)?;
     let Some(cluster_file) = cluster_file else { return Ok(None) };
     let has_standalone_data = identity.cluster.is_none() && store.last(Column::Data)?.is_some();
-    if has_standalone_data && !seeds.is_empty() {
+    if has_standalone_data && settings.join_only && !seeds.is_empty() {
         return Err(ClusterError::HasData { data_dir: settings.data_dir.clone() });
     }
     let (server, socket) = address::bind(settings)?;
     Ok(Some(Plan { cluster_file, seeds, server, socket }))
-}
-
-/// Whether the records in a store name other members, which may still have to receive deletes.
-pub fn has_other_members(store: &dyn Store, identity: &Identity) -> Result<bool, StoreError> {
-    let members = stored_members(store)?;
-    Ok(members.joined().any(|member| member.node != identity.node))
 }
 
 /// Starts at once, or as soon as a seed has sent the cluster file. `client` is the address for
@@ -163,7 +153,10 @@ fn start_with(
     let acks = Arc::new(Acks::new(engine.clone(), connections.clone()));
     let spread = Arc::new(Spread::new(engine.clone(), connections.clone()));
     database.spawn(audit_heads::run(database.clone(), connections, failure_detector.clone()));
-    database.spawn(connect_engine(database.clone(), engine.clone(), failure_detector.clone()));
+    let addresses = local::cluster::addresses(database.store())?;
+    let discovery =
+        Discovery::new(database.clone(), engine.clone(), failure_detector.clone(), addresses);
+    database.spawn(discovery.run());
 
     let id = file.borrow().cluster();
     database.audit().set_cluster(id);
@@ -194,14 +187,7 @@ fn engine(
 ) -> Result<(Engine, NodeHost<Arc<Database>>), ClusterError> {
     let (settings, identity) = (database.settings(), database.identity().clone());
     let store = database.shared_store();
-    let persisted = local::cluster::read(&*store)?;
-    let resumed = PersistedState {
-        initialized: identity.cluster.is_some(),
-        log_positions: persisted.log_positions,
-        watermarks: persisted.watermarks,
-        bootstrap: persisted.bootstrap,
-        seen: persisted.seen,
-    };
+    let resumed = local::cluster::read(&*store)?;
     let config = Config {
         cluster: file.cluster(),
         node: identity.node,
@@ -209,6 +195,7 @@ fn engine(
         name: database.name(),
         first_started: identity.first_started,
         has_seeds,
+        founding_delay: founding_delay(settings, &*store)?,
         join_only: settings.join_only,
         sync_interval: settings.sync_interval.into(),
         catchup_interval: settings.catchup_interval.into(),
@@ -229,6 +216,23 @@ fn engine(
     };
     let now = Now { wall: database.now(), uptime: database.uptime() };
     Ok((Engine::new(config, resumed, now, &host)?, host))
+}
+
+/// See [`Config::founding_delay`].
+fn founding_delay(settings: &Settings, store: &dyn Store) -> Result<Option<Duration>, StoreError> {
+    let seed_timeout = Duration::from(settings.seed_timeout);
+    if store.last(Column::Data)?.is_some() {
+        // A standalone node brings its data into a cluster of its own.
+        return Ok(None);
+    }
+    if !settings.seed_nodes.is_empty() {
+        return Ok(Some(seed_timeout));
+    }
+    // A cluster file that this node has just created cannot be that of an existing cluster.
+    let is_first =
+        local::cluster::may_share_file(store)? && !local::cluster::has_started_over(store)?;
+    let search = Duration::from(settings.gossip_interval) * SEARCH_INTERVALS;
+    Ok((!is_first || settings.join_only).then_some(search.min(seed_timeout)))
 }
 
 /// How this node introduces itself to others.
@@ -254,47 +258,4 @@ fn node_info(
         protocol: PROTOCOL.into(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
     })
-}
-
-/// Reports to the engine which nodes are reachable, and to the failure detector which nodes are
-/// members.
-async fn connect_engine(
-    database: Arc<Database>,
-    engine: EngineHandle,
-    failure_detector: FailureDetector,
-) {
-    let mut events = failure_detector.events();
-    let mut repeat = tokio::time::interval(REPEAT_INTERVAL);
-    loop {
-        tokio::select! {
-            () = database.ending_tasks().cancelled() => return,
-            event = events.recv() => match event {
-                Ok(Event::Up(node)) => engine.input(Input::Reachable(node.node)).await,
-                Ok(Event::Down(node)) => engine.input(Input::Unreachable(node.node)).await,
-                Ok(Event::Changed(_) | Event::DuplicateFound(_)) => {}
-                Err(broadcast::error::RecvError::Lagged(_)) => {
-                    report_reachable(&engine, &failure_detector).await;
-                }
-                Err(broadcast::error::RecvError::Closed) => return,
-            },
-            _ = repeat.tick() => {
-                report_reachable(&engine, &failure_detector).await;
-                report_members(&engine, &failure_detector).await;
-            }
-        }
-    }
-}
-
-async fn report_reachable(engine: &EngineHandle, failure_detector: &FailureDetector) {
-    for node in failure_detector.view().reachable() {
-        engine.input(Input::Reachable(node.info.node)).await;
-    }
-}
-
-async fn report_members(engine: &EngineHandle, failure_detector: &FailureDetector) {
-    let Some(status) = engine.status().await else { return };
-    failure_detector.expect_members(status.members.joined().count()).await;
-    for member in status.members.iter().filter(|member| member.state != MemberState::Joined) {
-        failure_detector.forget(member.node).await;
-    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::{ClusterStatus, Convergence, PeerStatus};
+use kvs_client::{ClusterStatus, Convergence, KeptStore, PeerStatus};
 use kvs_core::engine::{LogStream, PeerReplication, Phase, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::watermarks;
@@ -12,6 +12,7 @@ use kvs_core::{NodeId, Timestamp};
 
 use super::Cluster;
 use crate::database::{Database, ReadError};
+use crate::local::kept;
 use crate::replication::ReplicationMetrics;
 use crate::store::{Column, Store, StoreError, rows};
 
@@ -31,12 +32,14 @@ impl Cluster {
         let counting = {
             let database = database.clone();
             tokio::task::spawn_blocking(move || {
-                count_unpurged(database.store(), Timestamp::at(database.now()))
+                let unpurged = count_unpurged(database.store(), Timestamp::at(database.now()));
+                (unpurged, kept::list(&database.settings().data_dir))
             })
         };
-        let dead_waiting = counting.await??;
+        let (dead_waiting, kept_stores) = counting.await?;
+        let dead_waiting = dead_waiting?;
         let status = self.engine.status().await;
-        Ok(status.map(|status| self.describe(database, &status, dead_waiting)))
+        Ok(status.map(|status| self.describe(database, &status, dead_waiting, kept_stores)))
     }
 
     fn describe(
@@ -44,6 +47,7 @@ impl Cluster {
         database: &Database,
         status: &ReplicationStatus,
         dead_waiting: u64,
+        kept_stores: Vec<KeptStore>,
     ) -> ClusterStatus {
         let me = database.identity().node;
         let running = database.uptime();
@@ -72,6 +76,8 @@ impl Cluster {
             dead_waiting,
             clock_ahead: status.clock_ahead,
             twin: duplicate.map(|duplicate| duplicate.to_string()),
+            waiting: status.waiting.as_ref().map(ToString::to_string),
+            kept_stores,
             peers: met.chain(unmet).collect(),
         }
     }
@@ -96,7 +102,8 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
         peer.and_then(|peer| peer.sync_age).is_some_and(|age| age <= limit)
     };
     let mut others = status.members.joined().filter(|member| member.node != me);
-    if status.phase == Phase::Serving && others.all(|member| is_in_sync(member.node)) {
+    let is_split = status.peers.iter().any(|peer| peer.is_founded_apart);
+    if status.phase == Phase::Serving && !is_split && others.all(|member| is_in_sync(member.node)) {
         Convergence::Converged
     } else {
         Convergence::Converging
@@ -131,6 +138,7 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, running: Durat
         agreed: peer.synced_up_to.map(|timestamp| timestamp.millis().0),
         agreed_age: peer.sync_age.map(millis),
         clock_offset: peer.clock_offset,
+        founded_apart: peer.is_founded_apart,
     }
 }
 
@@ -153,6 +161,7 @@ fn unmet_member(member: &Member) -> PeerStatus {
         agreed: None,
         agreed_age: None,
         clock_offset: None,
+        founded_apart: false,
     }
 }
 

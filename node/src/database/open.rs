@@ -1,7 +1,7 @@
 //! Opens a node's database.
 
 use std::io;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, mpsc};
 use std::thread;
 
@@ -84,6 +84,8 @@ impl Opened {
         let admin = AdminState::new(local::read_only(&*store)?);
         let audit = Arc::new(Audit::open(&settings, &state.identity, &store, &writer, &clock)?);
         let ending_tasks = CancellationToken::new();
+        // A node without a server for clients stops all at once.
+        let finishing_requests = ending_tasks.child_token();
         let database = Arc::new(Database {
             store,
             writer,
@@ -103,8 +105,9 @@ impl Opened {
             authenticator,
             metadata,
             draining: CancellationToken::new(),
-            // A node without a server for clients stops all at once.
-            finishing_requests: ending_tasks.child_token(),
+            wants_new_settings: AtomicBool::new(false),
+            ending_streams: finishing_requests.child_token(),
+            finishing_requests,
             ending_tasks,
             failure: SetOnce::new(),
             tasks: TaskTracker::new(),

@@ -9,7 +9,6 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response};
 use http_body_util::BodyExt as _;
 use kvs_config::Settings;
-use kvs_core::engine::Phase;
 use kvs_core::token::TokenError;
 use kvs_system::time::monotonic;
 
@@ -25,6 +24,7 @@ use super::{
     Access, App, BodyRule, Call, Denial, HandlerResult, Problem, Route, auth, rate_limit, sse,
     strict,
 };
+use crate::admin::Departure;
 use crate::caller::Caller;
 use crate::node::Node;
 
@@ -203,7 +203,12 @@ fn check_node_serves(node: &Node, route: &Route) -> Result<(), Problem> {
     if !is_of_accounts && !route.is_of_keys() {
         return Ok(());
     }
-    if !is_of_accounts && !node.is_synced() && !node.settings().serve_while_syncing {
+    if node.admin().has_left() {
+        return Err(Problem::Departing(Departure::Left));
+    }
+    let may_be_behind = is_of_accounts || node.settings().serve_while_syncing;
+    // An empty node would answer "never written" for all keys of its cluster.
+    if !node.is_synced() && (!may_be_behind || node.is_empty()) {
         return Err(Problem::Syncing);
     }
     if route.changes() { check_writable(node) } else { Ok(()) }
@@ -219,7 +224,7 @@ pub(super) fn check_writable(node: &Node) -> Result<(), Problem> {
     }
     // Before the node has the data of its cluster, a write could overwrite newer data that the node has not received
     // yet.
-    if matches!(node.phase(), Some(Phase::Uninitialized | Phase::Bootstrapping)) {
+    if node.is_empty() {
         return Err(Problem::Syncing);
     }
     Ok(node.check_writable()?)

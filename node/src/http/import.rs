@@ -6,7 +6,8 @@ use std::io::Cursor;
 use bytes::Bytes;
 use kvs_client::{BatchItem, JSON_CONTENT_TYPE, ParsedFile, Value};
 use kvs_core::UnixMillis;
-use kvs_formats::import::{self, Expiry, Format, Keys, Options, Record, Rename, Step};
+use kvs_formats::import::{self, Effect, Expiry, Format, Keys, Options, Record, Rename, Step};
+use kvs_system::data_dir::is_rescue_file;
 use kvs_system::text::{TextReader, is_gzip};
 use utoipa::openapi::path::OperationBuilder;
 
@@ -94,6 +95,13 @@ fn read(
     let mut size = 0;
     for step in import::read(format, text, options, keys) {
         match step {
+            Ok(Step::Write { record, .. })
+                if record.effect != Effect::Write || is_rescue_file(name) =>
+            {
+                let reason =
+                    "this is a rescue file: use `kvs import`, which replaces no newer value";
+                return Err(Problem::Content(reason.to_owned()));
+            }
             Ok(Step::Write { record, length, .. }) => {
                 size += record.key.len() + length;
                 if size > limit {

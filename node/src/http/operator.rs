@@ -25,8 +25,8 @@ use super::cluster::admin;
 use super::problem::NotForgotten;
 use super::{App, Problem, respond};
 use crate::audit_log::AuditEvent;
+use crate::local::kept;
 use crate::node::Node;
-use crate::replication::rescue;
 
 /// Answers the operator as long as the node runs.
 #[derive(Debug)]
@@ -117,7 +117,7 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         draining: node.admin().is_draining(),
         departure: node.admin().departure().map(|departure| departure.name().to_owned()),
-        rescue: rescue::has_export(&node.settings().data_dir),
+        rescue: !kept::list(&node.settings().data_dir).is_empty(),
         secrets: node.cluster().map(|cluster| cluster.secrets(node)).unwrap_or_default(),
     })
 }
@@ -129,6 +129,7 @@ fn changes(node: &Node, order: DutyOrder) -> bool {
         DutyOrder::Serve => node.admin().is_draining(),
         DutyOrder::Leave => node.admin().departure().is_none(),
         DutyOrder::Compare => false,
+        DutyOrder::Join => node.admin().has_left(),
         DutyOrder::Found | DutyOrder::Forget(_) => true,
     }
 }
@@ -149,6 +150,9 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
         DutyOrder::Drain => admin::begin_drain(node),
         DutyOrder::Serve => node.admin().set_draining(false),
         DutyOrder::Compare => cluster.sync_all().await,
+        DutyOrder::Join if node.admin().has_left() => cluster.rejoin().await,
+        // Only a person decides which of two stores gives way.
+        DutyOrder::Join => {}
         DutyOrder::Found => cluster.create_cluster().await,
         DutyOrder::Leave => {
             admin::begin_leave(node, cluster).await.map_err(|problem| refusal(&problem))?;

@@ -109,7 +109,7 @@ pub enum Problem {
     Contended,
     #[error("this node is in read-only mode: it refuses writes of clients")]
     ReadOnly,
-    #[error("this node refuses writes of clients: {}; use another node", describe_departure(*.0))]
+    #[error("{}; use another node", describe_departure(*.0))]
     Departing(Departure),
     #[error(
         "while `auth_enabled` is false, this route accepts requests only from the machine that the node \
@@ -146,6 +146,11 @@ pub enum Problem {
     OnlyMember,
     #[error("this node is not a member of its cluster yet")]
     NotMember,
+    #[error(
+        "this node has not left its cluster, and reaches no node of another store, so there is nothing \
+         for it to join"
+    )]
+    NothingToRejoin,
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
     #[error("the cluster keeps its current data format: {0}")]
@@ -209,8 +214,8 @@ pub enum NotForgotten {
 
 fn describe_departure(departure: Departure) -> &'static str {
     match departure {
-        Departure::Leaving => "it is leaving its cluster",
-        Departure::Left => "it has left its cluster",
+        Departure::Leaving => "this node refuses writes of clients: it is leaving its cluster",
+        Departure::Left => "this node serves no data: it has left its cluster",
     }
 }
 
@@ -349,6 +354,7 @@ impl Problem {
             }
             Self::OnlyMember => info(S::CONFLICT, "only-member", "Only member"),
             Self::NotMember => info(S::CONFLICT, "not-a-member", "Not a member"),
+            Self::NothingToRejoin => info(S::CONFLICT, "nothing-to-rejoin", "Nothing to join"),
             Self::NotForgotten(NotForgotten::Unknown(_)) => {
                 info(S::NOT_FOUND, "member-unknown", "No such member")
             }

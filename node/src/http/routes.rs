@@ -136,6 +136,12 @@ pub static ROUTES: &[Route] = &[
     Route::post("cluster_leave", "/cluster/leave", Endpoint::Plain(&admin::leave))
         .access(CLUSTER)
         .describe(admin::describe_leave),
+    Route::post("cluster_rejoin", "/cluster/rejoin", Endpoint::Plain(&admin::rejoin))
+        .access(CLUSTER)
+        .describe(admin::describe_rejoin),
+    Route::post("cluster_restart", "/cluster/restart", Endpoint::Plain(&admin::restart))
+        .access(CLUSTER)
+        .describe(admin::describe_restart),
     Route::post("cluster_forget", "/cluster/forget", Endpoint::Plain(&admin::forget))
         .access(CLUSTER)
         .body(BodyRule::Value)

@@ -1,37 +1,61 @@
 //! State of the node as a member: how far it has replicated, and whether it may share the cluster file.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use kvs_core::engine::{BootstrapProgress, LogPosition};
-use kvs_core::members::Member;
+use kvs_core::account::AccountPath;
+use kvs_core::engine::{BootstrapProgress, LogPosition, PersistedState};
 use kvs_core::seen::Seen;
 use kvs_core::watermarks::SavedWatermarks;
-use kvs_core::{NodeId, UnixMillis, codec};
+use kvs_core::{Head, NodeId, RecordId, Timestamp, codec, format, members};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Identity, IdentityRow, json_row, number, read_json};
+use super::{Identity, IdentityRow, identity, json_row, number, put_json, read_json};
 use crate::store::rows::{self, local};
 use crate::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreError};
 
-/// What the last run saved.
-#[derive(Clone, Debug, Default)]
-pub struct ClusterState {
-    /// How far the log of each other node was read.
-    pub log_positions: BTreeMap<NodeId, LogPosition>,
-    pub watermarks: SavedWatermarks,
-    /// How much of its cluster's data a new node has copied. `None` once it has all.
-    pub bootstrap: Option<BootstrapProgress>,
-    /// With what the node itself accepted before its last start.
-    pub seen: Seen,
+/// The peer addresses that a node and the nodes that it knows had last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerAddresses {
+    pub own: Option<SocketAddr>,
+    pub peers: BTreeMap<NodeId, SocketAddr>,
 }
 
-pub fn read(store: &dyn Read) -> Result<ClusterState, StoreError> {
-    Ok(ClusterState {
+/// What the last run saved.
+pub fn read(store: &dyn Read) -> Result<PersistedState, StoreError> {
+    Ok(PersistedState {
+        initialized: identity(store)?.is_some_and(|identity| identity.cluster.is_some()),
         log_positions: log_positions(store)?,
         watermarks: read_json(store, local::WATERMARKS)?.unwrap_or_default(),
         bootstrap: read_json::<Option<_>>(store, local::BOOTSTRAP)?.flatten(),
         seen: read_json(store, local::SEEN)?.unwrap_or_default(),
+        rejoining: read_json(store, local::REJOINING)?.unwrap_or_default(),
     })
+}
+
+/// Whether the node has started over since it was last given a cluster file.
+pub fn has_started_over(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::REJOINING)?.is_some())
+}
+
+pub fn addresses(store: &dyn Read) -> Result<PeerAddresses, StoreError> {
+    Ok(read_json(store, local::ADDRESSES)?.unwrap_or_default())
+}
+
+pub fn save_addresses(store: &dyn Store, addresses: &PeerAddresses) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    put_json(&mut batch, local::ADDRESSES, addresses)?;
+    store.write(&batch, Flush::Later)
+}
+
+/// Deletes what would outlast a reset, but is wrong in a cluster with another file.
+pub fn forget_cluster(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    for row in [local::MAY_SHARE_CLUSTER_FILE, local::REJOINING, local::ADDRESSES] {
+        batch.delete(Column::Local, row);
+    }
+    store.write(&batch, Flush::Synced)
 }
 
 /// Increments the number of starts and returns it. It is on disk by then, since the failure detector must never see the
@@ -58,22 +82,28 @@ pub fn allow_sharing_file(store: &dyn Store) -> Result<(), StoreError> {
     store.write(&batch, Flush::Synced)
 }
 
-/// Whether the store has no data but the node's own record as a member. Then it is the only member, and has no clients'
-/// data.
-pub fn is_unused(store: &dyn Read, now: UnixMillis) -> Result<bool, StoreError> {
-    let Some(IdentityRow { node, .. }) = read_json(store, local::IDENTITY)? else {
-        return Ok(true);
-    };
-    let own = Member::record(NodeId::new(node)).map(|record| record.encode()).unwrap_or_default();
+/// Whether the store has nothing that a client wrote, not even a delete.
+pub fn is_unused(store: &dyn Read) -> Result<bool, StoreError> {
     let mut data = store.scan(Column::Data, &[], &[0xff]);
     while let Some((row_key, value)) = data.next()? {
         let named = |error| rows::damaged(Column::Data, row_key, error);
         let (_, head) = codec::decode_row_head(value).map_err(named)?;
-        if row_key != own && head.absence(now).is_none() {
+        if !RecordId::decode(row_key).is_ok_and(|record| is_of_nodes(&record, &head)) {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// Whether nodes write this by themselves: members, the format, and the first accounts with the first token. The record
+/// of any other token only lists it, and needs a user that a client created or is valid in every store of the cluster.
+fn is_of_nodes(record: &RecordId, head: &Head) -> bool {
+    let key = record.key.as_str();
+    match AccountPath::parse(&record.key) {
+        Some(AccountPath::Token(_)) => true,
+        Some(_) => head.timestamp == Timestamp::MIN.next(),
+        None => record.key.is_system() && (key.starts_with(members::PREFIX) || key == format::KEY),
+    }
 }
 
 pub fn identity_row(identity: &Identity) -> OwnedRow {

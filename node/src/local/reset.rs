@@ -10,25 +10,23 @@ use crate::store::rows::local;
 use crate::store::{Batch, Column, Flush, OpenError, Store, StoreError, delete_range};
 
 /// Rows that survive a reset. The rest of [`Column::Local`] is about the deleted data.
-const KEPT: [&[u8]; 4] = [local::CLOCK, local::STARTS, local::MAY_SHARE_CLUSTER_FILE, local::MODE];
+const KEPT: [&[u8]; 6] = [
+    local::CLOCK,
+    local::STARTS,
+    local::MAY_SHARE_CLUSTER_FILE,
+    local::MODE,
+    local::REJOINING,
+    local::ADDRESSES,
+];
 
 /// Columns without data of clients.
 const NODE_COLUMNS: [Column; 2] = [Column::Local, Column::Audit];
 
-/// Resets the store at the next start. A node that its cluster has removed needs a `new_identity`, since its old id
-/// belongs to a former member.
-pub fn schedule_reset(store: &dyn Store, new_identity: bool) -> Result<(), StoreError> {
-    let mut batch = Batch::default();
-    batch.put(Column::Local, local::RESET, &[u8::from(new_identity)]);
-    store.write(&batch, Flush::Synced)
-}
-
-/// Resets a node that was a cluster of its own, so that it can join another one. The file of its cluster is useless
-/// from now on.
+/// Resets a node that was an unused cluster of its own at its next start, so that it can join another one.
 pub fn schedule_reset_to_join(store: &dyn Store) -> Result<(), StoreError> {
+    super::cluster::forget_cluster(store)?;
     let mut batch = Batch::default();
     batch.put(Column::Local, local::RESET, &[1]);
-    batch.delete(Column::Local, local::MAY_SHARE_CLUSTER_FILE);
     store.write(&batch, Flush::Synced)
 }
 
@@ -40,7 +38,7 @@ pub fn reset_if_scheduled(store: &dyn Store, path: &Path, newest: Format) -> Res
         .map_err(|error| OpenError::Failed { path: path.to_owned(), reason: error.to_string() })
 }
 
-/// Deletes everything but the node's identity and tamper-evident log, or these as well. After a crash it starts again,
+/// Deletes everything but the node's identity and tamper-evident log, or if the mark is 1, these as well. After a crash it starts again,
 /// since the mark is deleted last.
 fn reset(store: &dyn Store, path: &Path) -> Result<(), StoreError> {
     let Some(mark) = store.get(Column::Local, local::RESET)? else { return Ok(()) };
@@ -88,8 +86,8 @@ mod tests {
             batch.put(column, b"row", b"");
         }
         batch.put(Column::Local, b"cursor/x", b"");
+        batch.put(Column::Local, local::RESET, &[0]);
         store.write(&batch, Flush::Later).unwrap();
-        schedule_reset(&store, false).unwrap();
         let same = start(&store);
         assert_eq!(
             (same.node, same.first_started, same.cluster),
@@ -100,7 +98,7 @@ mod tests {
         }
         assert_eq!(store.get(Column::Local, b"cursor/x").unwrap(), None);
 
-        schedule_reset(&store, true).unwrap();
+        schedule_reset_to_join(&store).unwrap();
         assert_ne!(start(&store).node, first.node);
     }
 }

@@ -1,11 +1,19 @@
-//! `kvs cluster`. Only `join` opens a store; the other actions are in `node/cli`.
+//! `kvs cluster`. The actions that need the files of a node are below; the others are in `node/cli`.
 
+mod invite;
 mod join;
+mod own_node;
+mod plain_file;
+
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use kvs_cli::cluster::{Leave, Mode, Upgrade, file, status, sync};
-use kvs_cli::{CommandResult, block_on};
+use kvs_cli::cluster::{Leave, Mode, Upgrade, file, rejoin, status, sync};
+use kvs_cli::{CommandResult, Failure, block_on};
 use kvs_system::config::Environment;
+
+const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Create a cluster, and administer its nodes.
 ///
@@ -14,8 +22,8 @@ use kvs_system::config::Environment;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  kvs cluster new --out cluster.kvs      create the file of a new cluster
-  kvs cluster join cluster.kvs node1     add the stopped, empty node of node1.yaml
+  kvs cluster invite > db.invite         let other machines join this node
+  kvs cluster join db.invite             on each of them
   kvs cluster status                     show all nodes and their replication lag
   kvs cluster sync                       compare a node with all others now
   kvs cluster rotate cluster.kvs add     begin to replace the secret")]
@@ -27,11 +35,13 @@ pub(super) struct Cluster {
 #[derive(Debug, Subcommand)]
 enum Action {
     New(file::New),
+    Invite(invite::Invite),
     Join(join::Join),
     Status(status::Status),
     Sync(sync::Sync),
     Mode(Mode),
     Leave(Leave),
+    Rejoin(rejoin::Rejoin),
     Rotate(file::Rotate),
     Upgrade(Upgrade),
 }
@@ -40,13 +50,30 @@ impl Cluster {
     pub(super) fn run(self, environment: Environment) -> CommandResult {
         match self.action {
             Action::New(new) => new.run(),
+            Action::Invite(invite) => block_on(invite.run(environment)),
             Action::Join(join) => join.run(environment),
             Action::Status(status) => block_on(status.run(&environment)),
             Action::Sync(sync) => block_on(sync.run(&environment)),
             Action::Mode(mode) => block_on(mode.run(&environment)),
             Action::Leave(leave) => block_on(leave.run(&environment)),
+            Action::Rejoin(rejoin) => block_on(rejoin.run(&environment)),
             Action::Upgrade(upgrade) => block_on(upgrade.run(&environment)),
             Action::Rotate(rotate) => rotate.run(),
         }
     }
+}
+
+/// Polls a node that restarts with a changed configuration.
+async fn until_restarted(has_restarted: impl AsyncFn() -> bool) -> CommandResult {
+    let waiting = async {
+        while !has_restarted().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(RESTART_TIMEOUT, waiting).await.map_err(|_elapsed| {
+        Failure::new(
+            "the node has not restarted with its new settings; see its log, and check that no variable \
+             or option overrides them",
+        )
+    })
 }

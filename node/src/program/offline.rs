@@ -7,11 +7,12 @@ use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::format::counted;
 use kvs_cli::{CommandResult, Failure, output, terminal};
 use kvs_config::Settings;
+use kvs_core::Timestamp;
+use kvs_core::engine::{Cause, StartOver};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock};
 
-use crate::replication::rescue;
 use crate::restamp::{Restamped, restamp};
 use crate::store::{RocksOptions, RocksStore};
 use crate::{digest, local};
@@ -53,10 +54,9 @@ struct Repair {
 
 /// Make a stopped node a new, empty node of its cluster.
 ///
-/// Use it if a data directory is a copy of another node's, since two nodes must not run under one id, and for a node that
-/// left its cluster or was forgotten. When the node starts, it gets a new id, joins through its `seed_nodes` and copies
-/// all data from other nodes. Writes that may exist only on this node are first saved to `rescue-TIME.ndjson` in the
-/// data directory, for `kvs import`.
+/// Use it if a data directory is a copy of another node's, since two nodes must not run under one id. When the node
+/// starts, it keeps its store as a backup (see `kvs cluster kept`), gets a new id, joins through its `seed_nodes` and
+/// copies all data from other nodes.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -67,6 +67,10 @@ pub(super) struct ResetIdentity {
     /// Configuration file of the node, with or without .yaml [default: config.yaml]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
+
+    /// Keep no backup of the store, for example because the disk has no room for one
+    #[arg(long)]
+    discard: bool,
 
     /// Do not ask for confirmation
     #[arg(long, short)]
@@ -109,26 +113,23 @@ impl ResetIdentity {
         let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
         let StoppedNode { settings, store, .. } = &node;
         let dir = settings.data_dir.display();
-        if settings.seed_nodes.is_empty() {
+        if settings.seed_nodes.is_empty() && !self.discard {
             return Err(Failure::new(
-                "the configuration has no `seed_nodes`, so this node would found a new cluster; first \
+                "the configuration has no `seed_nodes`, so this node might not find its cluster; first \
                  add a node of its cluster there",
             ));
         }
-        terminal::confirm(
-            self.yes,
-            &format!("{dir} will be emptied when the node starts. Continue?"),
-        )?;
-        let replicated_up_to = local::cluster::read(store)?.watermarks.replicated_up_to;
-        let saved = rescue::write(store, &settings.data_dir, replicated_up_to, SystemClock.now())?;
-        local::schedule_reset(store, true)?;
-        if let Some((path, keys)) = saved {
-            output::line(format_args!(
-                "saved {} that may exist only on this node to {}; restore them with `kvs import`",
-                counted(keys, "key"),
-                path.display()
-            ))?;
-        }
+        let (fate, replicated_up_to) = if self.discard {
+            ("writes that only it has are lost", Timestamp::MAX)
+        } else {
+            (
+                "its store is kept as a backup",
+                local::cluster::read(store)?.watermarks.replicated_up_to,
+            )
+        };
+        let question = format!("{dir} will be emptied when the node starts, and {fate}. Continue?");
+        terminal::confirm(self.yes, &question)?;
+        local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
         output::line(format_args!("{dir} will be a new, empty node at its next start"))
     }
 }

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
-    ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LogPosition, Now, PeerCheck, Phase,
-    ReplicationStatus, Report, UpgradeError,
+    Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LogPosition, Now, PeerCheck,
+    Phase, ReplicationStatus, Report, StartOver, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::wire::{Frame, PeerRequest, PeerResponse, Refusal, StreamRequest};
-use kvs_core::{Format, NodeId, Timestamp};
+use kvs_core::{Format, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{NodeHost, PeerConnections, ReplicationMetrics, log_stream, rescue};
+use super::{NodeHost, PeerConnections, ReplicationMetrics, log_stream};
 use crate::database::Database;
 use crate::local;
 
@@ -257,9 +257,7 @@ impl Driver {
                     end.cancel();
                 }
             }
-            Effect::ResetStore { replicated_up_to, forgotten } => {
-                self.reset_store(replicated_up_to, forgotten);
-            }
+            Effect::StartOver(start_over) => self.start_over(&start_over),
             Effect::MemberDeparted { node, state } => {
                 let how = if state == MemberState::Left { "left" } else { "was forgotten" };
                 tracing::warn!(%node, "a member {how}");
@@ -293,32 +291,22 @@ impl Driver {
         }
     }
 
-    /// Exports what only this node may have, and restarts the node with an empty store.
-    fn reset_store(&self, replicated_up_to: Timestamp, forgotten: bool) {
-        if forgotten {
-            tracing::error!("this node is no longer a member: it starts over as a new, empty node");
-        } else {
-            tracing::error!(
-                "this node missed deletes whose tombstones were purged, so it starts over as an \
-                 empty node"
-            );
-        }
-        let (store, data_dir) = (self.database.store(), &self.database.settings().data_dir);
-        match rescue::write(store, data_dir, replicated_up_to, self.database.now()) {
-            Ok(None) => tracing::info!("no values were written here that other nodes may lack"),
-            Ok(Some((path, keys))) => tracing::warn!(
-                path = %path.display(),
-                keys,
-                "values that other nodes may lack were exported; `kvs import` restores them"
-            ),
-            Err(error) => {
-                tracing::error!(%error, "this node does not start over, since values could be lost");
-                return;
+    /// Restarts the node, which then keeps its store and empties it.
+    fn start_over(&self, start_over: &StartOver) {
+        let reason = match start_over.cause {
+            Cause::Stale => "this node missed deletes whose tombstones were purged",
+            Cause::Forgotten => "this node is no longer a member",
+            Cause::NewIdentity | Cause::Rejoin => "this node was asked to join again",
+            Cause::Unused => {
+                "this node has met another store, and no client has written to its own"
             }
-        }
-        match local::schedule_reset(store, forgotten) {
+        };
+        tracing::warn!("{reason}, so it starts over as an empty node");
+        match local::start_over::schedule(self.database.store(), start_over) {
             Ok(()) => self.database.request_restart(),
-            Err(error) => tracing::error!(%error, "this node cannot start over"),
+            Err(error) => {
+                self.database.fail(format!("{reason}, but it cannot start over: {error}"))
+            }
         }
     }
 
@@ -397,6 +385,13 @@ async fn send_ticks(
 
 fn log(report: &Report) {
     match report {
+        Report::Refused { peer, refusal: Refusal::FoundedApart, .. } => tracing::error!(
+            %peer,
+            "a peer has another store, which was founded apart: both keep their data, and do not \
+             replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
+             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
+        ),
+        Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
         Report::Refused { peer, refusal, ours: true } => {
             tracing::warn!(%peer, %refusal, "a peer was refused");
         }

@@ -199,6 +199,10 @@ impl<C: Commit> Host for NodeHost<C> {
         Ok((sent, None))
     }
 
+    fn is_unused(&self) -> bool {
+        cluster::is_unused(&*self.store).unwrap_or(false)
+    }
+
     fn members(&self) -> Result<MemberRecords, SubmitError> {
         Ok(stored_members(&*self.store)?)
     }

@@ -224,6 +224,12 @@ pub mod local {
     pub const BOOTSTRAP: &[u8] = b"bootstrap";
     /// Number of starts, by which the failure detector distinguishes them.
     pub const STARTS: &[u8] = b"starts";
+    /// The decision to start over, until the store is kept.
+    pub const START_OVER: &[u8] = b"start_over";
+    /// What an empty node remembers of the time before it started over.
+    pub const REJOINING: &[u8] = b"rejoining";
+    /// Where this node and its peers were last.
+    pub const ADDRESSES: &[u8] = b"addresses";
     /// Exists from the request to delete all data until that is done.
     pub const RESET: &[u8] = b"emptying";
     /// Exists if this node may send the cluster file to others on this machine.

@@ -59,6 +59,11 @@ impl DataLock {
     }
 }
 
+/// Whether this is the name of a file in which a node that started over left the writes that others may lack.
+pub fn is_rescue_file(name: &str) -> bool {
+    name.starts_with("rescue-") && name.strip_suffix(".ndjson").is_some()
+}
+
 /// Whether a running process has the directory. Does not touch the lock, which a node may be about to take.
 pub fn is_in_use(data_dir: &Path) -> bool {
     let pid = fs::read_to_string(data_dir.join(LOCK_FILE)).ok();

@@ -84,7 +84,7 @@ fn a_node_with_data_does_not_join_and_the_error_has_the_next_steps() {
     machine.run(["stop", "node1"]);
     let own = std::fs::read_to_string(machine.path("data-node1/cluster.kvs")).unwrap();
     let refused = machine.kvs(["cluster", "join", "cluster.kvs", "node1"]).assert().code(1);
-    one_line(&refused, ["data-node1 has data", "kvs export", "kvs import"]);
+    one_line(&refused, ["data-node1 has data", "kvs cluster invite"]);
     let still = std::fs::read_to_string(machine.path("data-node1/cluster.kvs")).unwrap();
     assert_eq!(still, own, "left alone");
 }
@@ -96,7 +96,7 @@ fn a_node_of_another_cluster_does_not_join_and_a_member_accepts_a_newer_file() {
     machine.config("node1");
     machine.run(["cluster", "join", "first.kvs", "node1"]);
     let refused = machine.kvs(["cluster", "join", "second.kvs", "node1"]).assert().code(1);
-    one_line(&refused, [&first.cluster().to_string(), &second.cluster().to_string(), "remove"]);
+    one_line(&refused, [&first.cluster().to_string(), &second.cluster().to_string(), "invite"]);
 
     machine.run(["cluster", "rotate", "first.kvs", "add"]);
     machine.run(["cluster", "join", "first.kvs", "node1"]);

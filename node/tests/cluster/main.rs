@@ -35,5 +35,6 @@ mod restarts;
 mod secrecy;
 mod sessions;
 mod stale_nodes;
+mod stores;
 mod tampering;
 mod walkthrough;

@@ -23,6 +23,7 @@ disk_reserve: 16MiB
 gossip_interval: 100ms
 sync_interval: 1s
 catchup_interval: 100ms
+seed_timeout: 1s
 ";
 
 /// A temporary folder and a /24 network that no other test uses.

@@ -1,15 +1,15 @@
 //! Nodes with old data: a volume restored from a snapshot, a cloned volume, and the two halves of a
-//! cluster that removed each other. Deleted keys stay deleted, and values that only the stale node has
-//! are exported before it discards its data.
+//! cluster that removed each other. Deleted keys stay deleted, and a node keeps its store
+//! before it starts over.
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use kvs_client::{ClientError, ClusterStatus};
 
 use crate::process::{Process, json, problem};
 use crate::site::{Home, PORT, Site, import, kvs};
+use crate::stores::run;
 use crate::wait::{self, all_connected, all_converged};
 
 const KEYS: usize = 40;
@@ -70,7 +70,7 @@ async fn a_volume_restored_from_a_snapshot_revives_no_deleted_key_and_its_own_wr
     homes[2].restore(&snapshot);
     let third = homes[2].start();
     third.logs(["this node missed deletes"]).await;
-    third.logs(["values that other nodes may lack were exported"]).await;
+    third.logs(["writes that other nodes may lack were exported"]).await;
     third.logs(["synced with all reachable members"]).await;
     all_connected(&[&first, &second, &third]).await;
     all_converged(&[&first, &second, &third]).await;
@@ -95,7 +95,7 @@ async fn a_volume_restored_from_a_snapshot_revives_no_deleted_key_and_its_own_wr
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_volume_without_writes_of_its_own_is_replaced_without_an_export() {
+async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revives_no_deleted_key() {
     let site = Site::new();
     let homes = site.cluster::<2>("tombstone_retention: 1s\n");
     let [first, second] = homes.each_ref().map(Home::start);
@@ -118,13 +118,13 @@ async fn a_restored_volume_without_writes_of_its_own_is_replaced_without_an_expo
     homes[1].restore(&snapshot);
     let second = homes[1].start();
     second.logs(["this node missed deletes"]).await;
-    second.logs(["no values were written here that other nodes may lack"]).await;
+    second.logs(["the old store is kept as a backup"]).await;
     all_connected(&[&first, &second]).await;
     all_converged(&[&first, &second]).await;
+    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains(&format!("0 added, 0 replaced, 0 deleted, {KEYS} kept")));
     for index in 0..KEYS {
         assert_eq!(second.text(&key("thing", index)).await, None, "a deleted key is back");
     }
-    assert_eq!(homes[1].rescue_files(), Vec::<PathBuf>::new());
 }
 
 async fn refuses_writes_as_duplicate(node: &Process) {
@@ -188,9 +188,9 @@ async fn a_cloned_volume_becomes_a_new_member_by_reset_identity() {
     reset.args(["reset-identity", "--yes"]).arg(config).current_dir(clone.folder());
     let reset = reset.output().unwrap();
     assert!(reset.status.success(), "{reset:?}");
-    assert_eq!(clone.rescue_files().len(), 1, "the write that only the clone has is exported");
     let third = clone.start();
     all_connected(&[&first, &second, &third]).await;
+    assert_eq!(clone.rescue_files().len(), 1, "the write that only the clone has is exported");
     all_converged(&[&first, &second, &third]).await;
     assert_eq!(third.text("before").await.as_deref(), Some("1"));
     assert_eq!(third.text("only here").await, None);
@@ -231,7 +231,7 @@ async fn run_half(nodes: [&Process; 2], others: [&str; 2], half: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_split_brain_one_half_keeps_its_data_and_the_writes_of_the_other_are_exported() {
+async fn after_a_split_brain_both_halves_keep_their_data_and_one_is_merged_into_the_other() {
     let site = Site::new();
     let homes = site.cluster::<4>("tombstone_retention: 1s\n");
     let nodes = homes.each_ref().map(Home::start);
@@ -241,7 +241,7 @@ async fn after_a_split_brain_one_half_keeps_its_data_and_the_writes_of_the_other
             nodes[0].put(&key(half, index), "1").await;
         }
     }
-    all_converged(&nodes.each_ref()).await;
+    all_replicated(&nodes.each_ref()).await;
     let [first, second, third, fourth] = nodes;
     third.stop().await;
     fourth.stop().await;
@@ -256,24 +256,21 @@ async fn after_a_split_brain_one_half_keeps_its_data_and_the_writes_of_the_other
     fourth.stop().await;
 
     let nodes = homes.each_ref().map(Home::start);
-    all_connected(&nodes.each_ref()).await;
-    all_converged(&nodes.each_ref()).await;
-    let left_kept = nodes[0].text("written by/left").await.is_some();
-    let (kept, discarded, home) =
-        if left_kept { ("left", "right", 3) } else { ("right", "left", 1) };
-    for node in &nodes {
-        assert_eq!(node.text(&format!("written by/{discarded}")).await, None);
-        for index in 0..KEYS {
-            assert_eq!(node.text(&key(kept, index)).await, None, "a deleted key is back");
-            assert_eq!(node.text(&key(discarded, index)).await.as_deref(), Some("1"));
-        }
+    for (node, half) in nodes.iter().zip(["left", "left", "right", "right"]) {
+        let sees_other_half = |status: &ClusterStatus| {
+            status.life == "serving" && status.peers.iter().filter(|peer| peer.founded_apart).count() == 2
+        };
+        node.wait_for_status("the other half", sees_other_half).await;
+        node.wait_for_value(&format!("written by/{half}"), "1").await;
     }
-    let files = homes[home].rescue_files();
-    assert_eq!(files.len(), 1, "{files:?}");
-    let text = fs::read_to_string(&files[0]).unwrap();
-    assert!(text.contains(&format!("written by/{discarded}")), "{text}");
-    import(&files[0], &nodes[0]);
+    for home in &homes[2..] {
+        run(home, ["cluster", "rejoin", "--yes"]);
+    }
+    run(&homes[3], ["cluster", "kept", "--merge"]);
     for node in &nodes {
-        node.wait_for_value(&format!("written by/{discarded}"), "1").await;
+        node.wait_for_value("written by/right", "1").await;
+        for index in 0..KEYS {
+            assert_eq!(node.text(&key("left", index)).await, None, "a deleted key is back");
+        }
     }
 }

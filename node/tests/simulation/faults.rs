@@ -3,30 +3,36 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::engine::{Input, Phase};
+use kvs_core::engine::{Cause, Input, Phase, StartOver};
 use kvs_core::members::{MemberListId, MemberState};
 use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Value, Version, VersionId,
 };
+use kvs_node::local::{cluster, start_over};
 use kvs_node::writer::{Applied, Write};
 use rand::RngExt as _;
 use uuid::Uuid;
 
 use crate::disk::Disk;
 use crate::network::Network;
+use crate::node::Running;
 use crate::world::{Machine, World};
 
 /// Keys that clients write; few, so that writes conflict.
 const KEYS: u32 = 24;
 /// A clock skew far above what peers accept, in milliseconds.
 const HOUR: i64 = 3_600_000;
+/// After this time, a person looks at a cluster that does not converge.
+const ALERT_TIME: Duration = Duration::from_secs(12);
 
 /// Clients.
 impl World {
     /// Writes or deletes a random key on a random node, if that accepts writes.
     pub(crate) fn write_randomly(&mut self) {
         let at = self.rng.random_range(0..self.machines.len());
-        if self.phase(at) != Some(Phase::Serving) || self.refuses_writes(at) {
+        let serves =
+            |phase| phase == Phase::Serving || self.serves_while_syncing && phase == Phase::Syncing;
+        if !self.phase(at).is_some_and(serves) || self.refuses_writes(at) {
             return;
         }
         let key = format!("k/{}", self.rng.random_range(0..KEYS));
@@ -161,7 +167,7 @@ impl World {
         self.machines[at].clock_skew = skew;
     }
 
-    /// Ends all faults and runs until the nodes have converged.
+    /// Ends all faults and runs until the nodes have converged. A person resolves what nodes must not decide.
     pub(crate) fn heal(&mut self, limit: Duration) -> Result<(), String> {
         self.network = Network::default();
         for at in 0..self.machines.len() {
@@ -169,10 +175,17 @@ impl World {
             self.start_within(at, Duration::from_millis(100));
         }
         let end = self.now + limit;
+        let mut look_at = self.now + ALERT_TIME;
         while self.now < end {
             self.run(Duration::from_millis(500));
             if self.has_converged() {
                 return Ok(());
+            }
+            if self.now >= look_at {
+                look_at = self.now + ALERT_TIME;
+                self.end_split();
+                self.forget_lost_members();
+                self.replace_lost_cluster();
             }
         }
         let phases: Vec<_> = (0..self.machines.len()).map(|at| self.phase(at)).collect();
@@ -181,11 +194,10 @@ impl World {
 
     /// Lost writes and returned deletes on all nodes, once they have converged.
     pub(crate) fn lost_writes(&self) -> Vec<String> {
-        let on = |machine: &Machine| {
-            let purge_horizon = machine.node.as_ref()?.peer_check().watermarks.purge_horizon;
-            Some(self.ledger.faults(&*machine.disk, purge_horizon))
+        let on = |(machine, node): (&Machine, &Running)| {
+            self.ledger.faults(&*machine.disk, node.peer_check().watermarks.purge_horizon)
         };
-        self.machines.iter().filter_map(on).flatten().collect()
+        self.members().flat_map(on).chain(self.stores.violations.iter().cloned()).collect()
     }
 
     /// Loses a disk: the next node there is a new one. Returns the id of the lost one.
@@ -201,13 +213,16 @@ impl World {
     pub(crate) fn restore_disk(&mut self, at: usize, copy: &Disk) {
         self.crash_for_good(at);
         self.machines[at].disk = Arc::new(copy.image());
+        self.stores.may_have_split = true;
         self.note(at, "its disk was restored from a copy");
     }
 
     /// Excuses what only this disk has.
     fn crash_for_good(&mut self, at: usize) {
         self.crash(at);
-        let others = self.machines.iter().enumerate().filter(|(other, _)| *other != at);
+        // The disk of a node that has left is no copy that the cluster could use.
+        let is_copy = |(other, machine): &(usize, &Machine)| *other != at && !machine.is_retired;
+        let others = self.machines.iter().enumerate().filter(is_copy);
         let others: Vec<Arc<Disk>> = others.map(|(_, machine)| machine.disk.clone()).collect();
         let lost = self.machines[at].disk.clone();
         self.ledger.write_off(&lost, &others);
@@ -218,7 +233,8 @@ impl World {
     /// Starts a copy of a node's disk on a machine of its own, so that two nodes have one id.
     pub(crate) fn copy_disk(&mut self, at: usize) -> usize {
         let disk = self.machines[at].disk.image();
-        self.machines.push(Machine::new(disk));
+        let seeds = self.machines[at].seeds.clone();
+        self.machines.push(Machine { seeds, ..Machine::new(disk) });
         let copy = self.machines.len() - 1;
         self.note(copy, format_args!("is a copy of {at}"));
         self.start_within(copy, Duration::from_millis(10));
@@ -230,21 +246,17 @@ impl World {
 impl World {
     /// Makes a node a new, empty one, like `kvs reset-identity`.
     pub(crate) fn reset_identity(&mut self, at: usize) {
-        let watermarks = self.machines[at].node.as_ref().map(|node| node.peer_check().watermarks);
-        if let Some(watermarks) = watermarks {
-            let disk = self.machines[at].disk.clone();
-            self.ledger.export(&*disk, watermarks.replicated_up_to, watermarks.purge_horizon);
-        } else {
-            self.crash_for_good(at);
-        }
-        self.machines[at].node = None;
-        self.machines[at].reset_failure_detector();
-        self.format_disk(at);
+        self.crash(at);
+        let disk = self.machines[at].disk.clone();
+        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.replicated_up_to;
+        start_over::schedule(&*disk, &StartOver::new(Cause::NewIdentity, replicated_up_to))
+            .unwrap();
         self.start_within(at, Duration::from_millis(100));
     }
 
     /// Forgets `node`, by a command to another node.
     pub(crate) fn forget(&mut self, at: usize, node: NodeId) {
+        self.stores.may_have_split = true;
         self.step(at, Input::Forget(node));
     }
 
@@ -277,6 +289,17 @@ impl World {
                 self.reset_identity(at);
             }
         }
+    }
+
+    /// Whether a real node would begin to leave.
+    pub(crate) fn can_leave(&self, at: usize) -> bool {
+        let Some(node) = &self.machines[at].node else { return false };
+        let members = node.engine.status(self.clock(at)).members;
+        members.is_joined(node.id) && members.joined().count() > 1
+    }
+
+    pub(crate) fn has_left(&self, at: usize) -> bool {
+        self.machines[at].node.as_ref().is_some_and(|node| node.engine.has_left())
     }
 
     pub(crate) fn leave(&mut self, at: usize) {

@@ -13,7 +13,7 @@ use crate::disk::Disk;
 #[derive(Default)]
 pub(crate) struct Ledger {
     acknowledged: BTreeMap<Vec<u8>, Vec<Head>>,
-    /// Versions that may be missing: they were exported by a node that started over, or lost with a disk.
+    /// Versions that may be missing: they are in a store that a node kept, or lost with a disk.
     excused: BTreeSet<VersionId>,
 }
 
@@ -25,9 +25,14 @@ impl Ledger {
         self.acknowledged.entry(row).or_default().push(head);
     }
 
-    /// Excuses what a node exports before it starts over: everything written after `replicated_up_to`.
+    /// Whether a store has a version of a record that a client wrote.
+    pub(crate) fn has_write_in(&self, store: &dyn Read) -> bool {
+        self.acknowledged.keys().any(|row| head(store, row).is_some())
+    }
+
+    /// Excuses what a person can merge from a store that is kept: everything written after `replicated_up_to`.
     /// A half that forgot the other one may have purged tombstones since: these deletes are lost too.
-    pub(crate) fn export(
+    pub(crate) fn keep(
         &mut self,
         store: &dyn Read,
         replicated_up_to: Timestamp,

@@ -25,6 +25,7 @@ mod partitions;
 mod seeds;
 mod sessions;
 mod stale_nodes;
+mod stores;
 mod tombstones;
 mod trials;
 mod watchers;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvs_core::Format;
 use kvs_core::NodeId;
-use kvs_core::engine::{Input, LogPosition, RequestId, needs_engine};
+use kvs_core::engine::{Input, LogPosition, Phase, RequestId, needs_engine};
 use kvs_core::wire::{
     Frame, Hello, PeerRequest, PeerResponse, PeerRoute, Refusal, SCAN_PROTOCOL, VersionBatch,
 };
@@ -268,6 +268,7 @@ impl World {
                 }
             }
             self.report_unreachable(at);
+            self.report_silent_seeds(at);
             self.find_duplicate(at);
         }
         self.schedule(PROBE_INTERVAL, Event::Probe);
@@ -311,6 +312,18 @@ impl World {
         }
     }
 
+    fn report_silent_seeds(&mut self, at: usize) {
+        if self.phase(at) != Some(Phase::Uninitialized) {
+            return;
+        }
+        let machine = &self.machines[at];
+        let waited_for = machine.silent_seeds.as_ref().unwrap_or(&machine.seeds).iter().copied();
+        let silent: Vec<usize> = waited_for.filter(|seed| !self.connected(at, *seed)).collect();
+        let names = silent.iter().map(ToString::to_string).collect();
+        self.machines[at].silent_seeds = Some(silent);
+        self.step(at, Input::SilentSeeds(names));
+    }
+
     fn find_duplicate(&mut self, at: usize) {
         let has_duplicate = (0..self.machines.len()).any(|other| {
             other != at
@@ -328,6 +341,6 @@ impl World {
 /// Releases with an earlier format of versions cannot scan, so new nodes copy their data in the order of the digest tree.
 fn withhold_scans(hello: &mut Hello) {
     if hello.newest_format < Format::NEWEST.number() {
-        hello.newest_protocol = SCAN_PROTOCOL - 1;
+        hello.header.newest_protocol = SCAN_PROTOCOL - 1;
     }
 }

@@ -8,14 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::digest::DigestKey;
-use kvs_core::engine::{
-    Config, Effect, Engine, Input, Now, PeerCheck, PersistedState, ServedRequest, serve,
-};
+use kvs_core::engine::{Config, Effect, Engine, Input, Now, PeerCheck, ServedRequest, serve};
 use kvs_core::id::NodeTag;
 use kvs_core::seen::{Interval, Seen};
 use kvs_core::session::Session;
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
-use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
+use kvs_core::{Format, NodeId, Timestamp, UnixMillis};
 use kvs_node::digest::{self, Digest};
 use kvs_node::local::{self, Identity, InitialState, LogEpochs, cluster};
 use kvs_node::records::{ChangesCursor, LocalPosition, Present, encode_seen};
@@ -32,6 +30,10 @@ use crate::disk::Disk;
 const CLUSTER: Uuid = Uuid::from_u128(0xc1);
 const DEPTH: u32 = 2;
 pub(crate) const MAX_CLOCK_DRIFT: Duration = Duration::from_mins(1);
+/// Shorter than in a real node, so that faults of some seconds make nodes found clusters apart.
+pub(crate) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node without seeds waits for members that look for it.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// The writer of a node, without its thread.
 #[derive(Clone, Debug)]
@@ -160,7 +162,7 @@ impl Running {
     pub(crate) fn start(disk: &Arc<Disk>, start: Start, has_seeds: bool) -> Self {
         let Start { boot, at, wall, tombstone_retention, newest_format } = start;
         let state = local::open_up_to(&**disk, Path::new("memory"), wall, newest_format).unwrap();
-        let persisted = cluster::read(&**disk).unwrap();
+        let resumed = cluster::read(&**disk).unwrap();
         let digest = Arc::new(Digest::empty(DEPTH));
         digest.rebuild(&**disk, &state.identity.digest_key).unwrap();
         let history = RevisionLimits { count: 2, max_age: None };
@@ -182,6 +184,7 @@ impl Running {
             name: id.to_string(),
             first_started: state.identity.first_started,
             has_seeds,
+            founding_delay: Some(if has_seeds { SEED_TIMEOUT } else { SEARCH_TIME }),
             join_only: false,
             sync_interval: Duration::from_secs(2),
             catchup_interval: Duration::from_millis(300),
@@ -190,13 +193,6 @@ impl Running {
             bootstrap_revision_age: Duration::from_hours(1),
             bootstrap_rate: None,
             newest_format,
-        };
-        let resumed = PersistedState {
-            initialized: state.identity.cluster.is_some(),
-            log_positions: persisted.log_positions,
-            watermarks: persisted.watermarks,
-            bootstrap: persisted.bootstrap,
-            seen: persisted.seen,
         };
         let host = NodeHost {
             store: disk.clone(),
@@ -302,10 +298,6 @@ impl Running {
 
     pub(crate) fn log_end(&self) -> u64 {
         self.host.commit.last_sequence()
-    }
-
-    pub(crate) fn origin(&self) -> Origin {
-        self.host.identity.origin()
     }
 
     /// The root of the digest tree, after checking it against the rows.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_core::engine::Phase;
+use kvs_core::engine::{Input, Phase};
 use kvs_core::members::MemberState;
 use rand::RngExt as _;
 
@@ -113,7 +113,7 @@ fn a_copied_disk_stops_writes_on_both_nodes_and_brings_no_delete_back() {
 }
 
 #[test]
-fn of_two_halves_that_forgot_each_other_the_larger_one_remains() {
+fn two_halves_that_forgot_each_other_both_remain_until_a_person_decides() {
     each_seed("halves", 20, |seed| {
         let mut world = cluster(seed, 5);
         let ids: Vec<_> = world.machines.iter().map(crate::world::Machine::disk_id).collect();
@@ -128,16 +128,21 @@ fn of_two_halves_that_forgot_each_other_the_larger_one_remains() {
             world.forget(small[0], ids[*at]);
         }
         world.run_with_clients(Duration::from_secs(20), false);
+        world.network.island.clear();
+        world.run_with_clients(Duration::from_secs(10), false);
+        let both_remain = (0..5).all(|at| world.machines[at].disk_id() == ids[at])
+            && small.iter().all(|at| world.founded_apart_from(*at) == large);
+        expect(&world, both_remain, "both halves remain, and report each other")?;
         check(&mut world, CONVERGENCE_LIMIT)?;
         let remained = large.iter().all(|at| world.machines[*at].disk_id() == ids[*at]);
         let gone = small.iter().all(|at| world.machines[*at].disk_id() != ids[*at]);
-        expect(&world, remained && gone, "the larger half remains and the other starts over")?;
+        expect(&world, remained && gone, "only the half that was asked to starts over")?;
         Ok(format!("{} writes", world.ledger.len()))
     });
 }
 
 #[test]
-fn a_node_that_leaves_hands_over_its_data_and_returns_with_another_id() {
+fn a_node_that_leaves_hands_over_its_data_and_stays_out_until_it_is_asked_to_join() {
     each_seed("leave", 20, |seed| {
         let mut world = cluster(seed, 3);
         let at = world.rng.random_range(0..3);
@@ -152,13 +157,13 @@ fn a_node_that_leaves_hands_over_its_data_and_returns_with_another_id() {
             world.crash(at);
             world.start_within(at, Duration::from_secs(3));
             world.run_with_clients(Duration::from_secs(5), false);
-            if world.is_up(at) && world.machines[at].disk_id() == id {
-                world.leave(at);
-            }
+            world.leave(at);
         }
         world.run_with_clients(Duration::from_secs(20), false);
-        let left = world.machines[at].is_retired || world.machines[at].disk_id() != id;
-        expect(&world, left, "it left")?;
+        world.crash(at);
+        world.start_within(at, Duration::from_secs(1));
+        world.run_with_clients(Duration::from_secs(40), false);
+        expect(&world, world.has_left(at), "it left, also after a restart")?;
         check(&mut world, CONVERGENCE_LIMIT)?;
         let other = (at + 1) % 3;
         expect(
@@ -166,8 +171,8 @@ fn a_node_that_leaves_hands_over_its_data_and_returns_with_another_id() {
             world.member_state(other, id) == Some(MemberState::Left),
             "the others know",
         )?;
-        world.machines[at].is_retired = false;
-        world.machines[at].is_leaving = false;
+        world.step(at, Input::Rejoin);
+        world.run(Duration::from_secs(3));
         check(&mut world, CONVERGENCE_LIMIT)?;
         expect(&world, world.machines[at].disk_id() != id, "it is another node")?;
         Ok(format!("{} writes", world.ledger.len()))

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use kvs_core::engine::{Effect, Input, Now, Phase, Report, RequestId};
 use kvs_core::wire::{PeerResponse, PeerRoute};
-use kvs_core::{Format, Key, NodeId, RecordId, Timestamp, UnixMillis};
+use kvs_core::{Format, Key, NodeId, RecordId, UnixMillis};
+use kvs_node::store::Store as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
@@ -15,6 +16,7 @@ use crate::disk::Disk;
 use crate::ledger::{self, Ledger};
 use crate::network::{LogStream, Network};
 use crate::node::{self, Running, Start};
+use crate::stores::{Occasion, Stores};
 
 /// When the simulation begins, in Unix milliseconds.
 const EPOCH: u64 = 1_700_000_000_000;
@@ -24,6 +26,9 @@ pub(crate) struct World {
     pub(crate) now: Duration,
     pub(crate) machines: Vec<Machine>,
     pub(crate) ledger: Ledger,
+    pub(crate) stores: Stores,
+    /// The setting of this name, for all nodes.
+    pub(crate) serves_while_syncing: bool,
     pub(crate) network: Network,
     /// By time, then in the order in which they were scheduled.
     events: BTreeMap<(Duration, u64), Event>,
@@ -55,8 +60,12 @@ pub(crate) struct Machine {
     pub(crate) has_duplicate: bool,
     /// Whether writes of clients are refused because the node is leaving.
     pub(crate) is_leaving: bool,
-    /// Whether no node is started here any more.
+    /// Whether the node has left, and is not asked to join again.
     pub(crate) is_retired: bool,
+    /// The machines that its configuration names.
+    pub(crate) seeds: Vec<usize>,
+    /// As the node was last told.
+    pub(crate) silent_seeds: Option<Vec<usize>>,
     /// The newest format of versions that the installed release knows.
     pub(crate) newest_format: Format,
     /// The nodes that the failure detector has reported as reachable.
@@ -91,6 +100,10 @@ pub(crate) enum Event {
     Start {
         machine: usize,
     },
+    Restart {
+        machine: usize,
+        boot: u64,
+    },
 }
 
 impl Machine {
@@ -102,6 +115,8 @@ impl Machine {
             has_duplicate: false,
             is_leaving: false,
             is_retired: false,
+            seeds: Vec::new(),
+            silent_seeds: None,
             newest_format: Format::NEWEST,
             reachable: BTreeSet::new(),
             unreachable_since: BTreeMap::new(),
@@ -117,6 +132,7 @@ impl Machine {
         self.reachable.clear();
         self.unreachable_since.clear();
         self.has_duplicate = false;
+        self.silent_seeds = None;
     }
 }
 
@@ -127,6 +143,8 @@ impl World {
             now: Duration::ZERO,
             machines: Vec::new(),
             ledger: Ledger::default(),
+            stores: Stores::default(),
+            serves_while_syncing: false,
             network: Network::default(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -141,7 +159,8 @@ impl World {
             }),
         };
         for at in 0..count {
-            world.machines.push(Machine::new(Disk::default()));
+            let seeds = (0..count).filter(|other| *other != at).collect();
+            world.machines.push(Machine { seeds, ..Machine::new(Disk::default()) });
             world.format_disk(at);
         }
         world.schedule(Duration::ZERO, Event::Probe);
@@ -172,9 +191,10 @@ impl World {
     }
 
     fn start(&mut self, at: usize) {
-        if self.machines[at].node.is_some() || self.machines[at].is_retired {
+        if self.machines[at].node.is_some() {
             return;
         }
+        self.carry_out_start_over(at);
         let boot = self.rng.next_u64();
         let wall = self.wall(at);
         // An earlier release refuses a disk in a newer format, and an administrator then installs
@@ -188,8 +208,11 @@ impl World {
             tombstone_retention: self.tombstone_retention,
             newest_format: machine.newest_format,
         };
-        let has_seeds = self.machines.len() > 1;
+        let has_seeds = !machine.seeds.is_empty();
         let node = Running::start(&self.machines[at].disk, start, has_seeds);
+        // A leave that was not recorded ends with its process.
+        self.machines[at].is_leaving = node.engine.has_left();
+        self.machines[at].is_retired = node.engine.has_left();
         self.machines[at].node = Some(node);
         self.step(at, Input::Tick);
     }
@@ -281,6 +304,13 @@ impl World {
             }
             Event::Probe => self.probe_all(),
             Event::Start { machine } => self.start(machine),
+            Event::Restart { machine, boot } => {
+                if self.runs(machine, boot) {
+                    self.machines[machine].disk.sync().unwrap();
+                    self.crash(machine);
+                    self.schedule(Duration::from_millis(100), Event::Start { machine });
+                }
+            }
         }
     }
 
@@ -293,16 +323,18 @@ impl World {
     pub(crate) fn step(&mut self, at: usize, input: Input) -> Option<PeerResponse> {
         let (now, random) = (self.clock(at), self.rng.next_u64());
         let node = self.machines[at].node.as_mut()?;
-        let log_end = node.log_end();
+        let (log_end, occasion) = (node.log_end(), Occasion::of(&input));
         let effects = node.step(input, now, random);
         let has_written = node.log_end() != log_end;
         let mut response = None;
         for effect in effects {
             match effect {
                 Effect::Respond(found) => response = Some(found),
+                Effect::StartOver(decision) => self.decide_start_over(at, &decision, occasion),
                 effect => self.carry_out(at, effect),
             }
         }
+        self.note_store(at, occasion, response.as_ref());
         if has_written {
             self.send_to_followers(at);
         }
@@ -335,9 +367,6 @@ impl World {
                     }
                 }
             }
-            Effect::ResetStore { replicated_up_to, forgotten } => {
-                self.reset_store(at, replicated_up_to, forgotten);
-            }
             Effect::Report(Report::StoreFailed(error)) => panic!("{at}: the store failed: {error}"),
             Effect::Report(Report::ProtocolError { error, .. }) => panic!("{at}: {error}"),
             Effect::Report(Report::Synced { counts, .. }) if counts.differing == 0 => {}
@@ -349,46 +378,28 @@ impl World {
             Effect::UpgradeResult(result) => self.note(at, format_args!("upgrade: {result:?}")),
             Effect::Left => {
                 self.note(at, "left");
-                self.machines[at].node = None;
-                self.machines[at].reset_failure_detector();
                 self.machines[at].is_retired = true;
             }
-            Effect::Respond(_) => unreachable!("`step` returns responses"),
+            Effect::Respond(_) | Effect::StartOver(_) => unreachable!("`step` handles these"),
         }
     }
 
-    /// Restarts a node with an empty disk; with a new id if it was forgotten.
-    fn reset_store(&mut self, at: usize, replicated_up_to: Timestamp, forgotten: bool) {
-        self.note(at, format_args!("starts over, forgotten: {forgotten}"));
-        let disk = self.machines[at].disk.clone();
-        let node = self.machines[at].node.take();
-        let purge_horizon = node
-            .as_ref()
-            .map_or(replicated_up_to, |node| node.peer_check().watermarks.purge_horizon);
-        self.ledger.export(&*disk, replicated_up_to, purge_horizon);
-        let origin = node.as_ref().map(Running::origin);
-        self.machines[at].reset_failure_detector();
-        self.format_disk(at);
-        if let Some(origin) = origin.filter(|_| !forgotten) {
-            let disk = Arc::new(Disk::default());
-            node::format(&disk, origin.node, origin.first_started);
-            self.machines[at].disk = disk;
-        }
-        self.schedule(Duration::from_millis(100), Event::Start { machine: at });
+    /// The nodes that run and have not left.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&Machine, &Running)> {
+        let in_use = self.machines.iter().filter(|machine| !machine.is_retired);
+        in_use.filter_map(|machine| Some((machine, machine.node.as_ref()?)))
     }
 
     /// The roots of all nodes' digest trees: equal once the nodes have the same data.
     pub(crate) fn roots(&self) -> Vec<kvs_core::digest::Summary> {
-        let nodes = self.machines.iter().filter_map(|machine| machine.node.as_ref());
-        nodes.map(Running::checked_root).collect()
+        self.members().map(|(_, node)| node.checked_root()).collect()
     }
 
     /// Whether all nodes serve and have the same data.
     pub(crate) fn has_converged(&self) -> bool {
         let mut in_use = (0..self.machines.len()).filter(|at| !self.machines[*at].is_retired);
         let serving = in_use.all(|at| self.phase(at) == Some(Phase::Serving));
-        let nodes = self.machines.iter().filter_map(|machine| machine.node.as_ref());
-        let mut roots = nodes.map(|node| node.host.commit.digest.root());
+        let mut roots = self.members().map(|(_, node)| node.host.commit.digest.root());
         let first = roots.next();
         // To derive the roots takes longer.
         serving

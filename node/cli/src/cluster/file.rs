@@ -79,7 +79,7 @@ impl New {
 }
 
 /// If a shell has redirected the output to a file, only its owner can read it from now on.
-fn protect_redirected_output() -> io::Result<()> {
+pub fn protect_redirected_output() -> io::Result<()> {
     let out = io::stdout();
     if FileType::from_raw_mode(fstat(&out)?.st_mode) == FileType::RegularFile {
         fchmod(&out, Mode::RUSR | Mode::WUSR)?;

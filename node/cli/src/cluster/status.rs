@@ -61,6 +61,9 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
         },
         tombstones(status, is_alone),
     ];
+    if let Some(waiting) = &status.waiting {
+        lines.push(format!("! {name} waits for {waiting}"));
+    }
     if status.clock_ahead > MAX_CLOCK_DIFFERENCE {
         lines.push(format!("! the clock of {name} is {} ms ahead", status.clock_ahead));
     }
@@ -70,10 +73,33 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
              `kvs reset-identity` for it"
         ));
     }
+    if let Some(others) = founded_apart(status) {
+        lines.push(format!(
+            "! the store of {others} was founded apart from this one: both keep their data, and do not \
+             replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
+             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
+        ));
+    }
+    if !status.kept_stores.is_empty() {
+        lines.push(format!(
+            "! {name} has started over, and keeps its earlier store, which may have writes that the \
+             cluster lacks: see `kvs cluster kept`"
+        ));
+    }
+    if status.departure.as_deref() == Some("left") {
+        lines.push(format!("! {name} serves no data until `kvs cluster rejoin`"));
+    }
     lines
 }
 
-fn own_phase(status: &ClusterStatus) -> String {
+/// The names of the reachable nodes that have another store, if there are any.
+pub(super) fn founded_apart(status: &ClusterStatus) -> Option<String> {
+    let others = status.peers.iter().filter(|peer| peer.founded_apart);
+    let names: Vec<String> = others.map(|peer| status.called(peer.id)).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+pub(super) fn own_phase(status: &ClusterStatus) -> String {
     match (&status.departure, status.filled) {
         (Some(departure), _) if departure == "left" => "not a member: it left".to_owned(),
         (Some(departure), _) => departure.clone(),
@@ -188,6 +214,7 @@ mod tests {
             agreed: None,
             agreed_age: None,
             clock_offset: None,
+            founded_apart: false,
         }
     }
 

@@ -9,6 +9,7 @@ use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{MemfdFlags, memfd_create};
 use uuid::Uuid;
 
 /// Entries have 16 bytes: the id of a version, or a time, whose second half is zero. No id ends like that.
@@ -32,7 +33,7 @@ impl Journal {
         // Without a folder that can be written, only a repetition is not recognised.
         let (file, path) = match path.and_then(|path| Some((open(&path, is_kept).ok()?, path))) {
             Some((file, path)) => (file, Some(path)),
-            None => (tempfile::tempfile()?, None),
+            None => (unnamed_file()?, None),
         };
         let mut journal = Self { file, path, started: None };
         let started = journal.entries()?.take(2).filter_map(time).last();
@@ -97,6 +98,12 @@ impl Journal {
 fn time(entry: Uuid) -> Option<u64> {
     let (time, rest) = entry.as_u64_pair();
     (rest == 0).then_some(time)
+}
+
+/// A container may have no folder for temporary files, and then gets one in memory.
+fn unnamed_file() -> io::Result<File> {
+    tempfile::tempfile()
+        .or_else(|_error| Ok(memfd_create("kvs-import", MemfdFlags::CLOEXEC)?.into()))
 }
 
 /// Opens a file that several processes can extend.

@@ -10,7 +10,7 @@ use kvs_client::{
     Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition,
     JSON_CONTENT_TYPE, PutOptions, Value,
 };
-use kvs_formats::import::{Expiry, Record, place};
+use kvs_formats::import::{Effect, Expiry, Record, place};
 use kvs_system::text::escaped;
 use kvs_system::time::{Clock as _, SystemClock};
 use kvs_types::{Key, VersionId, flags};
@@ -52,6 +52,8 @@ pub(super) struct Mode {
     pub(super) overwrite: bool,
     /// Keeps every value that a key has.
     pub(super) if_absent: bool,
+    /// Rescue files of earlier releases are only recognised by their name.
+    pub(super) is_rescue_file: bool,
     pub(super) prints_changes: bool,
 }
 
@@ -115,14 +117,22 @@ impl Sender {
         let authors = self.authors(&current);
         let (mut writes, mut written) = (Vec::new(), Vec::new());
         for ((queued, current), author) in batch.iter().zip(&current).zip(authors) {
+            let is_older = author != Author::Import && is_older(&queued.record, current);
+            let is_rescued = self.mode.is_rescue_file || queued.record.effect != Effect::Write;
             match change(&queued.record, current, self.mode.overwrite) {
                 Change::None => counts.unchanged += 1,
                 Change::Expired => counts.expired += 1,
                 Change::Write(_) if author == Author::Other => counts.kept += 1,
                 Change::Write(_) if self.mode.if_absent && current.status == 200 => {
-                    counts.kept += 1
+counts.kept += 1;
+}
+                Change::Write(_) if is_older && is_rescued && !self.mode.overwrite => {
+                    counts.kept += 1;
                 }
                 Change::Write(write) => {
+                    let has_value = matches!(current.outcome, BatchOutcome::Read(_));
+                    counts.reverted +=
+                        u64::from(is_older && has_value && !is_stored(&queued.record, current));
                     let is_repeated =
                         author == Author::Import && !is_stored(&queued.record, current);
                     counts.repeated += u64::from(is_repeated);
@@ -246,6 +256,7 @@ enum Author {
 fn describe(queued: &QueuedRecord, current: &BatchResult) -> String {
     let (key, new) = (escaped(&queued.record.key), excerpt(&queued.record.value));
     match &current.outcome {
+        _ if queued.record.effect == Effect::DeleteIfNewer => format!("{key}: deleted"),
         BatchOutcome::Read(stored)
             if has_content_of(&stored.value, &queued.record.value)
                 && !is_stored(&queued.record, current) =>
@@ -267,6 +278,8 @@ fn is_too_large(error: &ClientError) -> bool {
 struct Write {
     key: String,
     value: Value,
+    /// Deletes the key instead.
+    deletes: bool,
     options: PutOptions,
     flags: u64,
 }
@@ -274,23 +287,26 @@ struct Write {
 impl Write {
     /// Invalid keys are reported in the results of a batch.
     fn has_flags(&self) -> bool {
-        self.flags != 0 && Key::client(&self.key).is_ok()
+        self.flags != 0 && !self.deletes && Key::client(&self.key).is_ok()
     }
 
     fn into_item(self) -> BatchItem {
-        let Self { key, value, options: PutOptions { ttl, condition }, .. } = self;
+        let Self { key, value, deletes, options: PutOptions { ttl, condition }, .. } = self;
         let (if_match, if_none_match) = match condition {
             Condition::Matches(version) => (Some(format!("\"{version}\"")), None),
             Condition::Exists => (Some("*".to_owned()), None),
             Condition::Absent => (None, Some("*".to_owned())),
             Condition::Always => (None, None),
         };
+        if deletes {
+            return BatchItem::Delete { key, if_match };
+        }
         BatchItem::Put { key, value, ttl, if_match, if_none_match }
     }
 
     /// Writes the value with its flags. Returns whether the node took them: earlier releases refuse them with 400.
     async fn put(self, client: &Client) -> Result<(BatchOutcome, bool), ClientError> {
-        let Self { key, value, options, flags } = self;
+        let Self { key, value, options, flags, .. } = self;
         let written = client.put_with_flags(&key, value.clone(), &options, flags).await;
         let is_refused = written.as_ref().is_err_and(|error| error.status() == Some(400));
         let written =
@@ -332,8 +348,23 @@ fn is_stored(record: &Record, current: &BatchResult) -> bool {
         && record.flags.is_none_or(|wanted| wanted == flags(stored.uuid))
 }
 
+/// Whether the key was written, was deleted or has expired after the exported version was written.
+fn is_older(record: &Record, current: &BatchResult) -> bool {
+    let changed = match &current.outcome {
+        BatchOutcome::Read(stored) => Some(stored.timestamp),
+        BatchOutcome::Failed { problem } => problem.since,
+        _ => None,
+    };
+    record.timestamp.zip(changed).is_some_and(|(written, changed)| written <= changed)
+}
+
 fn change(record: &Record, current: &BatchResult, overwrite: bool) -> Change {
+    let deletes = record.effect == Effect::DeleteIfNewer;
+    let is_absent =
+        matches!(&current.outcome, BatchOutcome::Failed { problem } if problem.absence.is_some());
     let ttl = match record.expiry {
+        _ if deletes && is_absent => return Change::None,
+        _ if deletes => None,
         Expiry::Never if is_stored(record, current) => return Change::None,
         Expiry::Never => None,
         Expiry::After(duration) => Some(duration.to_string()),
@@ -347,11 +378,11 @@ fn change(record: &Record, current: &BatchResult, overwrite: bool) -> Change {
     let condition = match &current.outcome {
         _ if overwrite => Condition::Always,
         BatchOutcome::Read(stored) => Condition::Matches(stored.uuid),
-        BatchOutcome::Failed { problem } if problem.absence.is_some() => Condition::Absent,
+        _ if is_absent => Condition::Absent,
         _ => Condition::Always,
     };
     let (options, flags) = (PutOptions { ttl, condition }, record.flags.unwrap_or_default());
-    Change::Write(Write { key, value, options, flags })
+    Change::Write(Write { key, value, deletes, options, flags })
 }
 
 fn interrupted(batch: &[QueuedRecord], error: &ClientError) -> Failure {

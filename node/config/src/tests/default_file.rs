@@ -80,6 +80,7 @@ fn released_names_and_defaults_are_unchanged() {
         ("revisions", "3"),
         ("default_ttl", ""),
         ("sync_interval", "10s"),
+        ("seed_timeout", "1m"),
         ("catchup_interval", "1s"),
         ("gossip_interval", "1s"),
         ("session_wait", "5s"),

@@ -5,7 +5,7 @@ use std::mem;
 use std::time::Duration;
 
 use super::{
-    Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, Phase, RETRY, RequestId, UpgradeError,
+    Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, RETRY, RequestId, UpgradeError,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -21,8 +21,8 @@ pub(super) struct LeaveState {
     up_to: Timestamp,
     /// Set once this node's record has the state `Left`.
     notices: Option<LeaveNotices>,
-    /// Whether the node left in an earlier run, which ended before another member knew.
-    unfinished: bool,
+    /// Whether another member knows that this node left.
+    is_finished: bool,
 }
 
 /// Which members know that this node left.
@@ -35,9 +35,9 @@ struct LeaveNotices {
 
 impl LeaveState {
     /// For a store whose node has already left: other members may not know yet.
-    pub(super) fn unfinished() -> Self {
+    pub(super) fn of_earlier_run() -> Self {
         let notices = Some(LeaveNotices::default());
-        Self { up_to: Timestamp::MIN, notices, unfinished: true }
+        Self { up_to: Timestamp::MIN, notices, is_finished: false }
     }
 }
 
@@ -95,12 +95,16 @@ impl Engine {
             let up_to = host.clock();
             // A sync session that starts from here on covers everything up to `up_to`.
             host.advance_clock(Timestamp::at(up_to.millis().after(IN_FLIGHT)).next())?;
-            self.leaving = Some(LeaveState { up_to, notices: None, unfinished: false });
+            self.leaving = Some(LeaveState { up_to, notices: None, is_finished: false });
+            for peer in self.peers.values_mut() {
+                peer.needs_hello = true;
+            }
         }
         Ok(())
     }
 
-    pub(super) fn has_left(&self) -> bool {
+    /// Whether this node's own record says that it left. It then serves no data, also after a restart.
+    pub fn has_left(&self) -> bool {
         self.leaving.as_ref().is_some_and(|leave| leave.notices.is_some())
     }
 
@@ -115,7 +119,9 @@ impl Engine {
         let waits = |id: &NodeId| {
             let peer = self.peers.get(id);
             self.must_sync_before_leaving(*id)
-                && peer.is_some_and(|peer| peer.reachable && !peer.is_known_empty())
+                && peer.is_some_and(|peer| {
+                    peer.reachable && !peer.is_known_empty() && !peer.is_leaving()
+                })
         };
         self.other_members().filter(waits).collect()
     }
@@ -125,23 +131,13 @@ impl Engine {
         self.members.joined().map(|member| member.node).filter(move |node| *node != me)
     }
 
-    /// Starts over if the records of the members say that this node was removed.
-    pub(super) fn reset_if_removed(&mut self) {
-        let is_removed = self.members.has_departed(self.config.node);
-        if self.leaving.is_none() && self.phase != Phase::Uninitialized && is_removed {
-            let replicated_up_to =
-                if self.has_data() { self.tracker.replicated_up_to() } else { Timestamp::MAX };
-            self.reset_store(replicated_up_to, true);
-        }
-    }
-
     /// Does the next step of leaving, if this node is.
     pub(super) fn advance_leave<H: Host>(
         &mut self,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        if self.leaving.is_none() {
+        if self.leaving.as_ref().is_none_or(|leave| leave.is_finished) {
             return Ok(());
         }
         if !self.has_left() && self.has_handed_over() && self.clock_monitor.check(now).is_ok() {
@@ -168,6 +164,7 @@ impl Engine {
             self.reload_members(now, host)?;
         }
         self.abort_session(now);
+        self.restart_all_handshakes(now);
         if let Some(leave) = &mut self.leaving {
             leave.notices = Some(LeaveNotices::default());
         }
@@ -238,21 +235,16 @@ impl Engine {
         Some(self.leaving.as_ref()?.notices.as_ref()?.retry_at)
     }
 
-    /// Stops once another member knows, or there is none.
+    /// Ends the leave once another member knows, or there is none.
     fn finish_leave(&mut self) {
         let is_last = self.other_members().next().is_none();
-        let Some(leave) = &self.leaving else { return };
+        let Some(leave) = &mut self.leaving else { return };
         let known =
             |notices: &LeaveNotices| !notices.acknowledged.is_empty() && notices.pending.is_empty();
-        if self.stopped || !(is_last || leave.notices.as_ref().is_some_and(known)) {
-            return;
+        if is_last || leave.notices.as_ref().is_some_and(known) {
+            leave.is_finished = true;
+            self.effects.push(Effect::Left);
         }
-        self.stopped = true;
-        self.effects.push(if leave.unfinished {
-            Effect::ResetStore { replicated_up_to: Timestamp::MAX, forgotten: true }
-        } else {
-            Effect::Left
-        });
     }
 
     /// Makes the cluster write in the newest format that every member reads. If there is no later

@@ -1,23 +1,20 @@
-//! How an empty node becomes a member: it founds the cluster or joins it, copies the data
-//! ([`Phase::Bootstrapping`]), then syncs with every reachable member ([`Phase::Syncing`]) before it serves.
+//! How a node that joins becomes a member: it is admitted, copies the data ([`Phase::Bootstrapping`]), then syncs with
+//! every reachable member ([`Phase::Syncing`]) before it serves.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::bootstrap_progress::NextPage;
 use super::peer::PeerSyncState;
 use super::{
-    BootstrapProgress, Config, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer,
-    Phase, RETRY, Report, choose,
+    BootstrapProgress, Cause, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Peer, Phase, RETRY,
+    Report, StartOver, choose,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MemberState};
 use crate::watermarks::Watermarks;
-use crate::wire::{
-    Admission, Hello, PeerRequest, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch,
-};
+use crate::wire::{Admission, Hello, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch};
 
 impl Engine {
     pub(super) fn advance_phase<H: Host>(
@@ -27,6 +24,7 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         match self.phase {
+            _ if self.has_left() => Ok(()),
             Phase::Uninitialized => self.join_or_found(now, random, host),
             Phase::Bootstrapping => self.request_page(now, random, host),
             Phase::Syncing if self.is_synced(now) => {
@@ -37,7 +35,7 @@ impl Engine {
         }
     }
 
-    fn enter_phase(&mut self, phase: Phase, now: Now) {
+    pub(super) fn enter_phase(&mut self, phase: Phase, now: Now) {
         self.phase = phase;
         self.phase_since = now.uptime;
         for peer in self.peers.values_mut() {
@@ -46,61 +44,14 @@ impl Engine {
         self.report(Report::Phase(phase));
     }
 
-    /// Asks a member to admit this node, or founds the cluster if only empty nodes are there.
-    fn join_or_found<H: Host>(
-        &mut self,
-        now: Now,
-        random: u64,
-        host: &mut H,
-    ) -> Result<(), H::Error> {
-        if !self.config.has_seeds {
-            return self.create_cluster(now, host);
-        }
-        if self.bootstrap_request.is_some() || self.next_page_at > now.uptime {
-            return Ok(());
-        }
-        self.next_page_at = now.uptime + RETRY;
-        let serving = self.peers_in(|hello| hello.phase == Phase::Serving);
-        if let Some(peer) = choose(&serving, random) {
-            let hello = self.own_hello(now, host);
-            let request_id = self.send_request(peer, PeerRequest::Join(Box::new(hello)));
-            self.bootstrap_request = Some((peer, request_id));
-            return Ok(());
-        }
-        if self.is_founder(now) && self.clock_monitor.check(now).is_ok() {
-            return self.create_cluster(now, host);
-        }
-        // An empty peer may have been admitted by now.
-        self.repeat_hellos(now);
-        Ok(())
-    }
-
-    /// Whether every reachable peer is empty too, and this node is the one of them that founds the
-    /// cluster. A peer that has not answered yet may have founded one.
-    fn is_founder(&self, now: Now) -> bool {
-        if self.config.join_only {
-            return false;
-        }
-        let answered =
-            |peer: &Peer| !peer.reachable || peer.hello.is_some() || peer.refusal.is_some();
-        if !self.peers.values().all(answered) {
-            return false;
-        }
-        let all = self.peers_in(|_| true);
-        let empty = self.peers_in(|hello| hello.phase == Phase::Uninitialized);
-        let first = empty.iter().all(|other| self.config.node < *other);
-        let waited = now.uptime >= self.phase_since + FOUND_AFTER;
-        !empty.is_empty() && empty.len() == all.len() && first && waited
-    }
-
     /// The peers whose hello meets a condition.
-    fn peers_in(&self, condition: impl Fn(&Hello) -> bool) -> Vec<NodeId> {
+    pub(super) fn peers_in(&self, condition: impl Fn(&Hello) -> bool) -> Vec<NodeId> {
         let met = self.peers.iter().filter(|(_, peer)| peer.can_replicate());
         let condition = |hello: &Option<Hello>| hello.as_ref().is_some_and(&condition);
         met.filter(|(_, peer)| condition(&peer.hello)).map(|(id, _)| *id).collect()
     }
 
-    fn repeat_hellos(&mut self, now: Now) {
+    pub(super) fn repeat_hellos(&mut self, now: Now) {
         for peer in self.peers.values_mut() {
             if peer.can_replicate()
                 && peer.hello_request.is_none()
@@ -109,66 +60,6 @@ impl Engine {
                 peer.hello = None;
             }
         }
-    }
-
-    pub(super) fn create_on_request<H: Host>(
-        &mut self,
-        now: Now,
-        host: &mut H,
-    ) -> Result<(), H::Error> {
-        let isolated =
-            self.bootstrap_request.is_none() && self.peers.values().all(|peer| !peer.reachable);
-        if self.phase != Phase::Uninitialized || !isolated || self.clock_monitor.check(now).is_err()
-        {
-            return Ok(());
-        }
-        self.create_cluster(now, host)
-    }
-
-    /// Becomes the first member.
-    fn create_cluster<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
-        host.initialize(None, self.newest_common_format(), &[])?;
-        // What this node has is all there is.
-        Arc::make_mut(&mut self.coverage.seen).raise_complete_up_to(host.clock());
-        host.write_member(&self.own_member())?;
-        self.reload_members(now, host)?;
-        self.enter_phase(Phase::Syncing, now);
-        self.restart_all_handshakes(now);
-        if self.is_synced(now) {
-            self.enter_phase(Phase::Serving, now);
-        }
-        Ok(())
-    }
-
-    /// Writes this node's member record if there is none: the only copy was on the member that
-    /// admitted this node, and that member lost its store. Without the record, other members would
-    /// purge tombstones that this node lacks.
-    pub(super) fn restore_own_record<H: Host>(
-        &mut self,
-        now: Now,
-        host: &mut H,
-    ) -> Result<(), H::Error> {
-        let known = self.members.get(self.config.node).is_some();
-        if known || self.phase != Phase::Serving || self.trusted_time(now).is_none() {
-            return Ok(());
-        }
-        host.write_member(&self.own_member())?;
-        self.reload_members(now, host)?;
-        host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])
-    }
-
-    /// This node's record if no other member admitted it.
-    fn own_member(&self) -> Member {
-        let Config { node, first_started, boot_id: boot, .. } = self.config;
-        let (name, state) = (self.config.name.clone(), MemberState::Joined);
-        Member { node, name, first_started, admission: boot, state }
-    }
-
-    /// The newest format that this node and all peers it has met can read.
-    fn newest_common_format(&self) -> Format {
-        let hellos = self.peers.values().filter_map(|peer| peer.hello.as_ref());
-        let newest = hellos.filter_map(|hello| Format::of(hello.newest_format));
-        newest.chain([self.config.newest_format]).min().unwrap_or(self.config.newest_format)
     }
 
     /// Adds a node to the members.
@@ -248,9 +139,16 @@ impl Engine {
         Ok(())
     }
 
-    /// A member that serves, if possible one that can scan; if there is none, one that has data.
+    /// A member that serves, if possible one that can scan; if there is none, one that has data. Nodes of another store
+    /// may be reachable too.
     fn choose_bootstrap_source(&self, random: u64) -> Option<NodeId> {
-        let among = |condition: fn(&Hello) -> bool| choose(&self.peers_in(condition), random);
+        let is_member = |hello: &Hello| {
+            self.bootstrap.is_of_cluster(&hello.membership)
+                || hello.membership.departed.contains(&self.config.node)
+        };
+        let among = |condition: fn(&Hello) -> bool| {
+            choose(&self.peers_in(|hello| is_member(hello) && condition(hello)), random)
+        };
         among(|hello| hello.phase == Phase::Serving && can_scan(hello))
             .or_else(|| among(|hello| hello.phase == Phase::Serving))
             .or_else(|| among(|hello| hello.phase.has_data()))
@@ -295,13 +193,15 @@ impl Engine {
             Ok(PeerResponse::Refused(
                 refusal @ (Refusal::NoLongerMember | Refusal::RefusedNodeIsStale),
             )) => {
-                self.reset_store(Timestamp::MAX, refusal == Refusal::NoLongerMember);
+                let is_removed = refusal == Refusal::NoLongerMember;
+                let cause = if is_removed { Cause::Forgotten } else { Cause::Stale };
+                self.start_over(StartOver::new(cause, Timestamp::MAX));
                 Ok(())
             }
             Ok(PeerResponse::Refused(Refusal::RefusingNodeIsStale))
                 if self.are_sources_stale_too_long(now) =>
             {
-                self.reset_store(Timestamp::MAX, false);
+                self.start_over(StartOver::new(Cause::Stale, Timestamp::MAX));
                 Ok(())
             }
             Ok(PeerResponse::Refused(refusal)) => {
@@ -346,8 +246,7 @@ impl Engine {
         self.tracker.start_from_admission(&members, admission);
         self.members = members;
         self.log_positions.clone_from(&admission.log_positions);
-        let members = self.members.joined().map(|member| member.node).collect();
-        self.bootstrap = BootstrapProgress::new(members);
+        self.bootstrap = BootstrapProgress::new(&self.members.summary());
         let mut updates: Vec<LocalStateUpdate<'_>> = self
             .log_positions
             .iter()
@@ -426,7 +325,7 @@ impl Engine {
     }
 
     /// Sends every peer a new hello, which announces that this node has data.
-    fn restart_all_handshakes(&mut self, now: Now) {
+    pub(super) fn restart_all_handshakes(&mut self, now: Now) {
         let all: Vec<NodeId> = self.peers.keys().copied().collect();
         for id in all {
             self.restart_handshake(id, now);
@@ -435,7 +334,7 @@ impl Engine {
 
     /// Whether this node has synced with every member that it can reach since it started, or there
     /// is none.
-    fn is_synced(&self, now: Now) -> bool {
+    pub(super) fn is_synced(&self, now: Now) -> bool {
         let me = self.config.node;
         if self.members.joined().all(|member| member.node == me) {
             return true;
@@ -457,6 +356,6 @@ impl Engine {
     }
 }
 
-fn can_scan(hello: &Hello) -> bool {
-    hello.newest_protocol >= SCAN_PROTOCOL
+const fn can_scan(hello: &Hello) -> bool {
+    hello.header.newest_protocol >= SCAN_PROTOCOL
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::UnixMillis;
 use crate::digest::TreePosition;
 use crate::id::NodeId;
+use crate::members::MembershipSummary;
 use crate::watermarks::Watermarks;
 use crate::wire::{FetchAllStart, PeerRequest, ScanRest, ScanStart};
 
@@ -21,6 +22,9 @@ pub struct BootstrapProgress {
     /// The members when this node joined. Until their records are here, nothing else names them.
     #[serde(default)]
     pub members: Vec<NodeId>,
+    /// Their admissions, in the same order. Earlier releases saved none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    admissions: Vec<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     scan: Option<Scan>,
 }
@@ -44,8 +48,15 @@ pub(super) enum NextPage {
 }
 
 impl BootstrapProgress {
-    pub(super) fn new(members: Vec<NodeId>) -> Self {
-        Self { members, ..Self::default() }
+    pub(super) fn new(cluster: &MembershipSummary) -> Self {
+        let (members, admissions) = cluster.members.iter().copied().unzip();
+        Self { members, admissions, ..Self::default() }
+    }
+
+    /// Whether a node with these members is of the cluster that this node joined.
+    pub(super) fn is_of_cluster(&self, theirs: &MembershipSummary) -> bool {
+        let mut members = self.members.iter().copied().zip(self.admissions.iter().copied());
+        self.admissions.is_empty() || members.any(|member| theirs.members.contains(&member))
     }
 
     /// The request for the next page from a source that supports scans, or does not.

@@ -1,4 +1,4 @@
-//! Handshakes: with which peers this node replicates, and which of two nodes is stale.
+//! Handshakes: with which peers this node replicates, and which of two nodes is stale or of another store.
 //!
 //! What happens to a node that comes back after weeks:
 //!
@@ -10,21 +10,27 @@
 //!    (`follow_logs.rs`), and exchanges all differences with each member in a sync session (`initiator.rs`). After
 //!    that, it serves (`is_synced` in `bootstrap.rs`).
 //! 4. If an administrator has removed it, or its disk is an old copy, it may have missed purged tombstones, and its
-//!    data could bring deleted keys back. Then it starts over: it exports the values that only it may have, restarts
-//!    with an empty store (`reset_store` here and in `node/src/replication/driver.rs`), and joins like a new node
-//!    (`bootstrap.rs`).
+//!    data could bring deleted keys back. Then it starts over (`start_over.rs`): it keeps its store as a backup,
+//!    restarts with an empty one, and joins like a new node.
+//!
+//! Two nodes whose stores were founded apart refuse each other, and both keep their data until a person decides.
 
 use std::mem;
 use std::time::Duration;
 
 use super::peer::{ReportedIssue, SyncPriority};
-use super::{Effect, Engine, Host, Now, Peer, Phase, RETRY, Report, RequestId, check_timestamp};
-use crate::clock::Timestamp;
+use super::{
+    Cause, Effect, Engine, Host, Now, Peer, Phase, RETRY, Report, RequestId, StartOver,
+    check_timestamp,
+};
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::ClusterRelation;
 use crate::watermarks::{Staleness, Watermarks};
-use crate::wire::{Hello, OLDEST_PROTOCOL, PROTOCOL, PeerRequest, PeerResponse, Refusal};
+use crate::wire::{
+    Hello, HelloHeader, KEEPING_PROTOCOL, OLDEST_PROTOCOL, PROTOCOL, PeerRequest, PeerResponse,
+    Refusal,
+};
 
 impl Engine {
     pub(super) fn reachable(&mut self, id: NodeId, now: Now) {
@@ -42,15 +48,20 @@ impl Engine {
             self.effects.push(Effect::Unfollow { peer: id });
             self.compare_with_others(id);
         }
+        // Nothing waits for a node of another store.
+        let is_stranger = |peer: &Peer| peer.of_other_store.is_some();
+        if self.members.get(id).is_none() && self.peers.get(&id).is_some_and(is_stranger) {
+            self.peers.remove(&id);
+        }
         self.abort_session_with(id, now);
         self.bootstrap_request = self.bootstrap_request.filter(|(source, _)| *source != id);
     }
 
     /// Sends a hello to every reachable peer that has not met this node, or knows its previous phase.
     pub(super) fn send_hellos<H: Host>(&mut self, now: Now, host: &H) {
-        let due = |peer: &Peer| peer.is_hello_due(now.uptime);
-        let due: Vec<NodeId> =
-            self.peers.iter().filter(|(_, peer)| due(peer)).map(|(id, _)| *id).collect();
+        let is_due = |id, peer: &Peer| peer.is_hello_due(now.uptime) && self.may_greet(id, peer);
+        let due = self.peers.iter().filter(|(id, peer)| is_due(**id, peer));
+        let due: Vec<NodeId> = due.map(|(id, _)| *id).collect();
         for id in due {
             let hello = self.own_hello(now, host);
             let request_id = self.send_request(id, PeerRequest::Hello(Box::new(hello)));
@@ -61,16 +72,31 @@ impl Engine {
         }
     }
 
+    /// A node of an earlier release may erase its store when it gets the hello of another one. So unless it is known to be
+    /// of this store, it has to send the first hello, which it does to every node that it reaches.
+    fn may_greet(&self, id: NodeId, peer: &Peer) -> bool {
+        let is_known = peer.was_accepted || self.members.get(id).is_some();
+        !peer.is_of_earlier_release || is_known || !self.has_data()
+    }
+
+    /// A node that has left introduces itself as an empty one: no peer may take its old list of members for a cluster.
     pub(super) fn own_hello<H: Host>(&self, now: Now, host: &H) -> Hello {
+        let knows_cluster = self.rejoining.knows_cluster || self.has_left();
         Hello {
             oldest_protocol: OLDEST_PROTOCOL,
-            newest_protocol: PROTOCOL,
+            header: HelloHeader {
+                newest_protocol: PROTOCOL,
+                is_unused: self.has_data() && host.is_unused(),
+                joins_only: self.config.join_only,
+                knows_cluster: knows_cluster && !self.has_data(),
+                is_leaving: self.leaving.is_some(),
+            },
             cluster: self.config.cluster,
             node: self.config.node,
             name: self.config.name.clone(),
             first_started: self.config.first_started,
             boot_id: self.config.boot_id,
-            phase: self.phase,
+            phase: if self.has_left() { Phase::Uninitialized } else { self.phase },
             wall: now.wall,
             watermarks: self.tracker.watermarks(host.clock()),
             membership: self.members.summary(),
@@ -132,7 +158,14 @@ impl Engine {
             }
             refusal => refusal,
         };
+        if refusal == Some(Refusal::FoundedApart) {
+            self.refuse_other_store(hello, now, host);
+            return Ok(refusal);
+        }
+        self.rejoining.knows_cluster |=
+            self.phase == Phase::Uninitialized && hello.phase.has_data() && !hello.header.is_unused;
         let peer = self.peers.entry(id).or_default();
+        peer.of_other_store = None;
         let returned = peer.hello.as_ref().is_none_or(|before| before.boot_id != hello.boot_id);
         if returned {
             peer.reset_handshake();
@@ -145,10 +178,11 @@ impl Engine {
             peer.next_sync_at = now.uptime + if first { Duration::ZERO } else { RETRY };
         }
         peer.record_clock(hello.wall, now);
-        peer.protocol = Some(hello.newest_protocol);
+        peer.protocol = Some(hello.header.newest_protocol);
         peer.refusal.clone_from(&refusal);
         if refusal.is_none() {
             let (watermarks, has_data) = (hello.watermarks, hello.phase.has_data());
+            peer.was_accepted = true;
             peer.hello = Some(hello);
             if self.has_data() && has_data {
                 return self.accept_watermarks(id, watermarks, now, host);
@@ -159,40 +193,51 @@ impl Engine {
         Ok(refusal)
     }
 
-    /// Whether one of two nodes with data is stale or was forgotten. Both decide from the same
+    /// Whether one of two nodes with data is stale, was forgotten, or has another store. Both decide from the same
     /// facts, so each finds out for itself.
     fn check_relation<H: Host>(&mut self, hello: &Hello, now: Now, host: &H) -> Option<Refusal> {
-        let (mine, theirs) = (self.members.summary(), &hello.membership);
-        let relation = ClusterRelation::between((self.config.node, &mine), (hello.node, theirs));
+        let (me, mine, theirs) = (self.config.node, self.members.summary(), &hello.membership);
+        let relation = ClusterRelation::between((me, &mine), (hello.node, theirs));
         let staleness =
             Staleness::between(&self.tracker.watermarks(host.clock()), &hello.watermarks);
         match (relation, staleness) {
             (ClusterRelation::Same, Staleness::Neither) => None,
-            (ClusterRelation::Same, Staleness::Peer) => Some(Refusal::RefusedNodeIsStale),
             (ClusterRelation::KeepThis, _) => Some(Refusal::NoLongerMember),
             (ClusterRelation::KeepOther, _) => {
-                self.reset_store(self.tracker.replicated_in(&mine, theirs), true);
+                self.start_over(StartOver::new(Cause::Forgotten, self.replicated_to(hello)));
                 Some(Refusal::RefusingNodeIsStale)
             }
-            (ClusterRelation::Same, Staleness::ThisNode | Staleness::Both) => {
+            (ClusterRelation::Same, Staleness::Peer) if mine.lists(hello.node) => {
+                Some(Refusal::RefusedNodeIsStale)
+            }
+            (ClusterRelation::Same, Staleness::ThisNode | Staleness::Both) if theirs.lists(me) => {
                 let limit = self.config.max_clock_drift;
                 if let Err(ahead) = check_timestamp(hello.watermarks.purge_horizon, now.wall, limit)
                 {
                     return Some(ahead);
                 }
-                self.reset_store(self.tracker.replicated_up_to(), false);
+                self.start_over(StartOver::new(Cause::Stale, self.tracker.replicated_up_to()));
                 Some(Refusal::RefusingNodeIsStale)
             }
+            // A purge horizon proves nothing about a node that its cluster does not know. It may be that of an old image
+            // from before the cluster grew, which has run alone since.
+            (ClusterRelation::Same | ClusterRelation::Apart, _) => Some(Refusal::FoundedApart),
         }
     }
 
-    /// Stops the engine: the node restarts with an empty store. Only versions written after
-    /// `replicated_up_to` may be missing elsewhere.
-    pub(super) fn reset_store(&mut self, replicated_up_to: Timestamp, forgotten: bool) {
-        if !self.stopped && self.leaving.is_none() {
-            self.stopped = true;
-            self.effects.push(Effect::ResetStore { replicated_up_to, forgotten });
+    /// Ends all replication with the sender of `hello`. A store without writes of clients gives way.
+    fn refuse_other_store<H: Host>(&mut self, hello: Hello, now: Now, host: &H) {
+        let id = hello.node;
+        if host.is_unused() {
+            self.give_way_to(&hello);
         }
+        self.abort_session_with(id, now);
+        self.restart_handshake(id, now);
+        let peer = self.peers.entry(id).or_default();
+        peer.next_hello_at = now.uptime + 4 * RETRY;
+        peer.refusal = Some(Refusal::FoundedApart);
+        peer.was_accepted = false;
+        peer.of_other_store = Some(hello);
     }
 
     /// Records a peer's watermarks and purges what its horizon allows; returns why the two cannot
@@ -248,9 +293,14 @@ impl Engine {
             // The founder of a cluster must know every candidate.
             self.reachable(id, now);
         }
+        let keeps_its_store = hello.header.newest_protocol >= KEEPING_PROTOCOL;
         let refusal = self.handle_hello(hello, now, host)?;
         self.set_refusal(id, refusal.clone(), true);
         Ok(match refusal {
+            // See `may_greet`. Earlier releases do not know this refusal either.
+            Some(refusal @ Refusal::FoundedApart) if !keeps_its_store => {
+                PeerResponse::Refused(Refusal::Unreadable(refusal.to_string()))
+            }
             Some(
                 refusal @ (Refusal::OtherCluster(_)
                 | Refusal::Protocol { .. }
@@ -265,7 +315,8 @@ impl Engine {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.refusal.clone_from(&refusal);
         }
-        if let Some(refusal) = refusal {
+        // A node that starts over has reported why.
+        if let Some(refusal) = refusal.filter(|_| !self.stopped) {
             self.report_refusal(id, refusal, ours);
         }
     }

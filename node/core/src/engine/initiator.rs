@@ -184,7 +184,10 @@ impl Engine {
     /// sync for minutes, and tombstones wait for all of them.
     pub(super) fn choose_sync_peer(&mut self, now: Now, random: u64) -> Option<NodeId> {
         let is_ready = |peer: &Peer| {
-            peer.can_replicate() && peer.has_data() && peer.next_sync_at <= now.uptime
+            peer.can_replicate()
+                && peer.has_data()
+                && !peer.is_leaving()
+                && peer.next_sync_at <= now.uptime
         };
         let ready = self.peers.iter().filter(|(_, peer)| is_ready(peer));
         let ready: Vec<(NodeId, &Peer)> = ready.map(|(id, peer)| (*id, peer)).collect();

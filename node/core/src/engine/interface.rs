@@ -6,8 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::BootstrapProgress;
-use super::ClockAhead;
+use super::{BootstrapProgress, ClockAhead, Rejoining, StartOver, Waiting};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
 use crate::format::Format;
@@ -31,8 +30,11 @@ pub struct Config {
     pub boot_id: u64,
     pub name: String,
     pub first_started: UnixMillis,
-    /// Whether addresses of other nodes are configured: an empty node then waits for them.
+    /// Whether addresses of other nodes are configured: an empty node then founds no cluster alone.
     pub has_seeds: bool,
+    /// How long an empty node waits for seeds that do not answer or, without seeds, for members that look for it.
+    /// Nothing for a node that founds a cluster at once, since there can be none for it to join.
+    pub founding_delay: Option<Duration>,
     /// Whether the cluster is known to exist: empty nodes that reach only each other then wait for
     /// it instead of founding one.
     pub join_only: bool,
@@ -63,6 +65,7 @@ pub struct PersistedState {
     pub bootstrap: Option<BootstrapProgress>,
     /// With what the node itself accepted in earlier runs.
     pub seen: Seen,
+    pub rejoining: Rejoining,
 }
 
 /// Versions of consecutive records, and the key of the next record if there is one.
@@ -84,6 +87,11 @@ pub enum Input {
     Tick,
     Reachable(NodeId),
     Unreachable(NodeId),
+    /// A peer's protocol is older than [`KEEPING_PROTOCOL`](crate::wire::KEEPING_PROTOCOL). Precedes
+    /// [`Input::Reachable`].
+    EarlierRelease(NodeId),
+    /// The seeds that have not answered since the start. The nodes at all others were reported as reachable.
+    SilentSeeds(Vec<String>),
     /// A request was answered or could not be sent.
     Response {
         request_id: RequestId,
@@ -117,7 +125,7 @@ pub enum Input {
     MembersChanged,
     /// Start a sync session with every peer now.
     SyncAll,
-    /// Create a cluster if no peer is reachable. Only the Kubernetes operator, which knows all nodes, sends this.
+    /// Create a cluster if no reachable peer has data. Only the Kubernetes operator, which knows all nodes, sends this.
     CreateCluster,
     /// Sets [`Config::join_only`](super::Config::join_only).
     JoinOnly(bool),
@@ -128,6 +136,8 @@ pub enum Input {
     /// Leave the cluster for good. The driver refuses writes of clients from here on;
     /// [`Effect::Left`] follows once other members have everything that this node had.
     Leave,
+    /// After leaving, or beside a store that was founded apart: start over, and join as a new node.
+    Rejoin,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -181,14 +191,8 @@ pub enum Effect {
     },
     /// The response to the [`Input::Request`] of this step.
     Respond(PeerResponse),
-    /// This node missed deletes whose tombstones were purged, or is no longer a member. Save what
-    /// only it may have, empty the store and restart.
-    ResetStore {
-        /// Only versions written later may be missing elsewhere; [`Timestamp::MAX`] if there are none.
-        replicated_up_to: Timestamp,
-        /// An administrator removed this node: it needs a new id.
-        forgotten: bool,
-    },
+    /// Save this decision, and restart the node.
+    StartOver(StartOver),
     /// The response to the [`Input::Forget`] of this step. If it succeeded, the record is on disk.
     ForgetResult(Result<(), ForgetError>),
     /// The response to the [`Input::UpgradeFormat`] of this step: the format in force, which is the
@@ -199,8 +203,8 @@ pub enum Effect {
         node: NodeId,
         state: MemberState,
     },
-    /// This node has left the cluster, and a member that has its data knows. It goes on running, but is no longer
-    /// ready.
+    /// This node has left the cluster, and a member that has its data knows. It goes on running, but serves no
+    /// data any more.
     Left,
     Report(Report),
 }
@@ -215,6 +219,7 @@ pub enum Report {
         ours: bool,
     },
     Phase(Phase),
+    Waiting(Waiting),
     /// This node completed a sync session, which repaired the differences in `counts`.
     Synced {
         peer: NodeId,
@@ -267,6 +272,9 @@ pub trait Host: Replica {
         revisions_since: UnixMillis,
         bytes: usize,
     ) -> Result<ScannedPage, Self::Error>;
+
+    /// Whether the store has nothing that a client wrote. In doubt, it has.
+    fn is_unused(&self) -> bool;
 
     /// Every member there ever was.
     fn members(&self) -> Result<MemberRecords, Self::Error>;

@@ -16,10 +16,17 @@ const SILENT: Duration = Duration::from_secs(4);
 
 /// Another node. Nothing here outlasts a restart of this one.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a peer")]
 pub(super) struct Peer {
     pub(super) reachable: bool,
     pub(super) hello: Option<Hello>,
     pub(super) hello_request: Option<RequestId>,
+    /// Its last hello, while it is refused because its store was founded apart.
+    pub(super) of_other_store: Option<Hello>,
+    /// It would give up its own store for a larger one that was founded apart.
+    pub(super) is_of_earlier_release: bool,
+    /// A handshake with it has succeeded.
+    pub(super) was_accepted: bool,
     /// This node has changed its phase since the last hello.
     pub(super) needs_hello: bool,
     pub(super) next_hello_at: Duration,
@@ -126,6 +133,11 @@ impl Peer {
 
     pub(super) fn has_data(&self) -> bool {
         self.hello.as_ref().is_some_and(|hello| hello.phase.has_data())
+    }
+
+    /// Whether the peer starts sync sessions, but refuses those of others.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.hello.as_ref().is_some_and(|hello| hello.header.is_leaving)
     }
 
     /// Whether the peer has no data yet, by its hello. Without one, that is unknown.

@@ -159,7 +159,8 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<Option<Refusal>, H::Error> {
-        if !self.has_data() {
+        // Two nodes that leave at the same time would otherwise hand their data over to each other.
+        if !self.has_data() || self.leaving.is_some() {
             return Ok(Some(Refusal::NotReady));
         }
         self.accept_watermarks(id, watermarks, now, host)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Engine, Now, Peer, Phase};
+use super::{Engine, Now, Peer, Phase, Waiting};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::members::{MemberListId, MemberRecords, MemberState};
@@ -22,6 +22,8 @@ pub enum LogStream {
 #[derive(Clone, Debug)]
 pub struct ReplicationStatus {
     pub phase: Phase,
+    /// In [`Phase::Uninitialized`].
+    pub waiting: Option<Waiting>,
     /// In [`Phase::Bootstrapping`]: the share of the data received, from 0 to 1.
     pub bootstrap_share: Option<f64>,
     /// Every member there ever was.
@@ -51,6 +53,8 @@ pub struct PeerReplication {
     pub newest_format: Option<u8>,
     /// Why the two nodes do not replicate.
     pub refusal: Option<Refusal>,
+    /// Whether it can be reached, and has a store that was founded apart from this one.
+    pub is_founded_apart: bool,
     pub stream: LogStream,
     /// Positions of its log that have not arrived: an upper bound for versions.
     pub positions_behind: u64,
@@ -68,6 +72,7 @@ impl Engine {
     pub fn status(&self, now: Now) -> ReplicationStatus {
         ReplicationStatus {
             phase: self.phase,
+            waiting: self.waiting(),
             bootstrap_share: self.bootstrap_share(),
             members: self.members.clone(),
             replicated_up_to: self.tracker.replicated_up_to(),
@@ -83,7 +88,7 @@ impl Engine {
 
     fn peer_status(&self, id: NodeId, peer: &Peer, now: Now) -> PeerReplication {
         let member = self.members.get(id);
-        let hello = peer.hello.as_ref();
+        let hello = peer.hello.as_ref().or(peer.of_other_store.as_ref());
         let position = self.log_positions.get(&id).map_or(0, |applied| applied.position);
         let synced_up_to = self.tracker.synced_up_to(id);
         PeerReplication {
@@ -96,6 +101,7 @@ impl Engine {
             phase: hello.map(|hello| hello.phase),
             newest_format: hello.map(|hello| hello.newest_format),
             refusal: peer.refusal.clone(),
+            is_founded_apart: peer.reachable && peer.of_other_store.is_some(),
             stream: peer.stream.clone(),
             positions_behind: peer.log_end.saturating_sub(position),
             bytes_behind: peer.bytes_behind,

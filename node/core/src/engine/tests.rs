@@ -1,3 +1,5 @@
+mod stores;
+
 use std::convert::Infallible;
 
 use bytes::Bytes;
@@ -28,6 +30,7 @@ struct Empty {
     raises: usize,
     /// Up to where tombstones and expired values were purged.
     purged: Timestamp,
+    is_unused: bool,
 }
 
 impl Replica for Empty {
@@ -80,6 +83,10 @@ impl Host for Empty {
 
     fn scan_page(&self, _: &[u8], _: UnixMillis, _: usize) -> Result<ScannedPage, Infallible> {
         Ok((Vec::new(), None))
+    }
+
+    fn is_unused(&self) -> bool {
+        self.is_unused
     }
 
     fn members(&self) -> Result<MemberRecords, Infallible> {
@@ -156,6 +163,7 @@ fn engine(host: &Empty, has_seeds: bool, born: bool) -> Engine {
         name: "one".into(),
         first_started: UnixMillis(1),
         has_seeds,
+        founding_delay: has_seeds.then_some(Duration::from_mins(1)),
         join_only: false,
         sync_interval: Duration::from_secs(10),
         catchup_interval: Duration::from_secs(1),
@@ -166,7 +174,9 @@ fn engine(host: &Empty, has_seeds: bool, born: bool) -> Engine {
         newest_format: Format::Two,
     };
     let resumed = PersistedState { initialized: born, ..PersistedState::default() };
-    Engine::new(config, resumed, at(0), host).unwrap()
+    let mut engine = Engine::new(config, resumed, at(0), host).unwrap();
+    engine.silent_seeds = Some(Vec::new());
+    engine
 }
 
 /// The only member of a cluster.
@@ -202,7 +212,7 @@ fn joined(id: u8) -> Member {
 fn hello(id: u8, phase: Phase, wall: UnixMillis) -> Box<Hello> {
     Box::new(Hello {
         oldest_protocol: 1,
-        newest_protocol: 1,
+        header: 1.into(),
         cluster: Uuid::from_u128(1),
         node: node(id),
         name: id.to_string(),
@@ -222,7 +232,7 @@ fn a_node_with_seeds_waits_for_them_and_is_never_woken_for_what_is_past() {
     let mut host = Empty::default();
     let mut engine = engine(&host, true, false);
     for second in 0..100 {
-        assert!(engine.step(Input::Tick, at(second), 0, &mut host).is_empty());
+        engine.step(Input::Tick, at(second), 0, &mut host);
         assert!(engine.wake_at() > at(second).uptime);
     }
     assert_eq!(engine.phase(), Phase::Uninitialized);
@@ -608,16 +618,4 @@ fn a_node_that_cannot_read_the_format_of_the_cluster_is_not_admitted() {
     };
     assert!(effects.iter().any(refused), "{effects:?}");
     assert!(!engine.members.is_joined(node(2)));
-}
-
-#[test]
-fn the_store_of_a_node_that_left_is_emptied_at_the_next_start() {
-    let mut host = Empty::default();
-    let state = MemberState::Left;
-    let (name, first_started) = ("one".into(), UnixMillis(1));
-    host.members.insert(Member { node: node(1), name, first_started, admission: 7, state });
-    let mut engine = engine(&host, true, true);
-    let effects = engine.step(Input::Tick, at(1), 0, &mut host);
-    let emptied = |effect: &Effect| matches!(effect, Effect::ResetStore { replicated_up_to, forgotten: true } if *replicated_up_to == Timestamp::MAX);
-    assert!(effects.iter().any(emptied), "{effects:?}");
 }

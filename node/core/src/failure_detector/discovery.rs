@@ -1,5 +1,6 @@
 //! How nodes find each other: through seeds at first, later by looking for those that were lost.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ impl FailureDetector {
     }
 
     pub(super) fn resolved(&mut self, seed: usize, addresses: Vec<SocketAddr>) {
+        self.seeds.set_addresses(seed, &addresses);
         let all = self.seeds.is_eager(seed) || !self.has_contact || self.is_short();
         let asked = addresses
             .into_iter()
@@ -42,6 +44,23 @@ impl FailureDetector {
         if let Some(due) = self.seeds.resolved(seed, self.now, &mut self.rng) {
             self.timers.set(due, Timer::Seed(seed));
         }
+    }
+
+    /// The numbers of the seeds at which no node has answered. Of a name with several addresses, all must answer, but
+    /// only those of one family: a node need not listen on both.
+    pub fn silent_seeds(&self) -> Vec<usize> {
+        let answers = |address: &SocketAddr| {
+            *address == self.me.gossip
+                || self.roster.is_at(*address)
+                || self.seeds.answered.contains(address)
+        };
+        let all_answer = |addresses: &[SocketAddr], is_ipv4| {
+            let mut family = addresses.iter().filter(|at| at.is_ipv4() == is_ipv4).peekable();
+            family.peek().is_some() && family.all(answers)
+        };
+        let is_silent =
+            |seed: &Seed| !all_answer(&seed.addresses, true) && !all_answer(&seed.addresses, false);
+        (0..self.seeds.len()).filter(|at| is_silent(&self.seeds.all[*at])).collect()
     }
 
     /// Pulls from addresses where no node is known.
@@ -75,6 +94,7 @@ impl FailureDetector {
 
     pub(super) fn pulled(&mut self, from: SocketAddr, nodes: Vec<NodeInfo>) {
         self.pulling.remove(&from);
+        self.seeds.note_answer(from);
         self.details_wait = self.config.details_wait();
         let (mine, others): (Vec<_>, Vec<_>) =
             nodes.into_iter().partition(|info| info.node == self.me.node);
@@ -169,7 +189,11 @@ const EAGER: u32 = 5;
 pub(super) const ASKED: usize = 3;
 
 #[derive(Debug)]
-pub(super) struct Seeds(Vec<Seed>);
+pub(super) struct Seeds {
+    all: Vec<Seed>,
+    /// Addresses of seeds at which a node has answered. It may advertise another one.
+    answered: BTreeSet<SocketAddr>,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Seed {
@@ -177,21 +201,38 @@ struct Seed {
     attempts: u32,
     /// When to resolve it next; nothing while it is being resolved.
     due: Option<Duration>,
+    /// As last resolved.
+    addresses: Vec<SocketAddr>,
 }
 
 impl Seeds {
     /// All due at once.
     pub(super) fn new(count: usize) -> Self {
-        Self(vec![Seed { attempts: 0, due: Some(Duration::ZERO) }; count])
+        let seed = Seed { due: Some(Duration::ZERO), ..Seed::default() };
+        Self { all: vec![seed; count], answered: BTreeSet::new() }
+    }
+
+    fn set_addresses(&mut self, seed: usize, addresses: &[SocketAddr]) {
+        if let Some(seed) = self.all.get_mut(seed) {
+            seed.addresses = addresses.to_vec();
+        }
+        let all = &self.all;
+        self.answered.retain(|address| all.iter().any(|seed| seed.addresses.contains(address)));
+    }
+
+    fn note_answer(&mut self, from: SocketAddr) {
+        if self.all.iter().any(|seed| seed.addresses.contains(&from)) {
+            self.answered.insert(from);
+        }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.all.len()
     }
 
     /// For a node that reaches no other any more.
     pub(super) fn begin_again(&mut self, now: Duration) {
-        for seed in &mut self.0 {
+        for seed in &mut self.all {
             seed.attempts = 0;
             seed.due = seed.due.map(|due| due.min(now));
         }
@@ -199,13 +240,13 @@ impl Seeds {
 
     /// Whether a seed is due. It then counts as being resolved.
     pub(super) fn take_due(&mut self, seed: usize, now: Duration) -> bool {
-        let seed = self.0.get_mut(seed);
+        let seed = self.all.get_mut(seed);
         seed.is_some_and(|seed| seed.due.take_if(|due| *due <= now).is_some())
     }
 
     /// Whether responses still lack nodes that are starting.
     pub(super) fn is_eager(&self, seed: usize) -> bool {
-        self.0.get(seed).is_some_and(|seed| seed.attempts < EAGER)
+        self.all.get(seed).is_some_and(|seed| seed.attempts < EAGER)
     }
 
     /// Schedules the next resolution, whether or not this one succeeded. Nothing if the seed was
@@ -216,7 +257,7 @@ impl Seeds {
         now: Duration,
         rng: &mut impl Rng,
     ) -> Option<Duration> {
-        let seed = self.0.get_mut(seed).filter(|seed| seed.due.is_none())?;
+        let seed = self.all.get_mut(seed).filter(|seed| seed.due.is_none())?;
         let wait = FIRST.saturating_mul(1 << seed.attempts.min(10)).min(LONGEST);
         seed.attempts = seed.attempts.saturating_add(1);
         seed.due = Some(now + wait.mul_f64(rng.random_range(0.75..1.25)));
@@ -250,7 +291,7 @@ mod tests {
     fn an_isolated_node_resolves_seeds_at_once_but_not_twice() {
         let (mut seeds, mut rng) = (Seeds::new(1), SmallRng::seed_from_u64(1));
         for _ in 0..9 {
-            seeds.0[0].due = None;
+            seeds.all[0].due = None;
             seeds.resolved(0, NOW, &mut rng);
         }
         assert!(!seeds.take_due(0, NOW));

@@ -120,6 +120,10 @@ impl FailureDetector {
         self.run_swim_output(Some(source));
         self.has_contact |= self.roster.is_at(source.gossip);
         self.check_own_id();
+        if !self.has_contact && self.config.seeds == 0 {
+            // The datagram was for the node that had this address before its disk was lost.
+            self.ask(source);
+        }
     }
 
     /// Carries out what SWIM asked for; `source` is the sender of the datagram that caused it.

@@ -71,7 +71,7 @@ fn hello() -> impl Strategy<Value = Box<Hello>> {
             let cluster = Uuid::from_u128(cluster);
             Box::new(Hello {
                 oldest_protocol: oldest,
-                newest_protocol: newest,
+                header: newest.into(),
                 cluster,
                 node,
                 name,

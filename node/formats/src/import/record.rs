@@ -7,7 +7,6 @@ use kvs_client::Value;
 use kvs_config::{Duration, QuantityError};
 use kvs_system::text::escaped;
 use kvs_types::{VersionId, flags};
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
@@ -26,6 +25,19 @@ pub struct Record {
     pub expiry: Expiry,
     /// The flags of Consul. `None` if the file does not have them: then those of the key do not matter.
     pub flags: Option<u64>,
+    /// When the exported version was written, in Unix milliseconds.
+    pub timestamp: Option<u64>,
+    pub effect: Effect,
+}
+
+/// What importing a record does to its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Write,
+    /// A record of a rescue file, which replaces only what was written before its timestamp.
+    WriteIfNewer,
+    /// The same for a delete. The value has no meaning.
+    DeleteIfNewer,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +67,11 @@ pub enum RecordError {
         "key {}: `data_base64` is not base64 of the standard alphabet with padding", escaped(.0)
     )]
     Base64(String),
+    #[error(
+        "key {}: `rescued` needs a `timestamp`, and `deleted` is only for such a record without a value",
+        escaped(.0)
+    )]
+    Rescued(String),
     #[error("key {}: {source}", escaped(.key))]
     Expiry { key: String, source: ExpiryError },
 }
@@ -97,8 +114,12 @@ struct Fields {
     expires: Option<Json>,
     /// The exported version. An import creates new ones, and keeps only the flags in its id.
     uuid: Option<Json>,
-    #[serde(rename = "timestamp")]
-    _timestamp: Option<IgnoredAny>,
+    timestamp: Option<Json>,
+    #[serde(default)]
+    rescued: bool,
+    /// Only with `rescued`.
+    #[serde(default)]
+    deleted: bool,
 }
 
 /// Distinguishes `null`, which is a value, from a missing field.
@@ -108,11 +129,31 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
 
 impl Record {
     pub fn parse(json: &str) -> Result<Self, RecordError> {
-        let Fields { key, data, content_type, data_base64, text, ttl, expires, uuid, .. } =
-            serde_json::from_str(json)?;
+        let Fields {
+            key,
+            data,
+            content_type,
+            data_base64,
+            text,
+            ttl,
+            expires,
+            uuid,
+            timestamp,
+            rescued,
+            deleted,
+        } = serde_json::from_str(json)?;
         let version: Option<VersionId> = uuid.and_then(|uuid| uuid.as_str()?.parse().ok());
         let flags = version.map(flags::flags);
+        let timestamp = timestamp.as_ref().and_then(Json::as_u64);
+        let effect = match (rescued, deleted, timestamp) {
+            (false, false, _) => Effect::Write,
+            (true, false, Some(_)) => Effect::WriteIfNewer,
+            (true, true, Some(_)) => Effect::DeleteIfNewer,
+            _ => return Err(RecordError::Rescued(key)),
+        };
         let value = match (data, content_type, data_base64, text) {
+            (None, None, None, None) if deleted => Value::bytes("text/plain", ""),
+            _ if deleted => return Err(RecordError::Rescued(key)),
             (Some(json), None, None, None) => on_one_line(Value::Json(json)),
             (None, Some(content_type), None, Some(text)) => Value::bytes(content_type, text),
             (None, Some(content_type), Some(base64), None) => match STANDARD.decode(base64) {
@@ -122,7 +163,7 @@ impl Record {
             _ => return Err(RecordError::Value(key)),
         };
         match Expiry::parse(ttl.as_ref(), expires) {
-            Ok(expiry) => Ok(Self { key, value, expiry, flags }),
+            Ok(expiry) => Ok(Self { key, value, expiry, flags, timestamp, effect }),
             Err(source) => Err(RecordError::Expiry { key, source }),
         }
     }

@@ -5,7 +5,7 @@ use kvs_system::text::{TextReader, escaped};
 
 use super::formats::{self, Content, Entries, Entry, Format, Found, Interrupted, Options};
 use super::keys::Keys;
-use super::record::{Expiry, Record};
+use super::record::{Effect, Expiry, Record};
 use super::records::{RawRecord, Records};
 
 /// The bytes at the start by which a format is recognised.
@@ -107,7 +107,8 @@ fn write(entry: Entry, keys: &Keys) -> Result<Step, String> {
         Content::Text(text) => Value::bytes("text/plain; charset=utf-8", text),
         Content::Bytes(bytes) => Value::bytes("application/octet-stream", bytes),
     };
-    let record = Record { key, value, expiry: Expiry::Never, flags };
+    let record =
+        Record { key, value, expiry: Expiry::Never, flags, timestamp: None, effect: Effect::Write };
     Ok(Step::Write { line, record, length })
 }
 

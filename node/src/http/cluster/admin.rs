@@ -1,4 +1,4 @@
-//! Administration of a node and its cluster: mode, drain, leave, forget, upgrade.
+//! Administration of a node and its cluster: mode, drain, restart, leave, rejoin, forget, upgrade.
 
 use std::time::Duration;
 
@@ -64,6 +64,22 @@ pub(in crate::http) fn begin_drain(node: &Node) {
     tracing::info!("draining: /readyz returns 503 from now on");
 }
 
+/// `POST /cluster/restart`: starts the node again within its process.
+pub(in crate::http) async fn restart(call: Call) -> HandlerResult {
+    call.query.finish(&[])?;
+    tracing::info!("restarting with the present configuration");
+    call.node.request_restart_with_new_settings();
+    health::state(call).await
+}
+
+pub(in crate::http) fn describe_restart(operation: OperationBuilder) -> OperationBuilder {
+    let restarting = "The node finishes its requests and starts again. If its configuration has \
+                      become invalid, it keeps its settings.";
+    operation
+        .summary(Some("Restarts the node with its present configuration"))
+        .answers::<Health>(200, restarting)
+}
+
 /// `POST /cluster/leave`: leaves the cluster permanently.
 pub(in crate::http) async fn leave(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
@@ -95,6 +111,28 @@ pub(in crate::http) async fn begin_leave(node: &Node, cluster: &Cluster) -> Resu
     tracing::warn!("leaving the cluster permanently: client writes are refused from now on");
     cluster.leave(node).await;
     Ok(())
+}
+
+/// `POST /cluster/rejoin`: gives up the store, and joins as a new node.
+pub(in crate::http) async fn rejoin(call: Call) -> HandlerResult {
+    call.query.finish(&[])?;
+    let status = status_of(&call.node).await?;
+    if !call.node.admin().has_left() && !status.peers.iter().any(|peer| peer.founded_apart) {
+        return Err(Problem::NothingToRejoin);
+    }
+    cluster(&call.node)?.rejoin().await;
+    json(&status)
+}
+
+pub(in crate::http) fn describe_rejoin(operation: OperationBuilder) -> OperationBuilder {
+    let rejoining = "The status before. The node restarts with a new id once it reaches a member. It \
+                     keeps its store as a backup, unless it left the cluster that it joins.";
+    operation
+        .summary(Some(
+            "Joins as a new, empty node, after leaving or beside a store that was founded apart",
+        ))
+        .answers::<ClusterStatus>(200, rejoining)
+        .refuses(&[404, 409, 503])
 }
 
 /// `POST /cluster/forget`: removes a member that will not come back.

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ConsulError;
 use super::answer::{Answer, Selection};
+use crate::admin::Departure;
 use crate::cluster::Cluster;
 use crate::http::query::Query;
 use crate::http::{Call, Denial, Problem};
@@ -104,8 +105,11 @@ impl Blocking {
                 () = until(&node, expiry) => {}
                 () = until_everywhere(&node, spreading) => {}
                 () = node.until_draining(), if !was_draining => {}
-                () = node.finishing_requests().cancelled() => {}
+                () = node.ending_streams().cancelled() => {}
                 Ok(()) = accounts.changed(), if has_rights => {}
+            }
+            if node.admin().has_left() {
+                return Err(Problem::Departing(Departure::Left));
             }
             update_rights(call)?;
             super::check_read(call, selection)?;

@@ -75,6 +75,11 @@ impl Scrape {
         }
         let help = "Time by which the clock of this node is ahead of its peers";
         encoder.gauge("clock_ahead", help, SECONDS, &signed_seconds(status.clock_ahead))?;
+        let apart = status.peers.iter().filter(|peer| peer.founded_apart).count() as u64;
+        let help = "Reachable nodes with another store, which was founded apart from this one";
+        encoder.gauge("peers_founded_apart", help, None, &apart)?;
+        let help = "Files in which this node kept its store when it started over";
+        encoder.gauge("kept_stores", help, None, &(status.kept_stores.len() as u64))?;
         let twin = u64::from(status.twin.is_some());
         encoder.gauge("twin", "1 while another process uses the ID of this node", None, &twin)
     }

@@ -137,7 +137,7 @@ impl Feed {
         if let Some(event) = self.first_event.take() {
             return Some((Ok(event.into()), Some(self)));
         }
-        while !self.node.finishing_requests().is_cancelled() && self.update_rights() {
+        while !self.node.ending_streams().is_cancelled() && self.update_rights() {
             let chunk = match self.read().await {
                 Ok(chunk) => chunk,
                 Err(error) => return Some((Err(stream_error(&error)), None)),
@@ -218,7 +218,7 @@ impl Feed {
     }
 
     async fn wait(&mut self) -> Wakeup {
-        let (end, token_expiry) = (self.node.finishing_requests().clone(), self.token_expiry());
+        let (end, token_expiry) = (self.node.ending_streams().clone(), self.token_expiry());
         tokio::select! {
             biased;
             () = end.cancelled() => Wakeup::End,

@@ -1,162 +1,189 @@
 //! `kvs cluster join`.
 
+use std::io::{self, Read as _};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::time::Duration;
 
 use clap::Args;
+use kvs_cli::cluster::rejoin::{print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::{CommandResult, Failure, output};
-use kvs_client::ClusterFile;
-use kvs_config::Settings;
-use kvs_system::config::{Environment, cluster_file};
+use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
+use kvs_client::cluster_file::{Invitation, MAX_SIZE};
+use kvs_client::{Client, ClusterFile};
+use kvs_config::{Seed, Settings};
+use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
-use kvs_system::time::{Clock as _, SystemClock};
+use serde_json::json;
+use uuid::Uuid;
 
+use super::own_node::{Changes, OwnNode};
+use super::plain_file;
 use crate::local;
-use crate::program::offline::store_options;
-use crate::store::{Column, Read as _, RocksStore};
+use crate::replication::stored_members;
+use crate::start_over::INVITATION;
+use crate::store::{RocksOptions, RocksStore};
 
-/// Files in the data directory of a node that never ran.
-const FILES_WITHOUT_DATA: [&str; 2] = ["kvs.lock", "cluster.kvs"];
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Add a stopped node without data to a cluster.
+/// Add the node of this machine to a cluster.
 ///
-/// Copies the cluster file to the data directory of the node. When the node starts, it joins through its `seed_nodes` and
-/// copies all data from other nodes. For a node that is already in the cluster, this updates the file, for example after
-/// `kvs cluster rotate`.
+/// With the invitation of `kvs cluster invite`, this sets `seed_nodes`, `join_only` and, if only this machine can reach the
+/// node so far, `bind_address`. A running node restarts, and the command waits until it has copied the data. If clients
+/// have written to the node, its store is kept as a backup; `kvs cluster kept --merge` then adds its keys to the cluster.
+///
+/// With a plain cluster file, the node must be stopped and without data, and you set `seed_nodes` yourself. For a node that
+/// is already in the cluster, this updates the file, for example after `kvs cluster rotate`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Example:
-  kvs stop node2
-  kvs cluster join cluster.kvs node2
-  kvs start node2")]
+Examples:
+  sudo kvs cluster join db.invite
+  kvs cluster join cluster.kvs node2 && kvs start node2")]
 pub(super) struct Join {
-    /// Cluster file
+    /// Invitation or cluster file, or - for an invitation on standard input
     file: PathBuf,
 
-    /// Configuration file of the node, with or without .yaml [default: config.yaml]
+    /// Configuration file of the node, with or without .yaml [default: config.yaml; for an invitation also that of the
+    /// package]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
 
     #[command(flatten)]
     settings: SettingFlags,
 }
 
-/// What a data directory is before the node joins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DataDirState {
-    /// It is in this cluster already.
-    Member,
-    /// No node ran there, or the node has no data.
-    Empty,
-    /// The node created a cluster, and is its only member and without data.
-    OwnEmptyCluster,
-}
-
 impl Join {
     pub(super) fn run(self, environment: Environment) -> CommandResult {
-        let file = ClusterFile::load(&self.file)?;
-        let sources = sources(self.config.as_deref(), environment, self.settings.0)?;
-        let settings = sources.load()?.settings;
-        if is_configured(&settings, &self.file)? {
-            let path = self.file.display();
-            return output::line(format_args!("the configuration names {path}: start the node"));
+        let invitation = read(&self.file)?;
+        let (config, flags) = (self.config.as_deref(), self.settings.0);
+        if invitation.seed_nodes.is_empty() {
+            let settings = sources(config, environment, flags)?.load()?.settings;
+            return plain_file::join(&settings, &invitation.file, &self.file);
         }
-        let _lock = DataLock::take(&settings.data_dir)?;
-        let node = StoppedNode { settings: &settings, cluster_file: cluster_file(&settings) };
-        let state = node.check(&file)?;
-        if state == DataDirState::OwnEmptyCluster {
-            local::schedule_reset_to_join(&node.open()?)?;
+        let node = OwnNode::find(config, environment, flags)?;
+        let client = node.client()?;
+        let seeds = invitation.seed_nodes.iter().map(|seed| seed.parse::<Seed>());
+        let seeds = seeds.collect::<Result<Vec<_>, _>>()?;
+        if client.is_some() {
+            check_reachable(&seeds)?;
         }
-        file.save(&node.cluster_file)?;
-        let (dir, cluster) = (settings.data_dir.display(), file.cluster());
-        if state == DataDirState::Member {
-            return output::line(format_args!("updated the cluster file of {dir}"));
+        accept(&node, &invitation, &seeds, self.yes)?;
+        match client {
+            Some(client) => {
+                block_on(restart_and_join(&client, &node.settings, invitation.file.cluster()))
+            }
+            None => output::line(format_args!(
+                "the node of {} joins cluster {} when it starts",
+                node.config.display(),
+                invitation.file.cluster()
+            )),
         }
-        output::line(format_args!(
-            "{dir} is now in cluster {cluster}; add another node of it to `seed_nodes`, and start the node"
-        ))
     }
 }
 
-/// Whether the settings name this file. If they name another one, a copy in the data directory would have no effect.
-fn is_configured(settings: &Settings, file: &Path) -> Result<bool, Failure> {
-    let Some(configured) = &settings.cluster_file else { return Ok(false) };
-    let path = fs::canonicalize(configured);
-    if path.is_ok_and(|path| fs::canonicalize(file).ok() == Some(path)) {
-        return Ok(true);
+fn read(path: &Path) -> Result<Invitation, Failure> {
+    if path != Path::new("-") {
+        return Ok(Invitation::load(path)?);
     }
-    let configured = configured.display();
+    let mut text = String::new();
+    io::stdin().take(MAX_SIZE).read_to_string(&mut text)?;
+    Invitation::parse(&text).map_err(|error| {
+        Failure::new(format!("the invitation on standard input is invalid: {error}"))
+    })
+}
+
+/// A running node must not stop serving for a cluster that it cannot reach.
+fn check_reachable(seeds: &[Seed]) -> CommandResult {
+    let mut reason = String::new();
+    for seed in seeds {
+        let connect = |address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        let addresses = (seed.host(), seed.port()).to_socket_addrs();
+        match addresses.and_then(|mut all| all.next().ok_or(io::ErrorKind::NotFound.into())).and_then(connect) {
+            Ok(_) => return Ok(()),
+            Err(error) => reason = format!("{seed}: {error}"),
+        }
+    }
     Err(Failure::new(format!(
-        "the configuration names the cluster file {configured}: replace that file, or remove \
-         `cluster_file` from the configuration"
+        "cannot reach the node of this invitation at {reason}; check that it runs, and the firewall; \
+         nothing was changed"
     )))
 }
 
-struct StoppedNode<'a> {
-    settings: &'a Settings,
-    cluster_file: PathBuf,
+/// Prepares the configuration and the data directory for the next start. All checks and questions come first.
+fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) -> CommandResult {
+    let (settings, cluster) = (&node.settings, invitation.file.cluster());
+    if let Some(path) = &settings.cluster_file
+        && !ClusterFile::load(path).is_ok_and(|file| file.cluster() == cluster)
+    {
+        return Err(plain_file::configured_error(path));
+    }
+    let is_member = check_store(settings, cluster, yes)?;
+    let addresses = || seeds.iter().map(|seed| seed.host().parse::<IpAddr>().ok());
+    let mut changes = Changes::new();
+    if !addresses().all(|address| address.is_some_and(|address| address.is_loopback())) {
+        changes = node.listen_on_network(addresses().flatten().any(|ip| ip.is_ipv6()), yes)?;
+    }
+    let is_kept = |seed: &&String| is_member && !invitation.seed_nodes.contains(seed);
+    let seed_nodes = invitation.seed_nodes.iter().chain(settings.seed_nodes.iter().filter(is_kept));
+    changes.extend([
+        ("seed_nodes", json!(seed_nodes.collect::<Vec<_>>())),
+        ("join_only", json!(true)),
+    ]);
+    if !settings.clustering_enabled {
+        changes.push(("clustering_enabled", json!(true)));
+    }
+    node.set(&changes)?;
+    if !settings.data_dir.exists() {
+        drop(DataLock::take(&settings.data_dir)?);
+    }
+    node.save(&invitation.file, &settings.data_dir.join(INVITATION))
 }
 
-impl StoppedNode<'_> {
-    /// Fails if the node is in another cluster or has data.
-    fn check(&self, file: &ClusterFile) -> Result<DataDirState, Failure> {
-        let exists = self.cluster_file.exists();
-        let own = exists.then(|| ClusterFile::load(&self.cluster_file)).transpose()?;
-        match own {
-            Some(own) if own.cluster() == file.cluster() => Ok(DataDirState::Member),
-            Some(_) if self.is_alone_and_empty()? => Ok(DataDirState::OwnEmptyCluster),
-            Some(_) if self.has_own_cluster_file()? => Err(self.has_data_error()),
-            Some(own) => Err(self.other_cluster_error(&own, file)),
-            None if self.has_data()? => Err(self.has_data_error()),
-            None => Ok(DataDirState::Empty),
-        }
+/// Returns whether the node has a store of this cluster. Asks before it gives up another one that clients wrote to.
+fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Failure> {
+    if !RocksStore::is_in(&settings.data_dir) {
+        return Ok(false);
     }
+    let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
+    let Some(identity) = local::identity(&store)? else { return Ok(false) };
+    if identity.cluster == Some(cluster) {
+        return Ok(true);
+    }
+    let members = stored_members(&store)?;
+    if members.is_joined(identity.node) && members.joined().count() > 1 {
+        return Err(Failure::new(
+            "this node is a member of another cluster, which would wait for it: first run `kvs cluster \
+             leave`, or `kvs member forget` for members that are gone",
+        ));
+    }
+    terminal::confirm(
+        yes || local::cluster::is_unused(&store)?,
+        "This node has data of its own. It will keep that as a backup, and serve the data of the cluster \
+         instead. Continue?",
+    )?;
+    Ok(false)
+}
 
-    fn is_alone_and_empty(&self) -> Result<bool, Failure> {
-        Ok(self.has_own_cluster_file()?
-            && local::cluster::is_unused(&self.open()?, SystemClock.now())?)
+async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {
+    let has_left =
+        client.cluster().await.ok().filter(|status| {
+            status.cluster == cluster && status.departure.as_deref() == Some("left")
+        });
+    client.restart().await?;
+    let invitation = settings.data_dir.join(INVITATION);
+    if has_left.is_some() {
+        super::until_restarted(async || !invitation.exists() && client.rejoin().await.is_ok())
+            .await?;
     }
-
-    fn has_own_cluster_file(&self) -> Result<bool, Failure> {
-        let has_store = RocksStore::is_in(&self.settings.data_dir);
-        Ok(has_store && local::cluster::may_share_file(&self.open()?)?)
-    }
-
-    fn has_data(&self) -> Result<bool, Failure> {
-        Ok(!self.is_unused()? && self.open()?.last(Column::Data)?.is_some())
-    }
-
-    /// Whether no node ever ran on the data directory.
-    fn is_unused(&self) -> io::Result<bool> {
-        for entry in fs::read_dir(&self.settings.data_dir)? {
-            let name = entry?.file_name();
-            if !FILES_WITHOUT_DATA.iter().any(|known| name == *known) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    fn open(&self) -> Result<RocksStore, Failure> {
-        Ok(RocksStore::open(&self.settings.data_dir, &store_options(self.settings))?)
-    }
-
-    fn has_data_error(&self) -> Failure {
-        let dir = self.settings.data_dir.display();
-        Failure::new(format!(
-            "{dir} has data, but a node must be empty to join: to keep the data, start the node, \
-             `kvs export` it, stop the node, remove {dir}, join, and `kvs import` it; otherwise \
-             remove {dir} and join again"
-        ))
-    }
-
-    fn other_cluster_error(&self, own: &ClusterFile, file: &ClusterFile) -> Failure {
-        let dir = self.settings.data_dir.display();
-        let (own, wanted) = (own.cluster(), file.cluster());
-        Failure::new(format!(
-            "{dir} is in cluster {own}, and the file is of cluster {wanted}: remove {dir} and join \
-             again, or choose another data_dir to keep the data"
-        ))
-    }
+    let former = has_left.map(|status| status.node);
+    print_joined(
+        &until_joined(client, |status| {
+            !invitation.exists() && status.cluster == cluster && Some(status.node) != former
+        })
+        .await?,
+    )
 }

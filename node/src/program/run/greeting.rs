@@ -61,7 +61,11 @@ impl Greeting {
     pub(super) fn new(url: String, settings: &Settings, node: &Node) -> Self {
         let cluster = node.cluster();
         let cluster = cluster.map(|cluster| (cluster.failure_detector.view().me.peer, cluster.id));
-        let waits_for = waits_for(node.phase(), cluster.is_some());
+        let waits_for = if node.admin().has_left() {
+            Some("`kvs cluster rejoin`, since it has left its cluster")
+        } else {
+            waits_for(node.phase(), cluster.is_some())
+        };
         let needs_space = node.is_disk_full();
         Self {
             url,

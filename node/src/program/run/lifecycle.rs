@@ -36,7 +36,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(10);
 enum Ended {
     Signal,
     Failed,
-    /// The node must restart, since its store was replaced or has failed.
+    /// The node must restart, since it starts over, its store has failed, or an administrator asked for it.
     Restart,
 }
 
@@ -78,6 +78,7 @@ pub(super) async fn run(
         match ended? {
             Ended::Signal => return Ok(()),
             Ended::Failed => return Err(Failure::new(node.failure_reason())),
+            Ended::Restart if node.wants_new_settings() => reload.replace_settings(),
             Ended::Restart => {}
         }
         if node.store().has_failed() && !store_failures.may_reopen(monotonic()) {
@@ -141,8 +142,13 @@ async fn greet(
             node.authenticator().ready().await;
         }
     };
-    let is_ready = tokio::time::timeout(READY_TIMEOUT, ready).await.is_ok();
-    let message = if is_ready { "ready" } else { "not ready yet: waiting for the cluster" };
+    let message = if node.admin().has_left() {
+        "not ready: this node has left its cluster, and stays out until `kvs cluster rejoin`"
+    } else if tokio::time::timeout(READY_TIMEOUT, ready).await.is_ok() {
+        "ready"
+    } else {
+        "not ready yet: waiting for the cluster"
+    };
     tracing::info!(%url, version = env!("CARGO_PKG_VERSION"), "{message}");
     if !settings.auth_enabled {
         tracing::warn!("auth_enabled is false: anyone who reaches the port can read and write");

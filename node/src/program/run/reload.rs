@@ -189,7 +189,7 @@ impl Reload {
     }
 
     /// Replaces all settings of a node that has not started.
-    fn replace_settings(&mut self) {
+    pub(super) fn replace_settings(&mut self) {
         if let Some(effective) = self.load() {
             self.logging.set_level(effective.settings.log_level);
             self.peer_credentials = peer_credential_states(&effective.settings);

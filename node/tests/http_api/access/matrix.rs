@@ -30,8 +30,8 @@ fn example(route: &Route, token: &str) -> Example {
         "read_value" | "read_metadata" | "list_revisions" | "list_children" | "read_tree"
         | "export" | "list_changes" | "list_conflicts" | "livez" | "readyz" | "health"
         | "members" | "metrics" | "openapi" | "docs" | "docs_script" | "docs_style"
-        | "docs_start" | "cluster_drain" | "list_users" | "read_user" | "list_groups"
-        | "read_group" | "list_group_members" | "list_tokens" | "read_token"
+        | "docs_start" | "cluster_drain" | "cluster_restart" | "list_users" | "read_user"
+        | "list_groups" | "read_group" | "list_group_members" | "list_tokens" | "read_token"
         | "list_token_keys" | "whoami" | "list_backups" | "backup_status"
         | "list_audit_entries" | "audit_head" | "consul_read" | "consul_delete"
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
@@ -54,8 +54,8 @@ fn example(route: &Route, token: &str) -> Example {
         | "remove_group_member"
         | "revoke_token" => (nothing(), 204),
         // The node has no cluster.
-        "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_upgrade"
-        | "delete_backup" => (nothing(), 404),
+        "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin"
+        | "cluster_upgrade" | "delete_backup" => (nothing(), 404),
         "create_backup" => (nothing(), 202),
         "cluster_forget" => (("", r#"{"node":"x"}"#.to_owned()), 404),
         "write_value" | "consul_write" => (("", "1".to_owned()), 200),

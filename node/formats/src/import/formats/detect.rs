@@ -97,7 +97,7 @@ fn json(start: &str) -> Format {
     let text = start.trim_start();
     let names = first_names(text);
     let has = |name: &str| names.contains(&name);
-    let has_value = has("data") || has("content_type") || has("text");
+    let has_value = has("data") || has("content_type") || has("text") || has("rescued");
     let is_array = text.starts_with('[');
     if is_array && (has("key") && has("value") || has("Key") && has("Value")) {
         Format::Consul

@@ -1,12 +1,15 @@
-//! Exports values that only this node may have, before it starts over with an empty store.
+//! Exports the writes that only this node may have, before it starts over. Unlike the backup of the whole store, people
+//! can read this file, and `kvs import` takes it from any machine.
 
-use std::fs::File;
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use kvs_config::Settings;
 use kvs_core::{Body, Kind, RecordId, Timestamp, UnixMillis, Value, Version};
 use serde_json::json;
 use thiserror::Error;
@@ -16,77 +19,80 @@ use crate::store::{Column, Store, StoreError};
 
 /// The export failed. The store is unchanged.
 #[derive(Debug, Error)]
-pub enum RescueError {
+pub(super) enum RescueError {
     #[error("cannot write {path}", path = .path.display())]
     Write { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
-/// Whether the data directory has a file that [`write`] made.
-pub fn has_export(data_dir: &Path) -> bool {
-    let is_one = |name: &str| name.starts_with("rescue-") && name.ends_with(".ndjson");
-    let entries = std::fs::read_dir(data_dir).into_iter().flatten().flatten();
-    entries.into_iter().any(|entry| entry.file_name().to_str().is_some_and(is_one))
-}
-
-/// Exports the values written after `replicated_up_to` to `rescue-TIME.ndjson` in the data directory,
-/// which `kvs import` reads. Returns the file and the number of values; nothing if there are none.
-pub fn write(
+/// Exports the values and deletes written after `replicated_up_to` to `rescue-TIME.ndjson` in the data directory.
+/// Returns the file and the number of keys; nothing if there are none.
+pub(super) fn write(
     store: &dyn Store,
-    data_dir: &Path,
+    settings: &Settings,
     replicated_up_to: Timestamp,
     now: UnixMillis,
 ) -> Result<Option<(PathBuf, u64)>, RescueError> {
-    let path = data_dir.join(format!("rescue-{now}.ndjson"));
-    let failed = |source| RescueError::Write { path: path.clone(), source };
-    let mut rows = store.scan(Column::Data, &[], &[0xff]);
-    let mut file = None;
-    let mut count = 0;
-    while let Some((row_key, value)) = rows.next()? {
-        let Some(line) = line(row_key, value.to_vec(), replicated_up_to, now)? else { continue };
-        if file.is_none() {
-            file = Some(BufWriter::new(File::create(&path).map_err(failed)?));
+    let partial = settings.data_dir.join(".rescue.partial");
+    let path = settings.data_dir.join(format!("rescue-{now}.ndjson"));
+    let written = write_lines(store, &partial, replicated_up_to, now).and_then(|count| {
+        if count == 0 {
+            return Ok(None);
         }
-        if let Some(file) = &mut file {
+        let moved =
+            fs::rename(&partial, &path).and_then(|()| File::open(&settings.data_dir)?.sync_all());
+        moved.map_err(|source| RescueError::Write { path: path.clone(), source })?;
+        Ok(Some((path, count)))
+    });
+    // It is gone already if all went well.
+    let _ = fs::remove_file(&partial);
+    written
+}
+
+fn write_lines(
+    store: &dyn Store,
+    path: &Path,
+    replicated_up_to: Timestamp,
+    now: UnixMillis,
+) -> Result<u64, RescueError> {
+    let failed = |source| RescueError::Write { path: path.to_owned(), source };
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
+    let (mut file, mut count) = (BufWriter::new(file.map_err(failed)?), 0);
+    let mut rows = store.scan(Column::Data, &[], &[0xff]);
+    while let Some((row_key, value)) = rows.next()? {
+        let (_, version) = records::decode(row_key, value.to_vec())?;
+        let Ok(record) = RecordId::decode(row_key) else { continue };
+        let is_client_value = record.kind == Kind::Value && !record.key.is_system();
+        if is_client_value
+            && version.timestamp > replicated_up_to
+            && let Some(line) = line(record.key.as_str(), &version, now)
+        {
             writeln!(file, "{line}").map_err(failed)?;
             count += 1;
         }
     }
-    let Some(file) = file else { return Ok(None) };
     let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
     file.sync_all().map_err(failed)?;
-    Ok(Some((path.clone(), count)))
+    Ok(count)
 }
 
-fn line(
-    row_key: &[u8],
-    value: Vec<u8>,
-    replicated_up_to: Timestamp,
-    now: UnixMillis,
-) -> Result<Option<String>, StoreError> {
-    let (_, version) = records::decode(row_key, value)?;
-    let exists = version.absence(now).is_none();
-    let Ok(record) = RecordId::decode(row_key) else { return Ok(None) };
-    let is_client_value = record.kind == Kind::Value && !record.key.is_system();
-    if version.timestamp <= replicated_up_to || !exists || !is_client_value {
-        return Ok(None);
-    }
-    Ok(text(record.key.as_str(), &version))
-}
-
-fn text(key: &str, version: &Version) -> Option<String> {
-    let Body::Value(value) = &version.body else { return None };
-    let bytes = value.bytes().ok()?;
+/// `rescued` keeps an import from replacing what was written later.
+fn line(key: &str, version: &Version, now: UnixMillis) -> Option<String> {
     let mut line = json!({
         "key": key,
         "uuid": version.uuid.uuid(),
         "timestamp": version.timestamp.millis().0,
+        "rescued": true,
     });
+    let (Body::Value(value), None) = (&version.body, version.absence(now)) else {
+        line["deleted"] = true.into();
+        return Some(line.to_string());
+    };
     if let Some(at) = version.expires_at {
         line["expires"] = at.0.into();
     }
-    let head = line.to_string();
+    let (head, bytes) = (line.to_string(), value.bytes().ok()?);
     // The value is appended as text, so that it keeps its bytes.
     Some(format!("{},{}}}", head.strip_suffix('}')?, content(value, &bytes)))
 }
@@ -122,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_were_not_replicated_are_exported_for_an_import() {
+    fn values_and_deletes_that_were_not_replicated_are_exported_for_an_import() {
         let (store, dir) = (MemoryStore::default(), tempfile::tempdir().unwrap());
         let state = local::open(&store, Path::new("memory"), UnixMillis(1)).unwrap();
         let mut applier = Applier::new(&state, RevisionLimits { count: 0, max_age: None });
@@ -138,10 +144,11 @@ mod tests {
         apply(Write { record: deleted, command: Command::delete(uuid) }, 23);
 
         let replicated_up_to = HybridClock::after(Timestamp::at(UnixMillis(15))).last();
+        let settings = Settings { data_dir: dir.path().to_owned(), ..Settings::default() };
         let (path, count) =
-            write(&store, dir.path(), replicated_up_to, UnixMillis(99)).unwrap().unwrap();
-        assert_eq!((path.file_name().unwrap().to_str(), count), (Some("rescue-99.ndjson"), 2));
-        assert!(has_export(path.parent().unwrap()));
+            write(&store, &settings, replicated_up_to, UnixMillis(99)).unwrap().unwrap();
+        assert_eq!((path.file_name().unwrap().to_str(), count), (Some("rescue-99.ndjson"), 3));
+        assert_eq!(local::kept::list(dir.path()).len(), 1);
         let text = std::fs::read_to_string(&path).unwrap();
         let lines: Vec<serde_json::Value> =
             text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -150,7 +157,8 @@ mod tests {
             (&lines[0]["content_type"], &lines[0]["data_base64"]),
             (&json!("image/png"), &json!("iVA="))
         );
+        assert_eq!((&lines[1]["key"], &lines[1]["deleted"]), (&json!("new/deleted"), &json!(true)));
         assert!(text.contains(r#""data":{"a":1e2}"#), "{text}");
-        assert_eq!(write(&store, dir.path(), Timestamp::MAX, UnixMillis(100)).unwrap(), None);
+        assert_eq!(write(&store, &settings, Timestamp::MAX, UnixMillis(100)).unwrap(), None);
     }
 }

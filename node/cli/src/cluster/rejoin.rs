@@ -1,0 +1,107 @@
+//! `kvs cluster rejoin`, and waiting for a node that joins.
+
+use std::time::Duration;
+
+use clap::Args;
+use kvs_client::{Client, ClusterStatus};
+use kvs_system::config::Environment;
+use kvs_system::time::monotonic;
+
+use super::POLL_INTERVAL;
+use super::status::{founded_apart, is_joined, own_phase};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output, terminal};
+
+/// How long a node that joins may show no progress. Its seeds get as long to answer.
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// Make a node join as a new, empty one: after it left, or to end a split into two stores.
+///
+/// A node that has left stays out until this command. It then copies the data of the cluster again.
+///
+/// Two stores that were founded apart refuse each other. Run this on each node of the store that is to give way. The node
+/// keeps its store as a backup and joins the other one; `kvs cluster kept --merge` then adds its keys there.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs cluster rejoin --local node3
+  kvs cluster rejoin && kvs cluster kept --merge --dry-run")]
+pub struct Rejoin {
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Rejoin {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let before = client.cluster().await?;
+        if let Some(others) = founded_apart(&before) {
+            let name = &before.name;
+            let question = format!(
+                "{name} will keep its store as a backup, and serve the store of {others} instead. Continue?"
+            );
+            terminal::confirm(self.yes, &question)?;
+        }
+        client.rejoin().await?;
+        let status = until_joined(&client, |status| status.node != before.node).await?;
+        if self.remote.json { output::json(&status) } else { print_joined(&status) }
+    }
+}
+
+/// Waits until a node serves together with another member, and shows its progress. `has_restarted` tells its status
+/// from those before the restart.
+pub async fn until_joined(
+    client: &Client,
+    has_restarted: impl Fn(&ClusterStatus) -> bool,
+) -> Result<ClusterStatus, Failure> {
+    let (mut shown, mut deadline) = (String::new(), monotonic() + PATIENCE);
+    loop {
+        let progress = match client.cluster().await {
+            Ok(status) if !has_restarted(&status) => "waiting for a member that serves".to_owned(),
+            Ok(status) if status.life == "serving" && status.peers.iter().any(is_joined) => {
+                return Ok(status);
+            }
+            Ok(status) if let Some(others) = founded_apart(&status) => {
+                return Err(Failure::new(format!(
+                    "the node has a store of its own, which was founded apart from that of {others}; \
+                     `kvs cluster rejoin` keeps it as a backup, and joins"
+                )));
+            }
+            Ok(ClusterStatus { waiting: Some(waiting), .. }) => format!("waiting for {waiting}"),
+            Ok(status) => own_phase(&status),
+            Err(error) if error.status() == Some(401) => {
+                return Err(Failure::new(
+                    "the node has joined a store that does not accept this token",
+                ));
+            }
+            Err(_restarting) => shown.clone(),
+        };
+        if progress != shown {
+            output::notice(&progress);
+            (shown, deadline) = (progress, monotonic() + PATIENCE);
+        }
+        if monotonic() > deadline {
+            return Err(Failure::new(
+                "the node has not joined yet, and goes on trying while it runs; see its log and `kvs \
+                 cluster status`",
+            ));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub fn print_joined(status: &ClusterStatus) -> CommandResult {
+    let ClusterStatus { name, cluster, .. } = status;
+    let members = status.peers.iter().filter(|peer| is_joined(peer)).count() + 1;
+    output::line(format_args!("{name} has joined cluster {cluster}, which has {members} members"))?;
+    if status.kept_stores.is_empty() {
+        return Ok(());
+    }
+    output::line(
+        "its earlier store is kept; `kvs cluster kept --merge --dry-run` shows what it would add",
+    )
+}

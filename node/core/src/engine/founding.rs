@@ -1,0 +1,200 @@
+//! What an empty node does first: it joins a cluster, or founds one.
+//!
+//! Joining loses nothing, whereas a cluster that is founded by mistake answers "never written" for keys that exist, and
+//! takes writes that a person has to merge later. So a node founds one only if all of this holds:
+//!
+//! - `join_only` is off, and neither this node nor a reachable one knows that the cluster exists.
+//! - Every reachable node is empty.
+//! - Every seed has answered, or had [`Config::founding_delay`] to do so. A node without seeds waits that long for
+//!   members that look for it.
+//! - A node with seeds is not alone.
+//! - Of the nodes that may found a cluster, it has the least id.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::{
+    Config, Effect, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, Peer, Phase, RETRY, Report,
+    choose,
+};
+use crate::format::Format;
+use crate::id::NodeId;
+use crate::members::{Member, MemberState};
+use crate::wire::{Hello, PeerRequest};
+
+/// What an empty node waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiting {
+    pub reason: WaitReason,
+    /// The seeds that have not answered, as they are configured.
+    pub silent_seeds: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitReason {
+    /// [`Config::join_only`] is set.
+    JoinOnly,
+    /// This node or a reachable one has been in the cluster, or has met a member.
+    ClusterExists,
+    /// It may still found a cluster.
+    OtherNodes,
+}
+
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.reason {
+            WaitReason::JoinOnly => "a member to join through, since `join_only` is set",
+            WaitReason::ClusterExists => {
+                "a member to join through, since its cluster is known to exist"
+            }
+            WaitReason::OtherNodes => "other nodes, to join their cluster or to found one",
+        })?;
+        match self.silent_seeds.as_slice() {
+            [] => Ok(()),
+            seeds => write!(f, "; no answer from {}", seeds.join(", ")),
+        }
+    }
+}
+
+impl Engine {
+    /// Asks a member to admit this node, or founds the cluster.
+    pub(super) fn join_or_found<H: Host>(
+        &mut self,
+        now: Now,
+        random: u64,
+        host: &mut H,
+    ) -> Result<(), H::Error> {
+        let Some(delay) = self.config.founding_delay else { return self.found(now, host) };
+        if self.bootstrap_request.is_some() || self.next_page_at > now.uptime {
+            return Ok(());
+        }
+        self.next_page_at = now.uptime + RETRY;
+        if let Some(peer) = self.choose_admitting_member(random) {
+            let hello = self.own_hello(now, host);
+            let request_id = self.send_request(peer, PeerRequest::Join(Box::new(hello)));
+            self.bootstrap_request = Some((peer, request_id));
+            return Ok(());
+        }
+        let seeds_answered = self.silent_seeds.as_ref().is_some_and(Vec::is_empty);
+        let delay = if self.config.has_seeds && seeds_answered { FOUND_AFTER } else { delay };
+        if now.uptime >= delay && self.is_founder() && self.clock_monitor.check(now).is_ok() {
+            return self.found(now, host);
+        }
+        self.report_waiting(now);
+        // An empty peer may have been admitted by now.
+        self.repeat_hellos(now);
+        Ok(())
+    }
+
+    /// A member that serves. If there are several stores, one with writes of clients: the others give way to it.
+    fn choose_admitting_member(&self, random: u64) -> Option<NodeId> {
+        let admits = |hello: &Hello| {
+            hello.phase == Phase::Serving && !self.rejoining.avoided.contains(&hello.node)
+        };
+        choose(&self.peers_in(|hello| admits(hello) && !hello.header.is_unused), random)
+            .or_else(|| choose(&self.peers_in(admits), random))
+    }
+
+    fn is_founder(&self) -> bool {
+        let has_company = !self.config.has_seeds || !self.peers_in(|_| true).is_empty();
+        let candidates = self.peers_in(|hello| !hello.header.joins_only);
+        self.wait_reason() == WaitReason::OtherNodes
+            && self.are_all_peers_empty()
+            && has_company
+            && candidates.iter().all(|other| self.config.node < *other)
+    }
+
+    /// A peer that has not answered yet may have data.
+    fn are_all_peers_empty(&self) -> bool {
+        let is_empty = |peer: &Peer| {
+            peer.hello.as_ref().is_some_and(|hello| hello.phase == Phase::Uninitialized)
+        };
+        self.peers.values().all(|peer| !peer.reachable || is_empty(peer))
+    }
+
+    fn wait_reason(&self) -> WaitReason {
+        let is_told = !self.peers_in(|hello| hello.header.knows_cluster).is_empty();
+        if self.config.join_only {
+            WaitReason::JoinOnly
+        } else if self.rejoining.knows_cluster || is_told {
+            WaitReason::ClusterExists
+        } else {
+            WaitReason::OtherNodes
+        }
+    }
+
+    /// Nothing once the node is a member.
+    pub(super) fn waiting(&self) -> Option<Waiting> {
+        let silent_seeds = self.silent_seeds.clone().unwrap_or_default();
+        let waiting = Waiting { reason: self.wait_reason(), silent_seeds };
+        (self.phase == Phase::Uninitialized).then_some(waiting)
+    }
+
+    /// Reports each change, but not in the first second, in which most nodes find their cluster.
+    fn report_waiting(&mut self, now: Now) {
+        let waiting = self.waiting();
+        if now.uptime > FOUND_AFTER && waiting != self.reported_waiting {
+            self.effects.extend(waiting.clone().map(Report::Waiting).map(Effect::Report));
+            self.reported_waiting = waiting;
+        }
+    }
+
+    /// Founds the cluster because the operator, which knows all nodes, asks for it.
+    pub(super) fn found_on_request<H: Host>(
+        &mut self,
+        now: Now,
+        host: &mut H,
+    ) -> Result<(), H::Error> {
+        let is_possible = self.phase == Phase::Uninitialized
+            && self.bootstrap_request.is_none()
+            && self.are_all_peers_empty()
+            && self.clock_monitor.check(now).is_ok();
+        if is_possible { self.found(now, host) } else { Ok(()) }
+    }
+
+    /// Becomes the first member.
+    fn found<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
+        host.initialize(None, self.newest_common_format(), &[])?;
+        // What this node has is all there is.
+        Arc::make_mut(&mut self.coverage.seen).raise_complete_up_to(host.clock());
+        host.write_member(&self.own_member())?;
+        self.reload_members(now, host)?;
+        self.enter_phase(Phase::Syncing, now);
+        self.restart_all_handshakes(now);
+        if self.is_synced(now) {
+            self.enter_phase(Phase::Serving, now);
+        }
+        Ok(())
+    }
+
+    /// Writes this node's member record if there is none: the only copy was on the member that
+    /// admitted this node, and that member lost its store. Without the record, other members would
+    /// purge tombstones that this node lacks.
+    pub(super) fn restore_own_record<H: Host>(
+        &mut self,
+        now: Now,
+        host: &mut H,
+    ) -> Result<(), H::Error> {
+        let known = self.members.get(self.config.node).is_some();
+        if known || self.phase != Phase::Serving || self.trusted_time(now).is_none() {
+            return Ok(());
+        }
+        host.write_member(&self.own_member())?;
+        self.reload_members(now, host)?;
+        host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])
+    }
+
+    /// This node's record if no other member admitted it.
+    fn own_member(&self) -> Member {
+        let Config { node, first_started, boot_id: boot, .. } = self.config;
+        let (name, state) = (self.config.name.clone(), MemberState::Joined);
+        Member { node, name, first_started, admission: boot, state }
+    }
+
+    /// The newest format that this node and all peers it has met can read.
+    fn newest_common_format(&self) -> Format {
+        let hellos = self.peers.values().filter_map(|peer| peer.hello.as_ref());
+        let newest = hellos.filter_map(|hello| Format::of(hello.newest_format));
+        newest.chain([self.config.newest_format]).min().unwrap_or(self.config.newest_format)
+    }
+}

@@ -1,0 +1,129 @@
+//! Founding a cluster, meeting another store, and staying out after leaving.
+
+use super::*;
+use crate::wire::{HelloHeader, PROTOCOL};
+
+/// The hello of a node of this release, which is the only member of its cluster if it has data.
+fn hello_of(id: u8, phase: Phase, now: Now) -> Hello {
+    let members: MemberRecords = phase.has_data().then(|| joined(id)).into_iter().collect();
+    let header = HelloHeader { newest_protocol: PROTOCOL, ..HelloHeader::default() };
+    Hello { header, membership: members.summary(), ..*hello(id, phase, now.wall) }
+}
+
+fn greet(engine: &mut Engine, host: &mut Empty, hello: Hello, now: Now) -> Vec<Effect> {
+    let peer = hello.node;
+    engine.step(Input::Reachable(peer), now, 0, host);
+    let request = PeerRequest::Hello(Box::new(hello));
+    engine.step(Input::Request { peer, request }, now, 0, host)
+}
+
+fn start_over(effects: Vec<Effect>) -> Option<StartOver> {
+    effects.into_iter().find_map(|effect| match effect {
+        Effect::StartOver(start_over) => Some(start_over),
+        _ => None,
+    })
+}
+
+/// The second at which a node that is greeted each second founds a cluster.
+fn founds_at(engine: &mut Engine, host: &mut Empty, header: HelloHeader) -> Option<u64> {
+    (0..200).find(|second| {
+        let now = at(*second);
+        let request = PeerRequest::Hello(Box::new(Hello {
+            header,
+            ..hello_of(2, Phase::Uninitialized, now)
+        }));
+        engine.step(Input::Request { peer: node(2), request }, now, 0, host);
+        engine.phase() == Phase::Serving
+    })
+}
+
+#[test]
+fn empty_nodes_give_a_silent_seed_a_minute_and_name_it() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    engine.step(Input::SilentSeeds(vec!["db1:8080".to_owned()]), at(0), 0, &mut host);
+    let waiting = engine.status(at(0)).waiting.unwrap().to_string();
+    assert!(waiting.ends_with("no answer from db1:8080"), "{waiting}");
+    assert_eq!(founds_at(&mut engine, &mut host, PROTOCOL.into()), Some(60));
+}
+
+#[test]
+fn no_cluster_is_founded_beside_a_node_that_knows_of_one() {
+    let mut host = Empty::default();
+    let header = HelloHeader { knows_cluster: true, ..PROTOCOL.into() };
+    assert_eq!(founds_at(&mut engine(&host, true, false), &mut host, header), None);
+}
+
+#[test]
+fn a_node_that_has_met_a_member_founds_no_cluster_once_that_is_gone() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    greet(&mut engine, &mut host, hello_of(3, Phase::Syncing, at(0)), at(0));
+    engine.step(Input::Unreachable(node(3)), at(0), 0, &mut host);
+    assert_eq!(founds_at(&mut engine, &mut host, PROTOCOL.into()), None);
+}
+
+#[test]
+fn only_a_store_without_writes_of_clients_gives_way_to_another() {
+    for (is_unused, cause) in [(false, None), (true, Some(Cause::Unused))] {
+        let (mut engine, mut host) = founder();
+        host.is_unused = is_unused;
+        let larger: MemberRecords = [joined(2), joined(3)].into_iter().collect();
+        let hello = Hello { membership: larger.summary(), ..hello_of(2, Phase::Serving, at(1)) };
+        let effects = greet(&mut engine, &mut host, hello, at(1));
+        assert_eq!(start_over(effects).map(|start_over| start_over.cause), cause);
+        assert!(engine.status(at(1)).peers[0].is_founded_apart);
+    }
+}
+
+#[test]
+fn a_node_of_an_earlier_release_never_gets_the_hello_of_another_store() {
+    let (mut engine, mut host) = founder();
+    let request = PeerRequest::Hello(Box::new(Hello {
+        header: 3.into(),
+        ..hello_of(2, Phase::Serving, at(1))
+    }));
+    let inputs = [
+        Input::EarlierRelease(node(2)),
+        Input::Reachable(node(2)),
+        Input::Request { peer: node(2), request },
+        Input::Tick,
+    ];
+    let steps = (1..).zip(inputs).map(|(n, input)| engine.step(input, at(5 * n), 0, &mut host));
+    let sent = |effect: &Effect| matches!(effect, Effect::SendRequest { .. } | Effect::Respond(_));
+    let sent: Vec<Effect> = steps.flatten().filter(sent).collect();
+    let is_refusal =
+        matches!(sent[..], [Effect::Respond(PeerResponse::Refused(Refusal::Unreadable(_)))]);
+    assert!(is_refusal, "{sent:?}");
+}
+
+#[test]
+fn a_member_does_not_start_over_for_an_old_image_from_before_it_joined() {
+    let mut host =
+        Empty { members: [joined(1), joined(2)].into_iter().collect(), ..Empty::default() };
+    let mut engine = engine(&host, true, true);
+    let now = Timestamp::at(at(0).wall);
+    let watermarks =
+        Watermarks { replicated_up_to: now, purge_horizon: now, ..Watermarks::default() };
+    let image = Hello { watermarks, ..hello_of(2, Phase::Serving, at(1)) };
+    assert_eq!(start_over(greet(&mut engine, &mut host, image, at(1))), None);
+    assert!(engine.status(at(1)).peers[0].is_founded_apart);
+}
+
+#[test]
+fn a_node_that_left_keeps_its_store_until_it_is_asked_to_join_and_a_member_serves() {
+    let left = Member { state: MemberState::Left, ..joined(1) };
+    let own: MemberRecords = [left, joined(2)].into_iter().collect();
+    let other: MemberRecords = [joined(2)].into_iter().collect();
+    for (cluster, replicated_up_to) in [(&own, Timestamp::MAX), (&other, Timestamp::MIN)] {
+        let mut host = Empty { members: own.clone(), ..Empty::default() };
+        let mut engine = engine(&host, true, true);
+        let hello = |phase| Hello { membership: cluster.summary(), ..hello_of(2, phase, at(99)) };
+        assert_eq!(start_over(greet(&mut engine, &mut host, hello(Phase::Serving), at(99))), None);
+        assert_eq!(start_over(greet(&mut engine, &mut host, hello(Phase::Syncing), at(99))), None);
+        assert_eq!(start_over(engine.step(Input::Rejoin, at(99), 0, &mut host)), None);
+        assert_eq!(engine.phase(), Phase::Syncing);
+        let effects = greet(&mut engine, &mut host, hello(Phase::Serving), at(99));
+        assert_eq!(start_over(effects), Some(StartOver::new(Cause::Rejoin, replicated_up_to)));
+    }
+}

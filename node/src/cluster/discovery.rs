@@ -1,0 +1,127 @@
+//! Connects the failure detector with the engine: one knows which nodes can be reached, the other which are members.
+//!
+//! It also remembers where the other nodes were. Seeds alone would not do: a node that joined by an invitation has only
+//! the members of that time as seeds, and the first node has none.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::engine::Input;
+use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
+use kvs_core::wire::KEEPING_PROTOCOL;
+use kvs_network::failure_detector::FailureDetector;
+use tokio::sync::broadcast::error::RecvError;
+
+use crate::database::Database;
+use crate::local;
+use crate::local::cluster::PeerAddresses;
+use crate::replication::EngineHandle;
+
+/// Interval for repeating what the failure detector and the engine report to each other, in case an event was missed.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Discovery {
+    database: Arc<Database>,
+    engine: EngineHandle,
+    failure_detector: FailureDetector,
+    addresses: PeerAddresses,
+    /// As on disk.
+    saved: PeerAddresses,
+}
+
+impl Discovery {
+    pub(super) fn new(
+        database: Arc<Database>,
+        engine: EngineHandle,
+        failure_detector: FailureDetector,
+        saved: PeerAddresses,
+    ) -> Self {
+        let own = Some(failure_detector.view().me.peer);
+        // A copy of the disk on another machine must not seek out the peers of the original.
+        let peers = if saved.own == own { saved.peers.clone() } else { [].into() };
+        Self { database, engine, failure_detector, addresses: PeerAddresses { own, peers }, saved }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (mut events, mut views) =
+            (self.failure_detector.events(), self.failure_detector.watch());
+        let mut repeat = tokio::time::interval(REPEAT_INTERVAL);
+        let end = self.database.ending_tasks().clone();
+        loop {
+            tokio::select! {
+                () = end.cancelled() => return,
+                event = events.recv() => match event {
+                    Ok(Event::Up(node)) => self.report_up(&node).await,
+                    Ok(Event::Down(node)) => {
+                        self.engine.input(Input::Unreachable(node.node)).await;
+                        self.report_members().await;
+                    }
+                    Ok(Event::Changed(_) | Event::DuplicateFound(_)) => {}
+                    Err(RecvError::Lagged(_)) => self.report_view().await,
+                    Err(RecvError::Closed) => return,
+                },
+                Ok(()) = views.changed(), if !self.engine.latest().phase.has_data() => {
+                    self.report_view().await;
+                }
+                _ = repeat.tick() => {
+                    self.report_view().await;
+                    self.report_members().await;
+                }
+            }
+        }
+    }
+
+    async fn report_up(&mut self, node: &NodeInfo) {
+        // First, since the node may start over as soon as it has met this peer.
+        self.addresses.peers.insert(node.node, node.peer);
+        self.save_addresses().await;
+        if node.protocol < u32::from(KEEPING_PROTOCOL) {
+            self.engine.input(Input::EarlierRelease(node.node)).await;
+        }
+        self.engine.input(Input::Reachable(node.node)).await;
+    }
+
+    async fn report_view(&mut self) {
+        let view = self.failure_detector.view();
+        for node in view.reachable() {
+            self.report_up(&node.info).await;
+        }
+        if let Some(silent) = &view.silent_seeds {
+            let seeds = &self.database.settings().seed_nodes;
+            let names = silent.iter().filter_map(|at| seeds.get(*at).cloned()).collect();
+            self.engine.input(Input::SilentSeeds(names)).await;
+        }
+    }
+
+    /// Stops the search for nodes that are down and no members, and looks for the members where they were.
+    async fn report_members(&mut self) {
+        let Some(status) = self.engine.status().await else { return };
+        let (members, view) = (&status.members, self.failure_detector.view());
+        self.failure_detector.expect_members(members.joined().count()).await;
+        // A node without data does not know all members yet.
+        let is_wanted = |node| match members.get(node) {
+            Some(_) => members.is_joined(node),
+            None => !status.phase.has_data(),
+        };
+        let down = view.nodes.iter().filter(|node| node.liveness == Liveness::Down);
+        for node in down.filter(|node| !is_wanted(node.info.node)) {
+            self.failure_detector.forget(node.info.node).await;
+        }
+        let is_reachable = |id| view.reachable().any(|node| node.info.node == id);
+        self.addresses.peers.retain(|node, _| is_wanted(*node) || is_reachable(*node));
+        self.save_addresses().await;
+        self.failure_detector.add_addresses(self.addresses.peers.values().copied().collect()).await;
+    }
+
+    /// If that fails, the next event tries again.
+    async fn save_addresses(&mut self) {
+        if self.addresses == self.saved {
+            return;
+        }
+        let (store, addresses) = (self.database.shared_store(), self.addresses.clone());
+        let save = move || local::cluster::save_addresses(&*store, &addresses).map(|()| addresses);
+        if let Ok(Ok(saved)) = tokio::task::spawn_blocking(save).await {
+            self.saved = saved;
+        }
+    }
+}

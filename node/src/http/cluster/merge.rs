@@ -1,0 +1,142 @@
+//! `POST /cluster/merge`: takes over versions of another store. `kvs cluster merge` reads them from a backup.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_client::{MergeAction, Merged, MergedRecord};
+use kvs_core::account::{AccountPath, may_change};
+use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, is_merged, merge_record};
+use kvs_core::{Kind, RecordId, ScopeSet, Timestamp, Version, VersionId};
+use utoipa::openapi::path::OperationBuilder;
+use uuid::Uuid;
+
+use crate::http::dispatch::check_writable;
+use crate::http::openapi::describe::{Describe as _, bytes, switch};
+use crate::http::response::json;
+use crate::http::{Call, Denial, HandlerResult, Problem};
+use crate::node::Node;
+use crate::records;
+use crate::store::{Column, StoreError};
+use crate::writer::{Write, WriteError};
+
+/// How far this node may be behind the other members. A value that it lacks could be replaced by an older one.
+const MAX_LAG: Duration = Duration::from_secs(30);
+
+pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
+    let is_dry_run = call.query.take_switch("dry_run")?;
+    call.query.finish(&["dry_run"])?;
+    let (batch, versions) = decode(&call.body)?;
+    if call.caller.authenticated().is_some() {
+        // It writes any key, and creates any user.
+        may_change(&call.caller.scopes(), &ScopeSet::EMPTY, &ScopeSet::everything()).map_err(Denial::from)?;
+    }
+    check_writable(&call.node)?;
+    if !is_dry_run {
+        check_lag(&call.node).await?;
+    }
+    let node = call.node.clone();
+    let planning = tokio::task::spawn_blocking(move || plan(&node, batch.replicated_up_to, versions));
+    let steps = planning.await.map_err(|_panic| Problem::Stopping)??;
+    let mut merged = Merged::default();
+    let (mut writes, mut written) = (Vec::new(), Vec::new());
+    for (record, step) in steps {
+        let (action, command) = match step {
+            MergeStep::Unchanged => {
+                merged.unchanged += 1;
+                continue;
+            }
+            MergeStep::Keep(reason) => {
+                merged.records.push(describe_record(&record, MergeAction::Keep, Some(reason.to_string())));
+                continue;
+            }
+            MergeStep::Add(command) => (MergeAction::Add, command),
+            MergeStep::Replace(command) => (MergeAction::Replace, command),
+            MergeStep::Delete(command) => (MergeAction::Delete, command),
+        };
+        written.push(describe_record(&record, action, None));
+        writes.push(Write { record, command });
+    }
+    if !is_dry_run && !writes.is_empty() {
+        let results = call.node.write_for(call.caller.subject(), writes).await?;
+        for (record, result) in written.iter_mut().zip(results) {
+            match result {
+                Ok(_) => {}
+                Err(WriteError::Rejected(_)) => {
+                    record.action = MergeAction::Keep;
+                    record.reason = Some("it was written here meanwhile".to_owned());
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    merged.records.append(&mut written);
+    json(&merged)
+}
+
+pub(in crate::http) fn describe(operation: OperationBuilder) -> OperationBuilder {
+    let body = "Versions in the encoding that nodes use, as `kvs cluster merge` sends them.";
+    operation
+        .summary(Some("Merges records of another store, without replacing newer ones; requires all scopes"))
+        .query("dry_run", switch(), "Only return what would change.")
+        .takes(&[("application/octet-stream", bytes().into())], body)
+        .answers::<Merged>(200, "What became of the records.")
+        .refuses(&[409, 422, 503, 507])
+}
+
+fn decode(body: &[u8]) -> Result<(MergeBatch, Vec<(RecordId, Version)>), Problem> {
+    let invalid = |error: &dyn std::error::Error| Problem::Content(format!("the body is invalid: {error}"));
+    let batch = MergeBatch::decode(body).map_err(|error| invalid(&error))?;
+    let encoded = batch.versions.unpack().map_err(|error| invalid(&error))?;
+    let versions = encoded.iter().map(|version| version.decode().map_err(|error| invalid(&error)));
+    let versions = versions.collect::<Result<_, _>>()?;
+    Ok((batch, versions))
+}
+
+/// Fails unless this node has lately compared its data with every other member.
+async fn check_lag(node: &Node) -> Result<(), Problem> {
+    if !node.is_synced() {
+        return Err(Problem::Syncing);
+    }
+    let Some(cluster) = node.cluster() else { return Ok(()) };
+    let status = cluster.engine.status().await.ok_or(Problem::Stopping)?;
+    let is_recent = |id| {
+        let peer = status.peers.iter().find(|peer| peer.node == id);
+        peer.is_some_and(|peer| peer.reachable && peer.sync_age.is_some_and(|age| age <= MAX_LAG))
+    };
+    let mut others = status.members.joined().filter(|member| member.node != node.identity().node);
+    let Some(behind) = others.find(|member| !is_recent(member.node)) else { return Ok(()) };
+    cluster.sync_all().await;
+    Err(Problem::NotInSync(behind.name.clone()))
+}
+
+fn plan(
+    node: &Arc<Node>,
+    replicated_up_to: Timestamp,
+    versions: Vec<(RecordId, Version)>,
+) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
+    let (now, purged_up_to) = (node.now(), replicated_up_to.min(node.purge_horizon()));
+    let step = |(record, theirs): (RecordId, Version)| {
+        let row_key = record.encode();
+        let row = node.store().get(Column::Data, &row_key)?;
+        let ours = row.map(|row| records::decode(&row_key, row)).transpose()?.map(|(_, version)| version);
+        let context = MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::new_v4()) };
+        let step = merge_record(&record, ours.as_ref(), &theirs, &context);
+        Ok((record, step))
+    };
+    versions.into_iter().filter(|(record, version)| is_merged(record, version, true)).map(step).collect()
+}
+
+fn describe_record(record: &RecordId, action: MergeAction, reason: Option<String>) -> MergedRecord {
+    let key = record.key.as_str();
+    let (kind, name) = match (AccountPath::parse(&record.key), record.kind) {
+        (None, Kind::Value) => ("key", key.to_owned()),
+        (None, Kind::Meta) => ("metadata", key.to_owned()),
+        (Some(AccountPath::User(name)), _) => ("user", name.to_string()),
+        (Some(AccountPath::Group(name)), _) => ("group", name.to_string()),
+        (Some(AccountPath::Membership(group, user)), _) => ("membership", format!("{group}/{user}")),
+        (Some(AccountPath::Token(token)), _) => ("token", token.to_string()),
+        (Some(AccountPath::SigningKey(id)), _) => ("signing key", id.to_string()),
+        (Some(AccountPath::Revocation(_)), _) => ("revocation", key.trim_start_matches("_system/revoked/").to_owned()),
+    };
+    MergedRecord { kind: kind.to_owned(), name, action, reason }
+}

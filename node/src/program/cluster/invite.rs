@@ -1,0 +1,143 @@
+//! `kvs cluster invite`.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use clap::Args;
+use kvs_cli::cluster::file::protect_redirected_output;
+use kvs_cli::{CommandResult, Failure, output};
+use kvs_client::cluster_file::Invitation;
+use kvs_client::{Client, ClusterFile};
+use kvs_config::{PEER_PORT_OFFSET, Settings};
+use kvs_system::config::{Environment, cluster_file};
+use serde_json::json;
+
+use super::own_node::{Changes, OwnNode};
+use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address};
+
+/// Print an invitation with which other machines join the running node of this one.
+///
+/// The node keeps its keys, users and tokens. If only this machine can reach it so far, the command sets `bind_address` in
+/// its configuration and restarts it. It also sets `join_only`, so that the node never founds a second cluster after
+/// losing its disk.
+///
+/// The invitation is the cluster file with the address of this node. Anyone who has it can join, and read and write all
+/// data. It serves any number of machines.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sudo kvs cluster invite > db.invite       then, on each new machine: sudo kvs cluster join db.invite
+  sudo kvs cluster invite | ssh db2 sudo kvs cluster join -")]
+pub(super) struct Invite {
+    /// Configuration file of the node [default: config.yaml, or that of the package]
+    #[arg(value_name = "CONFIG")]
+    config: Option<PathBuf>,
+
+    /// Address at which the other machines reach this one [default: that of its default route]
+    #[arg(long, value_name = "IP")]
+    address: Option<IpAddr>,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Invite {
+    pub(super) async fn run(self, environment: Environment) -> CommandResult {
+        let node = OwnNode::find(self.config.as_deref(), environment, Vec::new())?;
+        let client = node.client()?.ok_or_else(|| {
+            Failure::new(format!(
+                "the node of {} does not run: start it first",
+                node.config.display()
+            ))
+        })?;
+        let port = peer_port(&node.settings)?;
+        let address = self.address(&node.settings, &client).await?;
+        let changes = self.changes(&node, address)?;
+        let path = cluster_file(&node.settings);
+        let is_standalone = !path.exists();
+        node.set(&changes)?;
+        if is_standalone {
+            node.save(&standalone_file(&node.settings)?, &path)?;
+        }
+        if is_standalone || !changes.is_empty() {
+            restart(&client, address).await?;
+        }
+        if !node.settings.join_only {
+            node.set(&vec![("join_only", json!(true))])?;
+        }
+        let seed_nodes = vec![format!("peer://{}", SocketAddr::new(address, port))];
+        let invitation = Invitation { file: ClusterFile::load(&path)?, seed_nodes };
+        protect_redirected_output()?;
+        output::bytes(invitation.to_text().as_bytes())?;
+        output::notice(format_args!(
+            "run `kvs cluster join` with this invitation on each new machine, which must reach \
+             {address} on port {port} by TCP and UDP; keep it secret"
+        ));
+        Ok(())
+    }
+
+    /// A member of a cluster keeps the address that its peers know. Fails for a node that is none itself.
+    async fn address(&self, settings: &Settings, client: &Client) -> Result<IpAddr, Failure> {
+        if !client.readyz().await? {
+            return Err(Failure::new("this node is not ready; run this on a member that serves"));
+        }
+        let is_alone = client.members().await?.members.len() == 1;
+        let present = own_address(client).await?.filter(|ip| !(is_alone && ip.is_loopback()));
+        let everywhere =
+            Settings { bind_address: Ipv4Addr::UNSPECIFIED.into(), ..settings.clone() };
+        Ok(self.address.or(present).unwrap_or_else(|| advertised_address(&everywhere, &[], 0)))
+    }
+
+    fn changes(&self, node: &OwnNode, address: IpAddr) -> Result<Changes, Failure> {
+        let settings = &node.settings;
+        let mut changes = Changes::new();
+        if !address.is_loopback() {
+            changes = node.listen_on_network(address.is_ipv6(), self.yes)?;
+        }
+        let present = settings.advertise_address.unwrap_or(settings.bind_address);
+        if self.address.is_some_and(|given| given != present) {
+            changes.push(("advertise_address", json!(address)));
+        }
+        if !settings.clustering_enabled {
+            changes.push(("clustering_enabled", json!(true)));
+        }
+        Ok(changes)
+    }
+}
+
+fn peer_port(settings: &Settings) -> Result<u16, Failure> {
+    let usual = settings.port.checked_add(PEER_PORT_OFFSET).filter(|_| settings.port != 0);
+    settings.peer_port.or(usual).filter(|port| *port != 0).ok_or_else(|| {
+        Failure::new(
+            "the port for other nodes changes at each start: set `peer_port`, and restart the node",
+        )
+    })
+}
+
+/// The tokens of a standalone node stay valid only with the secrets that signed them.
+fn standalone_file(settings: &Settings) -> Result<ClusterFile, Failure> {
+    let path = settings.data_dir.join(STANDALONE_CLUSTER_FILE);
+    if path.exists() {
+        return Ok(ClusterFile::load(&path)?);
+    }
+    Ok(ClusterFile::new(rand::random(), rand::random(), rand::random()))
+}
+
+/// The address that the node tells its peers. Nothing for a standalone node that listens on all addresses.
+async fn own_address(client: &Client) -> Result<Option<IpAddr>, Failure> {
+    let (id, members) = (client.health().await?.node_id, client.members().await?.members);
+    let own = members.iter().find(|member| Some(member.id) == id);
+    let address = own.and_then(|member| member.address.parse::<SocketAddr>().ok());
+    Ok(address.map(|address| address.ip()).filter(|ip| !ip.is_unspecified()))
+}
+
+/// Restarts the node, and waits until it serves as a member at this address.
+async fn restart(client: &Client, address: IpAddr) -> CommandResult {
+    client.restart().await?;
+    super::until_restarted(async || {
+        client.cluster().await.is_ok_and(|status| status.life == "serving")
+            && own_address(client).await.is_ok_and(|own| own == Some(address))
+    })
+    .await
+}

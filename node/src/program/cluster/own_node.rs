@@ -1,0 +1,86 @@
+//! The node of this machine whose configuration `kvs cluster invite` and `join` change.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kvs_cli::config::{edit, sources};
+use kvs_cli::{CommandResult, Failure, remote, terminal};
+use kvs_client::{Client, ClusterFile};
+use kvs_config::Settings;
+use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE};
+use kvs_system::data_dir::SOCKET;
+use serde_json::{Value, json};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) struct OwnNode {
+    pub(super) config: PathBuf,
+    pub(super) settings: Settings,
+}
+
+/// Settings to write, by name.
+pub(super) type Changes = Vec<(&'static str, Value)>;
+
+impl OwnNode {
+    /// Without a name: the node of `config.yaml` in this folder, else the service of the package, else a new one here.
+    pub(super) fn find(
+        named: Option<&Path>,
+        environment: Environment,
+        flags: Vec<(String, String)>,
+    ) -> Result<Self, Failure> {
+        let usual = [DEFAULT_FILE, PACKAGED_FILE]
+            .into_iter()
+            .find_map(|file| config::existing(Path::new(file)));
+        let config = config::find(named.or(usual.as_deref()))?.path;
+        let settings = sources(Some(&config), environment, flags)?.load()?.settings;
+        Ok(Self { config, settings })
+    }
+
+    /// A client for its admin socket, if the node runs.
+    pub(super) fn client(&self) -> Result<Option<Client>, Failure> {
+        let socket = self.settings.data_dir.join(SOCKET);
+        match UnixStream::connect(&socket) {
+            Ok(_) => remote::connect_socket(&socket, REQUEST_TIMEOUT).map(Some),
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+                Err(Failure::new(format!(
+                    "cannot open {}: {error}; try it with sudo",
+                    socket.display()
+                )))
+            }
+            Err(_stopped) => Ok(None),
+        }
+    }
+
+    /// Makes a node that only this machine reaches listen on all addresses. Without authentication, that opens all keys to
+    /// the network, so the user has to confirm it.
+    pub(super) fn listen_on_network(&self, is_ipv6: bool, yes: bool) -> Result<Changes, Failure> {
+        if !self.settings.bind_address.is_loopback() {
+            return Ok(Changes::new());
+        }
+        terminal::confirm(
+            yes || self.settings.auth_enabled,
+            "The node will listen on all addresses, and `auth_enabled` is false: anyone who reaches it \
+             can read and write all keys. Continue?",
+        )?;
+        let any: IpAddr =
+            if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+        Ok(vec![("bind_address", json!(any))])
+    }
+
+    pub(super) fn set(&self, changes: &Changes) -> CommandResult {
+        edit::set(&self.config, changes)
+    }
+
+    /// Writes a cluster file that the user of the node can read, also if root runs this.
+    pub(super) fn save(&self, file: &ClusterFile, path: &Path) -> CommandResult {
+        let owner = self.settings.data_dir.metadata()?;
+        file.save(path)?;
+        if path.metadata()?.uid() != owner.uid() {
+            chown(path, Some(owner.uid()), Some(owner.gid()))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
+
+use crate::machine::{Machine, one_line, stderr, stdout, wait_until};
+
+/// Starts a node with authentication and without seeds, as the package does. Returns its URL.
+fn start(machine: &Machine, name: &str, settings: &str) -> String {
+    machine.config_with_seeds(name, &[]);
+    let file = format!("{name}.yaml");
+    let config = std::fs::read_to_string(machine.path(&file)).unwrap();
+    machine.file(&file, &config.replace("auth_enabled: false\n", settings));
+    machine.start_configured(name)
+}
+
+/// With this address, the node stays on loopback.
+fn invite(machine: &Machine, name: &str) -> String {
+    machine.run(["cluster", "invite", name, "--address", "127.0.0.1"])
+}
+
+fn join(machine: &Machine, invitation: &str, name: &str) -> assert_cmd::Command {
+    let mut join = machine.kvs(["cluster", "join", "-", name]);
+    join.write_stdin(invitation);
+    join
+}
+
+#[test]
+fn one_node_becomes_a_cluster_with_its_keys_users_and_tokens() {
+    for settings in ["", "clustering_enabled: false\n"] {
+        let machine = Machine::new();
+        start(&machine, "node1", settings);
+        machine.run(["put", "shop/db", "1"]);
+        machine.run(["user", "create", "ann", "--scope", "read"]);
+        let token = machine.run(["token", "create", "--user", "ann"]);
+        let invitation = invite(&machine, "node1");
+
+        let second = start(&machine, "node2", "");
+        let joined = stdout(&join(&machine, &invitation, "node2").assert().success());
+        assert!(joined.ends_with("which has 2 members\n"), "{joined}");
+        assert_eq!(machine.run(["get", "shop/db", "--server", &second, "--token", token.trim()]), "1\n");
+    }
+}
+
+#[test]
+fn nodes_that_joined_by_one_invitation_find_each_other_without_the_first() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    let invitation = invite(&machine, "node1");
+    machine.config_with_seeds("node2", &[]);
+    assert!(stdout(&join(&machine, &invitation, "node2").assert().success()).contains("when it starts"));
+    let second = machine.start_configured("node2");
+    machine.config_with_seeds("node3", &[]);
+    join(&machine, &invitation, "node3").assert().success();
+    machine.start_configured("node3");
+    machine.wait_for_members(&second, 3);
+    for name in ["node1", "node2", "node3"] {
+        machine.run(["stop", name]);
+    }
+    let mut starting = machine.spawn(["start", "node2"]);
+    let third = machine.start_configured("node3");
+    assert!(starting.wait().unwrap().success());
+    wait_until("node3 serves", || machine.cluster_status(&third)["life"] == "serving");
+    machine.put(&third, "a", "1");
+    machine.wait_for(&second, "a", "1");
+
+    start(&machine, "node4", "");
+    one_line(&join(&machine, &invitation, "node4").assert().code(1), ["cannot reach", "nothing was changed"]);
+
+    // The disk of the first node is lost, and with it the cluster file.
+    std::fs::remove_dir_all(machine.path("data-node1")).unwrap();
+    let refused = machine.kvs(["start", "node1"]).assert().code(1);
+    assert!(stderr(&refused).contains("`join_only`, but no cluster file"), "{}", stderr(&refused));
+}
+
+#[test]
+fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_merged() {
+    let machine = Machine::new();
+    let first = start(&machine, "node1", "");
+    let invitation = invite(&machine, "node1");
+    start(&machine, "node2", "");
+    for arguments in [
+        &["put", "hr/salary", "1"][..],
+        &["put", "open", "2", "--ttl", "1h"],
+        &["chmod", "cdwr--------", "hr"],
+        &["user", "create", "bob", "--scope", "read"],
+    ] {
+        machine.kvs([]).args(arguments).args(["--local", "node2"]).assert().success();
+    }
+    one_line(&join(&machine, &invitation, "node2").assert().code(2), ["data of its own", "--yes"]);
+    assert_eq!(machine.run(["get", "open", "--local", "node2"]), "2\n");
+    join(&machine, &invitation, "node2").arg("--yes").assert().success();
+
+    let merged = machine.run(["cluster", "kept", "--merge", "--local", "node2"]);
+    assert_eq!(merged, "4 added, 0 replaced, 0 deleted, 0 kept, 0 unchanged\n");
+    let token = machine.run(["token", "create", "--user", "bob", "--local", "node2"]);
+    let read = |key| machine.kvs(["get", key, "--server", &first, "--token", token.trim()]).output().unwrap();
+    wait_until("node1 has the keys", || read("open").status.success());
+    assert!(!read("hr/salary").status.success());
+    assert!(machine.run(["stat", "open", "--json", "--local", "node1"]).contains("\"expires\":"));
+}
+
+#[test]
+fn a_node_without_authentication_is_not_opened_to_the_network_without_a_question() {
+    let machine = Machine::new();
+    start(&machine, "node1", "auth_enabled: false\n");
+    let config = std::fs::read_to_string(machine.path("node1.yaml")).unwrap();
+    let asked = machine.kvs(["cluster", "invite", "node1", "--address", "192.0.2.1"]).assert().code(2);
+    one_line(&asked, ["anyone who reaches it", "--yes"]);
+    assert_eq!(std::fs::read_to_string(machine.path("node1.yaml")).unwrap(), config);
+}

@@ -1,0 +1,238 @@
+//! No node gives up its data because of what a peer says: clusters that grow, stores that were founded apart, nodes that
+//! lose their disk, and nodes that have left.
+
+use std::process::Output;
+
+use kvs_client::ClusterStatus;
+
+use crate::process::{Process, problem};
+use crate::site::{Home, PORT, Site, kvs};
+use crate::wait::{self, all_connected, all_converged};
+
+/// A node with the file of the cluster and without seeds.
+const SEEDLESS: &str = "cluster_file: ../cluster.kvs\n";
+
+/// Runs `kvs` for the node of a home, and returns its output. It must succeed.
+pub(crate) fn run<const N: usize>(home: &Home, arguments: [&str; N]) -> String {
+    let output = attempt(home, arguments);
+    assert!(output.status.success(), "{arguments:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn attempt<const N: usize>(home: &Home, arguments: [&str; N]) -> Output {
+    let socket = format!("unix:{}", home.data().join("admin.sock").display());
+    kvs().args(arguments).args(["--server", &socket]).output().unwrap()
+}
+
+fn sees_apart(count: usize) -> impl Fn(&ClusterStatus) -> bool {
+    move |status| status.peers.iter().filter(|peer| peer.founded_apart).count() == count
+}
+
+async fn read_fails_with(node: &Process, key: &str) -> String {
+    let (status, kind) = problem(node.client().get(key).await).unwrap();
+    format!("{status} {kind}")
+}
+
+/// Starts a node without seeds, writes `shop/db` and stops it. Returns the homes of three nodes that name each other.
+async fn stopped_first_of_three(site: &Site, settings: &str) -> [Home; 3] {
+    let homes = site.cluster::<3>(settings);
+    let first = homes[0].with_settings("seed_nodes: []\n").start();
+    first.wait_until_ready().await;
+    run(&homes[0], ["put", "shop/db", "1"]);
+    first.stop().await;
+    homes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_nodes_name_the_seed_that_they_wait_for_and_join_it_when_it_is_back() {
+    let site = Site::new();
+    let homes = stopped_first_of_three(&site, "seed_timeout: 1m\nserve_while_syncing: true\n").await;
+    let (second, third) = (homes[1].start(), homes[2].start());
+    let silent = format!("no answer from {}:{PORT}", site.ip(1));
+    for node in [&second, &third] {
+        let is_named = |waiting: &String| waiting.ends_with(&silent);
+        node.wait_for_status("the seed", |status| status.waiting.as_ref().is_some_and(is_named)).await;
+        node.logs(["waits for", &silent]).await;
+        assert_eq!(read_fails_with(node, "shop/db").await, "503 syncing");
+    }
+    let first = homes[0].start();
+    all_connected(&[&first, &second, &third]).await;
+    third.wait_for_value("shop/db", "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_larger_store_without_writes_gives_way_to_the_node_with_the_data() {
+    let site = Site::new();
+    let homes = stopped_first_of_three(&site, "auth_enabled: true\n").await;
+    let (second, third) = (homes[1].start(), homes[2].start());
+    wait::all_ready(&[&second, &third]).await;
+    let _first = homes[0].start();
+    for home in &homes {
+        let has_key = async || attempt(home, ["get", "shop/db"]).status.success().then_some(());
+        wait::until("the node has the key", has_key).await;
+        assert_eq!(run(home, ["cluster", "kept"]), "this node keeps no earlier store\n");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
+    let site = Site::new();
+    let homes = stopped_first_of_three(&site, "").await;
+    let (second, third) = (homes[1].start(), homes[2].start());
+    all_connected(&[&second, &third]).await;
+    for key in ["only/there", "both/later", "both/earlier"] {
+        second.put(key, "\"there\"").await;
+    }
+    let first = homes[0].start();
+    first.wait_for_status("the other store", sees_apart(2)).await;
+    second.wait_for_status("the other store", sees_apart(1)).await;
+    first.logs(["founded apart", "kvs cluster rejoin"]).await;
+    assert!(run(&homes[0], ["cluster", "status"]).contains("! the store of node"));
+    let metrics = String::from_utf8(first.fetch("/metrics").await.unwrap()).unwrap();
+    assert!(metrics.contains("\nkvs_peers_founded_apart 2\n"), "{metrics}");
+    for key in ["both/later", "both/earlier"] {
+        first.put(key, "\"here\"").await;
+    }
+    second.put("both/later", "\"there, later\"").await;
+    all_converged(&[&second, &third]).await;
+    assert_eq!((first.text("only/there").await, second.text("shop/db").await), (None, None));
+
+    assert_eq!(attempt(&homes[1], ["cluster", "rejoin"]).status.code(), Some(2), "it asks first");
+    for home in &homes[1..] {
+        assert!(run(home, ["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
+    }
+    first.wait_for_status("one store", sees_apart(0)).await;
+    let changes = "keep key both/earlier: it was written later here\nreplace key both/later\nadd key only/there\n";
+    let summary = "1 to add, 1 to replace, 0 to delete, 1 kept, 0 unchanged\n";
+    assert!(run(&homes[1], ["cluster", "kept", "--merge", "--dry-run"]).ends_with(&format!("{changes}{summary}")));
+    assert_eq!(second.text("only/there").await, None);
+    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
+    assert!(run(&homes[2], ["cluster", "kept", "--merge"]).contains("0 added, 0 replaced"));
+    for (key, text) in [("shop/db", "1"), ("only/there", "\"there\""), ("both/later", "\"there, later\""), ("both/earlier", "\"here\"")] {
+        first.wait_for_value(key, text).await;
+    }
+    run(&homes[1], ["cluster", "kept", "--delete", "--yes"]);
+    assert_eq!(second.status().await.unwrap().kept_stores, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_node_has_no_seeds_and_joins_after_losing_its_disk() {
+    let site = Site::new();
+    // Enough time for the others to find it, also on a busy machine.
+    let [first_home, others @ ..] = site.cluster::<3>("gossip_interval: 500ms\n");
+    let first_home = first_home.with_settings("seed_nodes: []\n");
+    let first = first_home.start();
+    first.wait_until_ready().await;
+    first.put("shop/db", "1").await;
+    let [second, third] = others.each_ref().map(Home::start);
+    all_connected(&[&first, &second, &third]).await;
+    first.kill();
+    first_home.wipe();
+    let first = first_home.start();
+    first.wait_until_ready().await;
+    assert_eq!(first.text("shop/db").await.as_deref(), Some("1"));
+    assert!(!first.log().contains("starts over"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_seeds_obeys_join_only() {
+    let site = Site::new();
+    site.cluster_file("cluster.kvs");
+    let node = site.home(1, &format!("{SEEDLESS}join_only: true\n")).start();
+    node.logs(["waits for a member to join through, since `join_only` is set"]).await;
+    assert_eq!(read_fails_with(&node, "a").await, "503 syncing");
+    let mut without_file = site.home(2, "join_only: true\n").start();
+    assert_eq!(without_file.wait_for_exit().await.code(), Some(1));
+    without_file.logs(["`join_only`, but no cluster file"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_left_serves_nothing_and_stays_out_until_it_is_asked_to_join() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("serve_while_syncing: true\n");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    second.put("a", "1").await;
+    let mut watch = second.client().watch("", None).await.unwrap();
+    run(&homes[1], ["cluster", "leave", "--yes"]);
+    assert!(!matches!(watch.next().await, Some(Ok(_))), "its streams end");
+    first.put("a", "2").await;
+    assert_eq!(read_fails_with(&second, "a").await, "503 departing");
+    let id = second.status().await.unwrap().node;
+    second.stop().await;
+
+    let second = homes[1].start();
+    second.logs(["has left its cluster, and stays out"]).await;
+    let is_met = |status: &ClusterStatus| status.peers[0].life.as_deref() == Some("serving");
+    let status = second.wait_for_status("the member", is_met).await;
+    assert_eq!((status.node, status.departure.as_deref()), (id, Some("left")));
+    assert_eq!(read_fails_with(&second, "a").await, "503 departing");
+    assert!(!second.client().readyz().await.unwrap());
+    assert_eq!(first.status().await.unwrap().peers.len(), 1);
+
+    assert!(run(&homes[1], ["cluster", "rejoin"]).starts_with("node2 has joined cluster"));
+    assert_eq!(second.text("a").await.as_deref(), Some("2"));
+    assert_eq!(second.status().await.unwrap().kept_stores, []);
+    let again = attempt(&homes[1], ["cluster", "rejoin"]);
+    assert!(String::from_utf8_lossy(&again.stderr).contains("nothing for it to join"), "{again:?}");
+}
+
+/// A node that was forgotten while it had writes of its own, and the member that remained, with later writes.
+async fn forgotten_with_writes(site: &Site) -> ([Home; 2], Process) {
+    let homes = site.cluster::<2>("serve_while_syncing: true\n");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    first.put("deleted", "1").await;
+    second.wait_for_value("deleted", "1").await;
+    first.stop().await;
+    second.put("price", "\"older\"").await;
+    second.put("only there", "1").await;
+    second.delete("deleted").await;
+    second.stop().await;
+    let first = homes[0].start();
+    first.wait_until_writable("price").await;
+    first.put("price", "\"newer\"").await;
+    first.client().forget("node2").await.unwrap();
+    (homes, first)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_node_keeps_its_whole_store_and_its_rescue_file_replaces_nothing_newer() {
+    let site = Site::new();
+    let (homes, first) = forgotten_with_writes(&site).await;
+    let second = homes[1].start();
+    let status = second.wait_for_status("what it kept", |status| status.kept_stores.len() == 2).await;
+    let [backup, rescue] = [0, 1].map(|at| status.kept_stores[at].path.clone());
+
+    let mut import = kvs();
+    import.args(["import", "--server", &first.url()]).stdin(std::fs::File::open(rescue).unwrap());
+    let output = String::from_utf8(import.output().unwrap().stdout).unwrap();
+    assert_eq!(output, "3 keys: 2 written, 1 kept\n");
+    assert_eq!(first.text("price").await.as_deref(), Some("\"newer\""));
+    assert_eq!((first.text("only there").await.as_deref(), first.text("deleted").await), (Some("1"), None));
+
+    let home = site.home(3, "");
+    let restored = kvs().args(["backup", "restore", &backup, "--data-dir"]).arg(home.data()).output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
+    let third = home.start();
+    third.wait_until_ready().await;
+    assert_eq!(third.text("price").await.as_deref(), Some("\"older\""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_room_to_keep_its_store_stops_with_all_its_data() {
+    let site = Site::new();
+    let (homes, _first) = forgotten_with_writes(&site).await;
+    let blocker = homes[1].data().join("kept");
+    std::fs::write(&blocker, "").unwrap();
+    let mut second = homes[1].start();
+    assert_eq!(second.wait_for_exit().await.code(), Some(1));
+    second.logs(["cannot keep its store", "stops with all its data"]).await;
+
+    std::fs::remove_file(blocker).unwrap();
+    let second = homes[1].start();
+    second.wait_until_ready().await;
+    run(&homes[1], ["cluster", "kept", "--merge"]);
+    assert_eq!(second.text("only there").await.as_deref(), Some("1"));
+    assert_eq!(second.text("price").await.as_deref(), Some("\"newer\""));
+}
