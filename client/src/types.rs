@@ -32,7 +32,7 @@ pub use self::{
     batch::{BatchItem, BatchOutcome, BatchRequest, BatchResponse, BatchResult, ParsedFile},
     cluster::{
         ClusterStatus, Convergence, Drained, ForgetRequest, Health, KeptStore, Member, Members,
-        ModeRequest, NodeMode, PeerStatus, Repair,
+        MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, PeerStatus, Repair,
     },
     conflict::{Conflict, ConflictVersion},
     list::{

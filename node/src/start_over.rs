@@ -58,7 +58,9 @@ pub fn before_start(
     let cluster = local::identity(store)?.and_then(|identity| identity.cluster);
     let moves = invitation.as_ref().is_some_and(|file| Some(file.cluster()) != cluster);
     if moves {
-        tracing::info!("this node has an invitation to another cluster, so it starts as an empty node");
+        tracing::info!(
+            "this node has an invitation to another cluster, so it starts as an empty node"
+        );
         local::cluster::forget_cluster(store)?;
         local::start_over::schedule(store, &StartOver::new(Cause::Rejoin, Timestamp::MIN))?;
     } else if cluster.is_none() && is_to_join(settings) && has_only_first_accounts(store)? {

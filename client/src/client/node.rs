@@ -3,12 +3,13 @@
 //! With authentication, changes require an administrative scope. Without, nodes accept changes of the cluster only from their
 //! own machine.
 
+use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, StatusCode};
 
 use super::{Client, add_parameter, failure, with_json};
 use crate::{
     AuditHead, AuditPage, BackupStarted, BackupStatus, Backups, ClientError, ClusterStatus,
-    Drained, ForgetRequest, Health, Members, ModeRequest, NodeMode,
+    Drained, ForgetRequest, Health, Members, Merged, ModeRequest, NodeMode,
 };
 
 /// The entries of the audit log to read.
@@ -92,6 +93,17 @@ impl Client {
     /// [`ClientError::Problem`] unless it has left its cluster, or reaches a store that was founded apart.
     pub async fn rejoin(&self) -> Result<ClusterStatus, ClientError> {
         self.call(self.request(Method::POST, self.route("cluster/rejoin"))).await
+    }
+
+    /// Merges versions of another store, which are encoded as `kvs cluster merge` does it.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless the caller has all scopes, and the node is in sync with all members.
+    pub async fn merge(&self, versions: Vec<u8>, dry_run: bool) -> Result<Merged, ClientError> {
+        let mut url = self.route("cluster/merge");
+        add_parameter(&mut url, "dry_run", dry_run.then_some(true));
+        let request = self.request(Method::POST, url);
+        self.call(request.header(CONTENT_TYPE, "application/octet-stream").body(versions)).await
     }
 
     /// Restarts the node with its present configuration. Returns before the node has stopped.

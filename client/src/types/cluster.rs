@@ -254,6 +254,46 @@ pub struct ForgetRequest {
     pub node: String,
 }
 
+/// The response of `POST /cluster/merge`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Merged {
+    /// The number of records that both stores have alike.
+    pub unchanged: u64,
+    /// All other records.
+    pub records: Vec<MergedRecord>,
+}
+
+/// A record that differs between two stores.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct MergedRecord {
+    /// `key`, `metadata`, `user`, `group`, `membership`, `token`, `signing key` or `revocation`.
+    pub kind: String,
+    /// The key, name or id.
+    pub name: String,
+    /// What the merge did, or would do.
+    pub action: MergeAction,
+    /// Why the record was kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// What a merge does with a record of the store that it writes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum MergeAction {
+    /// Only the other store has the record.
+    Add,
+    /// The other store has a later version.
+    Replace,
+    /// The other store has deleted it later.
+    Delete,
+    /// The record stays as it is.
+    Keep,
+}
+
 /// The response of `POST /cluster/drain`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -87,6 +87,7 @@ test("the command lines of every action do it", async () => {
   await second.stop();
   nodes.pop();
   run(first, (await beside(/^Remove db2/))[0] ?? "");
-  expect(first.kvs("member", "list").match(/forgotten/g)).toHaveLength(2);
+  const { peers } = JSON.parse(first.kvs("cluster", "status", "--json"));
+  expect(peers.map(({ standing }: { standing: string }) => standing)).toEqual(["forgotten", "forgotten"]);
   await close(page);
 });

@@ -200,7 +200,13 @@ impl Import {
         let reading = Reading { format: from, options: Options { split, key_column: key }, keys };
         let open = move || Source::open(file.as_deref(), reading);
         let (mut batches, progress) = Batches::start(open).await?;
-        let mode = Mode { dry_run, overwrite, if_absent, is_rescue_file, prints_changes: dry_run && !remote.json };
+        let mode = Mode {
+            dry_run,
+            overwrite,
+            if_absent,
+            is_rescue_file,
+            prints_changes: dry_run && !remote.json,
+        };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
         let mut sender = Sender::new(client, journal, mode, progress.clone());
         let sent = sender.send_all(&mut batches).await;

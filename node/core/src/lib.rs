@@ -15,7 +15,8 @@
 //! 7. [`members`], [`watermarks`]: the members of a cluster, what is replicated to all of them, and
 //!    when tombstones can be purged. [`seen`]: what this node has applied of each node's writes.
 //!    [`session`]: what a client knows of them.
-//! 8. [`engine`], [`wire`]: replication as a state machine, and its messages.
+//! 8. [`engine`], [`wire`]: replication as a state machine, and its messages. [`store_merge`]: what a person
+//!    adds from another store.
 //! 9. [`failure_detector`], [`seal`]: the failure detector (SWIM), and its encrypted datagrams.
 //! 10. [`metadata`], [`scope`], [`account`], [`token`]: permission bits, scopes, users and groups,
 //!     tokens.
@@ -44,6 +45,7 @@ pub mod reconciliation;
 pub mod seal;
 pub mod seen;
 pub mod session;
+pub mod store_merge;
 pub mod token;
 pub mod value;
 pub mod version;

@@ -78,7 +78,12 @@ pub fn is_merged(record: &RecordId, version: &Version, has_same_cluster_file: bo
 }
 
 /// `theirs` is the other store's version of the record.
-pub fn merge_record(record: &RecordId, ours: Option<&Version>, theirs: &Version, context: &MergeContext) -> MergeStep {
+pub fn merge_record(
+    record: &RecordId,
+    ours: Option<&Version>,
+    theirs: &Version,
+    context: &MergeContext,
+) -> MergeStep {
     let is_live = |version: &Version| version.absence(context.now).is_none();
     match ours.filter(|ours| is_live(ours)) {
         None if !is_live(theirs) => MergeStep::Unchanged,
@@ -91,10 +96,17 @@ pub fn merge_record(record: &RecordId, ours: Option<&Version>, theirs: &Version,
     }
 }
 
-fn add(record: &RecordId, tombstone: Option<&Version>, theirs: &Version, context: &MergeContext) -> MergeStep {
+fn add(
+    record: &RecordId,
+    tombstone: Option<&Version>,
+    theirs: &Version,
+    context: &MergeContext,
+) -> MergeStep {
     // No later change of a field takes back that an account was deleted.
     let written = creation(theirs).filter(|_| is_account(record)).unwrap_or(theirs.rank());
-    if tombstone.map_or(written.timestamp <= context.purged_up_to, |tombstone| tombstone.rank() > written) {
+    if tombstone
+        .map_or(written.timestamp <= context.purged_up_to, |tombstone| tombstone.rank() > written)
+    {
         return MergeStep::Keep(Kept::Deleted);
     }
     let command = put(theirs, None, context);
@@ -104,7 +116,12 @@ fn add(record: &RecordId, tombstone: Option<&Version>, theirs: &Version, context
     })
 }
 
-fn merge_fields(record: &RecordId, ours: &Version, theirs: &Version, context: &MergeContext) -> MergeStep {
+fn merge_fields(
+    record: &RecordId,
+    ours: &Version,
+    theirs: &Version,
+    context: &MergeContext,
+) -> MergeStep {
     if is_account(record) && creation(ours) != creation(theirs) {
         return MergeStep::Keep(Kept::OtherAccount);
     }
@@ -125,7 +142,9 @@ fn merge_fields(record: &RecordId, ours: &Version, theirs: &Version, context: &M
     } else if body == Body::Tombstone {
         let edited = if is_account(record) { Edited::of(vec![Field::Id]) } else { edited };
         MergeStep::Delete(delete(ours, context).editing(edited))
-    } else if edited.written.contains(&Field::Disabled) && fields::value(&ours.body, Field::Disabled) == true {
+    } else if edited.written.contains(&Field::Disabled)
+        && fields::value(&ours.body, Field::Disabled) == true
+    {
         MergeStep::Keep(Kept::Disabled)
     } else {
         let merged = Version { uuid: context.new_id, body, ..ours.clone() };
@@ -170,11 +189,13 @@ fn is_equal(ours: &Version, theirs: &Version) -> bool {
 
 /// Writes a version anew, unless another one than `replaced` is there by then.
 fn put(version: &Version, replaced: Option<&Version>, context: &MergeContext) -> Command {
-    let remaining = |at: UnixMillis| std::time::Duration::from_millis(at.0.saturating_sub(context.now.0));
+    let remaining =
+        |at: UnixMillis| std::time::Duration::from_millis(at.0.saturating_sub(context.now.0));
     Command::Put {
         body: version.body.clone(),
         expiry: version.expires_at.map(remaining).map_or(Expiry::Never, Expiry::After),
-        condition: replaced.map_or(Condition::Absent, |replaced| Condition::Is(vec![replaced.uuid])),
+        condition: replaced
+            .map_or(Condition::Absent, |replaced| Condition::Is(vec![replaced.uuid])),
         uuid: version.uuid,
         author: version.owner,
     }
@@ -215,7 +236,12 @@ mod tests {
 
     fn step(record: &RecordId, ours: Option<&Version>, theirs: &Version) -> MergeStep {
         let (now, purged_up_to) = (UnixMillis(100), Timestamp::at(UnixMillis(10)));
-        merge_record(record, ours, theirs, &MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::nil()) })
+        merge_record(
+            record,
+            ours,
+            theirs,
+            &MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::nil()) },
+        )
     }
 
     #[test]
@@ -236,7 +262,10 @@ mod tests {
             (Some(deleted(20)), value(30, "1"), "Add"),
         ] {
             let found = step(&RecordId::value(Key::client("a").unwrap()), ours.as_ref(), &theirs);
-            assert!(format!("{found:?}").starts_with(expected), "{ours:?} and {theirs:?}: {found:?}");
+            assert!(
+                format!("{found:?}").starts_with(expected),
+                "{ours:?} and {theirs:?}: {found:?}"
+            );
         }
     }
 

@@ -24,6 +24,7 @@ pub use encoding::{
     EncodedVersion, MAX_BATCH_BYTES, MAX_RECORD_BYTES, StreamRequest, VersionBatch, VersionError,
     WireError,
 };
+pub(crate) use encoding::{decode, encode};
 pub use route::{Callers, PeerRoute};
 
 use crate::clock::{Timestamp, UnixMillis};

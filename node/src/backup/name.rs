@@ -38,6 +38,15 @@ impl BackupName {
         format!("kvs-{}-", &id[..NODE])
     }
 
+    /// When it was made.
+    pub fn time(&self) -> Option<UnixMillis> {
+        let (seconds, millis) =
+            self.0.rsplit('-').next()?.strip_suffix('Z')?.split_at_checked(15)?;
+        let time = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S", seconds).ok()?;
+        let time = jiff::tz::Offset::UTC.to_timestamp(time).ok()?;
+        Some(UnixMillis(u64::try_from(time.as_millisecond()).ok()? + millis.parse::<u64>().ok()?))
+    }
+
     /// Whether a node made it.
     pub fn is_of(&self, node: NodeId) -> bool {
         self.0.starts_with(&Self::prefix(node))
@@ -84,6 +93,7 @@ mod tests {
         let node = NodeId::new(Uuid::from_u128(0x0123_4567_89ab_cdef << 64));
         let name = BackupName::new(node, UnixMillis(1_700_000_000_123));
         assert_eq!(name.as_str(), "kvs-0123456789ab-20231114T221320123Z");
+        assert_eq!(name.time(), Some(UnixMillis(1_700_000_000_123)));
         assert!(name.is_of(node) && !name.is_of(NodeId::new(Uuid::nil())));
         assert_eq!(BackupName::of_archive(&name.archive()), Some(name.clone()));
         assert_eq!(BackupName::of_manifest(&name.manifest()), Some(name.clone()));

@@ -1,6 +1,7 @@
 //! The cluster as this node sees it. [`admin`] changes it.
 
 pub(super) mod admin;
+pub(super) mod merge;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -234,6 +234,7 @@ fn components() -> Components {
     schema::<api::AuditHead>(&mut schemas);
     schema::<api::ModeRequest>(&mut schemas);
     schema::<api::ForgetRequest>(&mut schemas);
+    schema::<api::Merged>(&mut schemas);
     schema::<api::Drained>(&mut schemas);
     schema::<api::Page<api::User>>(&mut schemas);
     schema::<api::NewAccount>(&mut schemas);

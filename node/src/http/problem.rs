@@ -151,6 +151,11 @@ pub enum Problem {
          for it to join"
     )]
     NothingToRejoin,
+    #[error(
+        "this node has not synced with the member {0} lately, which may have newer values; try again once \
+         it is back, or forget it if it is lost"
+    )]
+    NotInSync(String),
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
     #[error("the cluster keeps its current data format: {0}")]
@@ -354,6 +359,7 @@ impl Problem {
             }
             Self::OnlyMember => info(S::CONFLICT, "only-member", "Only member"),
             Self::NotMember => info(S::CONFLICT, "not-a-member", "Not a member"),
+            Self::NotInSync(_) => info(S::SERVICE_UNAVAILABLE, "not-in-sync", "Not in sync"),
             Self::NothingToRejoin => info(S::CONFLICT, "nothing-to-rejoin", "Nothing to join"),
             Self::NotForgotten(NotForgotten::Unknown(_)) => {
                 info(S::NOT_FOUND, "member-unknown", "No such member")

@@ -3,7 +3,7 @@
 use kvs_core::Right;
 
 use super::accounts::{groups, permissions, tokens, users};
-use super::cluster::admin;
+use super::cluster::{admin, merge};
 use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
@@ -139,6 +139,10 @@ pub static ROUTES: &[Route] = &[
     Route::post("cluster_rejoin", "/cluster/rejoin", Endpoint::Plain(&admin::rejoin))
         .access(CLUSTER)
         .describe(admin::describe_rejoin),
+    Route::post("cluster_merge", "/cluster/merge", Endpoint::Plain(&merge::merge))
+        .access(CLUSTER)
+        .body(BodyRule::Batch)
+        .describe(merge::describe),
     Route::post("cluster_restart", "/cluster/restart", Endpoint::Plain(&admin::restart))
         .access(CLUSTER)
         .describe(admin::describe_restart),

@@ -11,6 +11,7 @@ use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
 use kvs_client::{Backup as BackupView, BackupStatus, Client};
 use kvs_system::config::Environment;
 
+pub(super) use self::offline::BackupFile;
 use self::offline::{Restore, Verify};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

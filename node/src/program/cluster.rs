@@ -2,6 +2,8 @@
 
 mod invite;
 mod join;
+mod kept;
+mod merge;
 mod own_node;
 mod plain_file;
 
@@ -42,6 +44,8 @@ enum Action {
     Mode(Mode),
     Leave(Leave),
     Rejoin(rejoin::Rejoin),
+    Merge(merge::Merge),
+    Kept(kept::Kept),
     Rotate(file::Rotate),
     Upgrade(Upgrade),
 }
@@ -57,6 +61,8 @@ impl Cluster {
             Action::Mode(mode) => block_on(mode.run(&environment)),
             Action::Leave(leave) => block_on(leave.run(&environment)),
             Action::Rejoin(rejoin) => block_on(rejoin.run(&environment)),
+            Action::Merge(merge) => merge.run(&environment),
+            Action::Kept(kept) => kept.run(&environment),
             Action::Upgrade(upgrade) => block_on(upgrade.run(&environment)),
             Action::Rotate(rotate) => rotate.run(),
         }

@@ -35,7 +35,10 @@ fn one_node_becomes_a_cluster_with_its_keys_users_and_tokens() {
         let second = start(&machine, "node2", "");
         let joined = stdout(&join(&machine, &invitation, "node2").assert().success());
         assert!(joined.ends_with("which has 2 members\n"), "{joined}");
-        assert_eq!(machine.run(["get", "shop/db", "--server", &second, "--token", token.trim()]), "1\n");
+        assert_eq!(
+            machine.run(["get", "shop/db", "--server", &second, "--token", token.trim()]),
+            "1\n"
+        );
     }
 }
 
@@ -45,7 +48,9 @@ fn nodes_that_joined_by_one_invitation_find_each_other_without_the_first() {
     start(&machine, "node1", "");
     let invitation = invite(&machine, "node1");
     machine.config_with_seeds("node2", &[]);
-    assert!(stdout(&join(&machine, &invitation, "node2").assert().success()).contains("when it starts"));
+    assert!(
+        stdout(&join(&machine, &invitation, "node2").assert().success()).contains("when it starts")
+    );
     let second = machine.start_configured("node2");
     machine.config_with_seeds("node3", &[]);
     join(&machine, &invitation, "node3").assert().success();
@@ -62,7 +67,10 @@ fn nodes_that_joined_by_one_invitation_find_each_other_without_the_first() {
     machine.wait_for(&second, "a", "1");
 
     start(&machine, "node4", "");
-    one_line(&join(&machine, &invitation, "node4").assert().code(1), ["cannot reach", "nothing was changed"]);
+    one_line(
+        &join(&machine, &invitation, "node4").assert().code(1),
+        ["cannot reach", "nothing was changed"],
+    );
 
     // The disk of the first node is lost, and with it the cluster file.
     std::fs::remove_dir_all(machine.path("data-node1")).unwrap();
@@ -91,7 +99,9 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     let merged = machine.run(["cluster", "kept", "--merge", "--local", "node2"]);
     assert_eq!(merged, "4 added, 0 replaced, 0 deleted, 0 kept, 0 unchanged\n");
     let token = machine.run(["token", "create", "--user", "bob", "--local", "node2"]);
-    let read = |key| machine.kvs(["get", key, "--server", &first, "--token", token.trim()]).output().unwrap();
+    let read = |key| {
+        machine.kvs(["get", key, "--server", &first, "--token", token.trim()]).output().unwrap()
+    };
     wait_until("node1 has the keys", || read("open").status.success());
     assert!(!read("hr/salary").status.success());
     assert!(machine.run(["stat", "open", "--json", "--local", "node1"]).contains("\"expires\":"));
@@ -102,7 +112,8 @@ fn a_node_without_authentication_is_not_opened_to_the_network_without_a_question
     let machine = Machine::new();
     start(&machine, "node1", "auth_enabled: false\n");
     let config = std::fs::read_to_string(machine.path("node1.yaml")).unwrap();
-    let asked = machine.kvs(["cluster", "invite", "node1", "--address", "192.0.2.1"]).assert().code(2);
+    let asked =
+        machine.kvs(["cluster", "invite", "node1", "--address", "192.0.2.1"]).assert().code(2);
     one_line(&asked, ["anyone who reaches it", "--yes"]);
     assert_eq!(std::fs::read_to_string(machine.path("node1.yaml")).unwrap(), config);
 }

@@ -95,7 +95,8 @@ async fn a_volume_restored_from_a_snapshot_revives_no_deleted_key_and_its_own_wr
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revives_no_deleted_key() {
+async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revives_no_deleted_key()
+{
     let site = Site::new();
     let homes = site.cluster::<2>("tombstone_retention: 1s\n");
     let [first, second] = homes.each_ref().map(Home::start);
@@ -121,7 +122,10 @@ async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revi
     second.logs(["the old store is kept as a backup"]).await;
     all_connected(&[&first, &second]).await;
     all_converged(&[&first, &second]).await;
-    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains(&format!("0 added, 0 replaced, 0 deleted, {KEYS} kept")));
+    assert!(
+        run(&homes[1], ["cluster", "kept", "--merge"])
+            .contains(&format!("0 added, 0 replaced, 0 deleted, {KEYS} kept"))
+    );
     for index in 0..KEYS {
         assert_eq!(second.text(&key("thing", index)).await, None, "a deleted key is back");
     }
@@ -258,7 +262,8 @@ async fn after_a_split_brain_both_halves_keep_their_data_and_one_is_merged_into_
     let nodes = homes.each_ref().map(Home::start);
     for (node, half) in nodes.iter().zip(["left", "left", "right", "right"]) {
         let sees_other_half = |status: &ClusterStatus| {
-            status.life == "serving" && status.peers.iter().filter(|peer| peer.founded_apart).count() == 2
+            status.life == "serving"
+                && status.peers.iter().filter(|peer| peer.founded_apart).count() == 2
         };
         node.wait_for_status("the other half", sees_other_half).await;
         node.wait_for_value(&format!("written by/{half}"), "1").await;

@@ -46,12 +46,14 @@ async fn stopped_first_of_three(site: &Site, settings: &str) -> [Home; 3] {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_nodes_name_the_seed_that_they_wait_for_and_join_it_when_it_is_back() {
     let site = Site::new();
-    let homes = stopped_first_of_three(&site, "seed_timeout: 1m\nserve_while_syncing: true\n").await;
+    let homes =
+        stopped_first_of_three(&site, "seed_timeout: 1m\nserve_while_syncing: true\n").await;
     let (second, third) = (homes[1].start(), homes[2].start());
     let silent = format!("no answer from {}:{PORT}", site.ip(1));
     for node in [&second, &third] {
         let is_named = |waiting: &String| waiting.ends_with(&silent);
-        node.wait_for_status("the seed", |status| status.waiting.as_ref().is_some_and(is_named)).await;
+        node.wait_for_status("the seed", |status| status.waiting.as_ref().is_some_and(is_named))
+            .await;
         node.logs(["waits for", &silent]).await;
         assert_eq!(read_fails_with(node, "shop/db").await, "503 syncing");
     }
@@ -104,11 +106,19 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     first.wait_for_status("one store", sees_apart(0)).await;
     let changes = "keep key both/earlier: it was written later here\nreplace key both/later\nadd key only/there\n";
     let summary = "1 to add, 1 to replace, 0 to delete, 1 kept, 0 unchanged\n";
-    assert!(run(&homes[1], ["cluster", "kept", "--merge", "--dry-run"]).ends_with(&format!("{changes}{summary}")));
+    assert!(
+        run(&homes[1], ["cluster", "kept", "--merge", "--dry-run"])
+            .ends_with(&format!("{changes}{summary}"))
+    );
     assert_eq!(second.text("only/there").await, None);
     assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
     assert!(run(&homes[2], ["cluster", "kept", "--merge"]).contains("0 added, 0 replaced"));
-    for (key, text) in [("shop/db", "1"), ("only/there", "\"there\""), ("both/later", "\"there, later\""), ("both/earlier", "\"here\"")] {
+    for (key, text) in [
+        ("shop/db", "1"),
+        ("only/there", "\"there\""),
+        ("both/later", "\"there, later\""),
+        ("both/earlier", "\"here\""),
+    ] {
         first.wait_for_value(key, text).await;
     }
     run(&homes[1], ["cluster", "kept", "--delete", "--yes"]);
@@ -201,7 +211,8 @@ async fn a_forgotten_node_keeps_its_whole_store_and_its_rescue_file_replaces_not
     let site = Site::new();
     let (homes, first) = forgotten_with_writes(&site).await;
     let second = homes[1].start();
-    let status = second.wait_for_status("what it kept", |status| status.kept_stores.len() == 2).await;
+    let status =
+        second.wait_for_status("what it kept", |status| status.kept_stores.len() == 2).await;
     let [backup, rescue] = [0, 1].map(|at| status.kept_stores[at].path.clone());
 
     let mut import = kvs();
@@ -209,10 +220,14 @@ async fn a_forgotten_node_keeps_its_whole_store_and_its_rescue_file_replaces_not
     let output = String::from_utf8(import.output().unwrap().stdout).unwrap();
     assert_eq!(output, "3 keys: 2 written, 1 kept\n");
     assert_eq!(first.text("price").await.as_deref(), Some("\"newer\""));
-    assert_eq!((first.text("only there").await.as_deref(), first.text("deleted").await), (Some("1"), None));
+    assert_eq!(
+        (first.text("only there").await.as_deref(), first.text("deleted").await),
+        (Some("1"), None)
+    );
 
     let home = site.home(3, "");
-    let restored = kvs().args(["backup", "restore", &backup, "--data-dir"]).arg(home.data()).output().unwrap();
+    let restored =
+        kvs().args(["backup", "restore", &backup, "--data-dir"]).arg(home.data()).output().unwrap();
     assert!(restored.status.success(), "{restored:?}");
     let third = home.start();
     third.wait_until_ready().await;

@@ -124,8 +124,8 @@ impl Sender {
                 Change::Expired => counts.expired += 1,
                 Change::Write(_) if author == Author::Other => counts.kept += 1,
                 Change::Write(_) if self.mode.if_absent && current.status == 200 => {
-counts.kept += 1;
-}
+                    counts.kept += 1;
+                }
                 Change::Write(_) if is_older && is_rescued && !self.mode.overwrite => {
                     counts.kept += 1;
                 }

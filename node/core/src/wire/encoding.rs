@@ -142,13 +142,13 @@ impl StreamRequest {
     }
 }
 
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
     // Only a sequence of unknown length could fail; there is none.
     postcard::to_extend(message, Vec::new()).unwrap_or_default()
 }
 
 /// Lengths in the message are not trusted: no more is allocated than bytes arrived.
-pub(super) fn decode<T: DeserializeOwned>(
+pub(crate) fn decode<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],
 ) -> Result<T, WireError> {

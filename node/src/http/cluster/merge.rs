@@ -28,14 +28,16 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     let (batch, versions) = decode(&call.body)?;
     if call.caller.authenticated().is_some() {
         // It writes any key, and creates any user.
-        may_change(&call.caller.scopes(), &ScopeSet::EMPTY, &ScopeSet::everything()).map_err(Denial::from)?;
+        may_change(&call.caller.scopes(), &ScopeSet::EMPTY, &ScopeSet::everything())
+            .map_err(Denial::from)?;
     }
     check_writable(&call.node)?;
     if !is_dry_run {
         check_lag(&call.node).await?;
     }
     let node = call.node.clone();
-    let planning = tokio::task::spawn_blocking(move || plan(&node, batch.replicated_up_to, versions));
+    let planning =
+        tokio::task::spawn_blocking(move || plan(&node, batch.replicated_up_to, versions));
     let steps = planning.await.map_err(|_panic| Problem::Stopping)??;
     let mut merged = Merged::default();
     let (mut writes, mut written) = (Vec::new(), Vec::new());
@@ -46,7 +48,11 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
                 continue;
             }
             MergeStep::Keep(reason) => {
-                merged.records.push(describe_record(&record, MergeAction::Keep, Some(reason.to_string())));
+                merged.records.push(describe_record(
+                    &record,
+                    MergeAction::Keep,
+                    Some(reason.to_string()),
+                ));
                 continue;
             }
             MergeStep::Add(command) => (MergeAction::Add, command),
@@ -76,7 +82,9 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
 pub(in crate::http) fn describe(operation: OperationBuilder) -> OperationBuilder {
     let body = "Versions in the encoding that nodes use, as `kvs cluster merge` sends them.";
     operation
-        .summary(Some("Merges records of another store, without replacing newer ones; requires all scopes"))
+        .summary(Some(
+            "Merges records of another store, without replacing newer ones; requires all scopes",
+        ))
         .query("dry_run", switch(), "Only return what would change.")
         .takes(&[("application/octet-stream", bytes().into())], body)
         .answers::<Merged>(200, "What became of the records.")
@@ -84,7 +92,8 @@ pub(in crate::http) fn describe(operation: OperationBuilder) -> OperationBuilder
 }
 
 fn decode(body: &[u8]) -> Result<(MergeBatch, Vec<(RecordId, Version)>), Problem> {
-    let invalid = |error: &dyn std::error::Error| Problem::Content(format!("the body is invalid: {error}"));
+    let invalid =
+        |error: &dyn std::error::Error| Problem::Content(format!("the body is invalid: {error}"));
     let batch = MergeBatch::decode(body).map_err(|error| invalid(&error))?;
     let encoded = batch.versions.unpack().map_err(|error| invalid(&error))?;
     let versions = encoded.iter().map(|version| version.decode().map_err(|error| invalid(&error)));
@@ -118,12 +127,17 @@ fn plan(
     let step = |(record, theirs): (RecordId, Version)| {
         let row_key = record.encode();
         let row = node.store().get(Column::Data, &row_key)?;
-        let ours = row.map(|row| records::decode(&row_key, row)).transpose()?.map(|(_, version)| version);
+        let ours =
+            row.map(|row| records::decode(&row_key, row)).transpose()?.map(|(_, version)| version);
         let context = MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::new_v4()) };
         let step = merge_record(&record, ours.as_ref(), &theirs, &context);
         Ok((record, step))
     };
-    versions.into_iter().filter(|(record, version)| is_merged(record, version, true)).map(step).collect()
+    versions
+        .into_iter()
+        .filter(|(record, version)| is_merged(record, version, true))
+        .map(step)
+        .collect()
 }
 
 fn describe_record(record: &RecordId, action: MergeAction, reason: Option<String>) -> MergedRecord {
@@ -133,10 +147,14 @@ fn describe_record(record: &RecordId, action: MergeAction, reason: Option<String
         (None, Kind::Meta) => ("metadata", key.to_owned()),
         (Some(AccountPath::User(name)), _) => ("user", name.to_string()),
         (Some(AccountPath::Group(name)), _) => ("group", name.to_string()),
-        (Some(AccountPath::Membership(group, user)), _) => ("membership", format!("{group}/{user}")),
+        (Some(AccountPath::Membership(group, user)), _) => {
+            ("membership", format!("{group}/{user}"))
+        }
         (Some(AccountPath::Token(token)), _) => ("token", token.to_string()),
         (Some(AccountPath::SigningKey(id)), _) => ("signing key", id.to_string()),
-        (Some(AccountPath::Revocation(_)), _) => ("revocation", key.trim_start_matches("_system/revoked/").to_owned()),
+        (Some(AccountPath::Revocation(_)), _) => {
+            ("revocation", key.trim_start_matches("_system/revoked/").to_owned())
+        }
     };
     MergedRecord { kind: kind.to_owned(), name, action, reason }
 }

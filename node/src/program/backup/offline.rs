@@ -127,15 +127,15 @@ fn print_json(restored: &Restored) -> CommandResult {
 }
 
 /// A backup on disk or in S3.
-struct BackupFile {
-    storage: Arc<dyn BackupStorage>,
-    name: BackupName,
+pub(in crate::program) struct BackupFile {
+    pub(in crate::program) storage: Arc<dyn BackupStorage>,
+    pub(in crate::program) name: BackupName,
     /// Runs the requests to S3 while this thread waits.
     _runtime: Runtime,
 }
 
 impl BackupFile {
-    fn open(path: &str) -> Result<Self, Failure> {
+    pub(in crate::program) fn open(path: &str) -> Result<Self, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let (folder, file) = split(path);
         let name = BackupName::of_archive(file)

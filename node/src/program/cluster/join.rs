@@ -102,7 +102,10 @@ fn check_reachable(seeds: &[Seed]) -> CommandResult {
     for seed in seeds {
         let connect = |address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
         let addresses = (seed.host(), seed.port()).to_socket_addrs();
-        match addresses.and_then(|mut all| all.next().ok_or(io::ErrorKind::NotFound.into())).and_then(connect) {
+        match addresses
+            .and_then(|mut all| all.next().ok_or(io::ErrorKind::NotFound.into()))
+            .and_then(connect)
+        {
             Ok(_) => return Ok(()),
             Err(error) => reason = format!("{seed}: {error}"),
         }

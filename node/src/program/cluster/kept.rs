@@ -53,13 +53,21 @@ impl Kept {
             Ok(())
         })?;
         if kept.is_empty() {
-            return if self.remote.json { Ok(()) } else { output::line("this node keeps no earlier store") };
+            return if self.remote.json {
+                Ok(())
+            } else {
+                output::line("this node keeps no earlier store")
+            };
         }
         if !self.merge && !self.delete {
             return self.list(kept);
         }
-        if let Some(KeptStore { path, .. }) = kept.iter().find(|kept| !Path::new(&kept.path).exists()) {
-            return Err(Failure::new(format!("cannot find {path}: run this on the machine of the node, as its user or root")));
+        if let Some(KeptStore { path, .. }) =
+            kept.iter().find(|kept| !Path::new(&kept.path).exists())
+        {
+            return Err(Failure::new(format!(
+                "cannot find {path}: run this on the machine of the node, as its user or root"
+            )));
         }
         if self.delete { self.delete(&kept) } else { self.merge(&kept, environment) }
     }
@@ -77,33 +85,47 @@ impl Kept {
 
     /// Merges the newest first, since what a merge writes is newer than everything in the next one.
     fn merge(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
-        let (backups, rescue_files): (Vec<_>, Vec<_>) = kept.iter().partition(|kept| backup_name(kept).is_some());
+        let (backups, rescue_files): (Vec<_>, Vec<_>) =
+            kept.iter().partition(|kept| backup_name(kept).is_some());
         for backup in backups.iter().rev() {
             output::notice(&backup.path);
             merge(&backup.path, self.dry_run, &self.remote, environment)?;
         }
         // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
-        let has_backup = |file: &KeptStore| backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
-            name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
-        });
+        let has_backup = |file: &KeptStore| {
+            backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
+                name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
+            })
+        };
         match rescue_files.into_iter().find(|file| !has_backup(file)) {
-            Some(file) => Err(Failure::new(format!("{} has no backup beside it: `kvs import` merges it", file.path))),
+            Some(file) => Err(Failure::new(format!(
+                "{} has no backup beside it: `kvs import` merges it",
+                file.path
+            ))),
             None => Ok(()),
         }
     }
 
     fn delete(&self, kept: &[KeptStore]) -> CommandResult {
         let files = format::counted(kept.len(), "file");
-        terminal::confirm(self.yes, &format!("Writes that are only in the {files} of this node will be lost. Continue?"))?;
+        terminal::confirm(
+            self.yes,
+            &format!("Writes that are only in the {files} of this node will be lost. Continue?"),
+        )?;
         for store in kept {
             let path = Path::new(&store.path);
-            if let Some(manifest) = backup_name(store).map(|name| path.with_file_name(name.manifest()))
+            if let Some(manifest) =
+                backup_name(store).map(|name| path.with_file_name(name.manifest()))
                 && manifest.exists()
             {
                 fs::remove_file(manifest)?;
             }
             fs::remove_file(path)?;
-            if self.remote.json { output::json(store) } else { output::line(format_args!("deleted {}", store.path)) }?;
+            if self.remote.json {
+                output::json(store)
+            } else {
+                output::line(format_args!("deleted {}", store.path))
+            }?;
         }
         Ok(())
     }

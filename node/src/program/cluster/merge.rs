@@ -63,16 +63,26 @@ impl Merge {
 }
 
 /// Lists what is kept and, in a dry run, what would change. Ends with a summary.
-pub(super) fn merge(backup: &str, dry_run: bool, remote: &Remote, environment: &Environment) -> CommandResult {
+pub(super) fn merge(
+    backup: &str,
+    dry_run: bool,
+    remote: &Remote,
+    environment: &Environment,
+) -> CommandResult {
     if backup.rsplit('/').next().is_some_and(is_rescue_file) {
         return Err(Failure::usage(format!("{backup} is a rescue file: `kvs import` merges it")));
     }
     let source = Source::unpack(backup)?;
     block_on(async {
-        let mut merging = Merging::begin(remote.client(environment)?, &source, dry_run, remote.json).await?;
+        let mut merging =
+            Merging::begin(remote.client(environment)?, &source, dry_run, remote.json).await?;
         // Modes and accounts come first, so that no key is ever open to more callers than it was.
-        merging.send_all(&source, |record| record.kind == Kind::Meta || record.key.is_system()).await?;
-        merging.send_all(&source, |record| record.kind == Kind::Value && !record.key.is_system()).await?;
+        merging
+            .send_all(&source, |record| record.kind == Kind::Meta || record.key.is_system())
+            .await?;
+        merging
+            .send_all(&source, |record| record.kind == Kind::Value && !record.key.is_system())
+            .await?;
         if remote.json { output::json(&merging.summary) } else { output::line(merging.summary) }
     })
 }
@@ -88,7 +98,9 @@ impl Source {
     fn unpack(path: &str) -> Result<Self, Failure> {
         let BackupFile { storage, name, .. } = &BackupFile::open(path)?;
         // A container may have no other folder that can be written.
-        let beside = Path::new(path).parent().and_then(|folder| TempDir::with_prefix_in(".merge-", folder).ok());
+        let beside = Path::new(path)
+            .parent()
+            .and_then(|folder| TempDir::with_prefix_in(".merge-", folder).ok());
         let folder = beside.map_or_else(|| TempDir::with_prefix("kvs-merge-"), Ok)?;
         let (files, progress) = (RocksStore::directory(folder.path()), Progress::default());
         std::fs::create_dir(&files)?;
@@ -108,23 +120,35 @@ struct Merging {
 }
 
 impl Merging {
-    async fn begin(client: Client, source: &Source, dry_run: bool, prints_json: bool) -> Result<Self, Failure> {
+    async fn begin(
+        client: Client,
+        source: &Source,
+        dry_run: bool,
+        prints_json: bool,
+    ) -> Result<Self, Failure> {
         let status = match client.cluster().await {
             Err(standalone) if standalone.status() == Some(404) => None,
             status => Some(status?),
         };
         let members = status.iter().flat_map(|status| {
-            let joined = status.peers.iter().filter(|peer| peer.standing.as_deref() == Some("joined"));
+            let joined =
+                status.peers.iter().filter(|peer| peer.standing.as_deref() == Some("joined"));
             joined.map(|peer| peer.id).chain([status.node]).map(NodeId::new)
         });
         let (known, node) = (stored_members(&source.store)?, NodeId::new(source.manifest.node));
-        let replicated_up_to = local::cluster::read(&source.store)?.watermarks.replicated_to(&known, node, members);
-        let has_same_cluster_file = status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
+        let replicated_up_to =
+            local::cluster::read(&source.store)?.watermarks.replicated_to(&known, node, members);
+        let has_same_cluster_file =
+            status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
         let summary = Summary { dry_run, ..Summary::default() };
         Ok(Self { client, replicated_up_to, has_same_cluster_file, prints_json, summary })
     }
 
-    async fn send_all(&mut self, source: &Source, is_wanted: impl Fn(&RecordId) -> bool) -> CommandResult {
+    async fn send_all(
+        &mut self,
+        source: &Source,
+        is_wanted: impl Fn(&RecordId) -> bool,
+    ) -> CommandResult {
         let mut rows = source.store.scan(Column::Data, &[], &[0xff]);
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while let Some((row_key, row)) = rows.next()? {
@@ -134,10 +158,13 @@ impl Merging {
             }
             let (_, version) = records::decode(row_key, row.to_vec())?;
             let encoded = codec::version_in_row_value(row);
-            let Some(encoded) = encoded.filter(|_| is_merged(&record, &version, self.has_same_cluster_file)) else {
+            let Some(encoded) =
+                encoded.filter(|_| is_merged(&record, &version, self.has_same_cluster_file))
+            else {
                 continue;
             };
-            let encoded = EncodedVersion { record: Bytes::copy_from_slice(row_key), version: encoded.into() };
+            let encoded =
+                EncodedVersion { record: Bytes::copy_from_slice(row_key), version: encoded.into() };
             if bytes + encoded.size() > BATCH_BYTES || batch.len() == BATCH_RECORDS {
                 self.send(&std::mem::take(&mut batch)).await?;
                 bytes = 0;
