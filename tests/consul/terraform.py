@@ -122,7 +122,7 @@ def check(tofu):
     tofu.apply("-var=socks=blue", **{"socks/left": "blue"})
     if (flags := call("GET", "shop/door")[0]["Flags"]) != 7:
         sys.exit(f"shop/door has the flags {flags}, not 7")
-    # If this wrote room/socks//left as room/socks/left, the provider would then delete that as a key that it does not want.
+    # The provider writes room/socks//left, and then tries to delete room/socks/left as a key that it does not want.
     for _ in range(2):
         printed = tofu.run("apply", "-auto-approve", "-var=socks=blue", "-var=drawer=socks/", code=1)
         if "empty segments" not in " ".join(printed.split()) or "room/socks/left" not in call("GET", "room/?keys"):

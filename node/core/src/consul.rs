@@ -9,7 +9,7 @@ mod render;
 
 pub use index::{Content, MISSING, create_index, modify_index, provisional};
 pub use key_path::KeyPath;
-pub use kvs_types::flags::{flags, with_flags};
+pub use kvs_types::flags::{flags, has_double_slash, with_double_slash, with_flags};
 pub use parameters::parse_duration;
 pub use prefix_map::PrefixMap;
 pub use render::{key_list, pair_list};

@@ -72,9 +72,9 @@ pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
     let expiry = Expiry::Keep(call.node.default_ttl(&key).await?);
     let restored = Some(RestoredRevision { owner: version.owner });
     let needs = WriteNeeds { restored, ..WriteNeeds::for_condition(&condition) };
-    let flags = consul::flags(version.uuid);
+    let new_id = consul::with_flags(value::new_version_id(), consul::flags(version.uuid));
     let receipt =
-        kv::put_authorized(&call, &key, needs, version.body, expiry, condition, flags).await?;
+        kv::put_authorized(&call, &key, needs, version.body, expiry, condition, new_id).await?;
     Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
 }
 

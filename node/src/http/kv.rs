@@ -117,7 +117,8 @@ pub(super) async fn write(mut call: Call, key: Key) -> HandlerResult {
     };
     let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
     let expiry = ttl.map_or(Expiry::Never, Expiry::After);
-    let receipt = put_authorized(&call, &key, needs, body, expiry, condition, flags).await?;
+    let uuid = consul::with_flags(value::new_version_id(), flags);
+    let receipt = put_authorized(&call, &key, needs, body, expiry, condition, uuid).await?;
     let status = if receipt.created { StatusCode::CREATED } else { StatusCode::OK };
     Ok(acks.wait(&call, value::written(&receipt, status)).await)
 }
@@ -265,11 +266,10 @@ pub(super) async fn put_authorized(
     body: Body,
     expiry: Expiry,
     condition: Condition,
-    flags: u64,
+    uuid: VersionId,
 ) -> Result<Receipt, Problem> {
     for _ in 0..ATTEMPTS {
         let guard = key_access::check_put(call, key, needs).await?;
-        let uuid = consul::with_flags(value::new_version_id(), flags);
         let (body, condition, author) = (body.clone(), condition.clone(), call.caller.user());
         let command = Command::Put { body, expiry, condition, uuid, author }.guarded(guard);
         match submit(call, Write { record: RecordId::value(key.clone()), command }).await? {

@@ -103,7 +103,7 @@ async fn a_prefix_can_end_within_a_segment() {
 #[tokio::test]
 async fn keys_are_what_clients_mean() {
     let node = TestNode::start();
-    for (path, key) in [("/c%2Fd", "c/d"), ("%C3%A7/e%20f", "ç/e f")] {
+    for (path, key) in [("a//b", "a/b"), ("/c%2Fd", "c/d"), ("%C3%A7/e%20f", "ç/e f")] {
         node.put(&format!("/v1/kv/{path}"), key).await.expect(200);
         let found = node.get(&format!("/v1/kv/{path}")).await.expect(200);
         assert_eq!(found.json()[0]["Key"], key, "{path}");
@@ -119,16 +119,19 @@ async fn keys_are_what_clients_mean() {
 }
 
 #[tokio::test]
-async fn a_path_with_a_double_slash_reads_a_key_but_never_changes_it() {
+async fn a_key_that_was_written_with_a_double_slash_is_not_deleted_under_its_listed_name() {
     let node = TestNode::start();
-    node.put("/v1/kv/a/b", "1").await.expect(200);
-    for line in
-        ["PUT /v1/kv/a//b", "PUT /v1/kv/a%2F/b", "DELETE /v1/kv/a//b", "DELETE /v1/kv/a//?recurse"]
-    {
-        let refused = node.call(line, &[], "2").await.expect(400);
-        assert!(refused.text().contains("must not contain \"//\"; use \"a/"), "{}", refused.text());
+    for path in ["a//b", "a%2F/b?flags=7"] {
+        node.put(&format!("/v1/kv/{path}"), "1").await.expect(200);
+        let refused = node.call("DELETE /v1/kv/a/b", &[], "").await.expect(400);
+        assert!(refused.text().contains("written with \"//\""), "{}", refused.text());
+        assert_eq!(node.get("/v1/kv/a/b?raw").await.expect(200).text(), "1");
     }
-    assert_eq!(node.get("/v1/kv/a//b?raw").await.expect(200).text(), "1");
+    for (written, deleted) in [("a//b", "a//b"), ("a//b", "a/?recurse"), ("a/b", "a/b")] {
+        node.put(&format!("/v1/kv/{written}"), "1").await.expect(200);
+        node.call(&format!("DELETE /v1/kv/{deleted}"), &[], "").await.expect(200);
+        node.get("/v1/kv/a/b").await.expect(404);
+    }
 }
 
 #[tokio::test]

@@ -12,6 +12,9 @@
 //! | 2 | the first bits of the flags |
 //! | 2 | 0b10, the variant |
 //! | 62 | the other bits of the flags |
+//!
+//! The id also says whether a client of Consul wrote the value under a path with `//`. It is then of
+//! version 8 with or without flags, and its last 26 random bits are all set.
 
 use uuid::Uuid;
 
@@ -24,6 +27,7 @@ const VARIANT: u128 = 0b10 << 62;
 /// The bits around the random ones and the flags.
 const MARKS: u128 = 0xf << 76 | 0b11 << 62;
 const LOW: u64 = u64::MAX >> 2;
+const DOUBLE_SLASH: u128 = RANDOM & u128::MAX >> 32;
 
 /// The id with these flags, for a random `id`.
 #[must_use]
@@ -47,6 +51,18 @@ pub fn flags(id: VersionId) -> u64 {
     u64::try_from(high << 62 | low).unwrap_or_default()
 }
 
+/// The id of a value that was written under a path with `//`. It has the flags of `id`.
+#[must_use]
+pub fn with_double_slash(id: VersionId) -> VersionId {
+    let bits = id.uuid().as_u128();
+    let bits = if flags(id) == 0 { bits & RANDOM | VERSION | VARIANT } else { bits };
+    VersionId::new(Uuid::from_u128(bits | DOUBLE_SLASH))
+}
+
+pub fn has_double_slash(id: VersionId) -> bool {
+    id.uuid().as_u128() & (MARKS | DOUBLE_SLASH) == VERSION | VARIANT | DOUBLE_SLASH
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -65,6 +81,13 @@ mod tests {
             let id = with_flags(random, kept);
             prop_assert_eq!(flags(id), kept);
             prop_assert_eq!(id.as_bytes().first_chunk::<6>(), random.as_bytes().first_chunk());
+        }
+
+        #[test]
+        fn a_double_slash_is_noted_beside_the_flags(bits in any::<u128>(), kept in 0..3_u64) {
+            let id = with_double_slash(with_flags(random(bits), kept));
+            prop_assert_eq!((has_double_slash(id), flags(id)), (true, kept));
+            prop_assert!(!has_double_slash(random(bits | DOUBLE_SLASH)));
         }
 
         #[test]

@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::key::{Key, KeyError, rows_of_prefix};
 
-/// What follows `/v1/kv/`, without empty segments. `a//b` reads `a/b`: some clients join paths carelessly.
+/// What follows `/v1/kv/`, without empty segments. `a//b` is `a/b`: some clients join paths carelessly.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KeyPath {
     text: String,

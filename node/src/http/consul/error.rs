@@ -19,7 +19,8 @@ pub enum ConsulError {
     #[error("Missing key name")]
     NoKey,
     #[error(
-        "Invalid key: keys have no empty segments, so the path must not contain \"//\"; use {0:?}"
+        "The key {0:?} was written with \"//\" in its path, but keys have no empty segments; it is not deleted under \
+         this other name. Write it without \"//\" first, or delete it under the path that it was written with"
     )]
     DoubleSlash(String),
     #[error("Invalid index")]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use kvs_core::consul::{KeyPath, modify_index};
+use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash, with_flags};
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
@@ -22,7 +22,6 @@ const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several node
 
 pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
     check_parameters(&call.node, &mut call.query)?;
-    check_path(&path)?;
     if call.query.take("acquire").is_some() || call.query.take("release").is_some() {
         return Err(LOCKS.into());
     }
@@ -48,9 +47,11 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
     let ttl = call.node.default_ttl(&key).await?;
     let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
     let expiry = ttl.map_or(Expiry::Never, Expiry::After);
+    let uuid = with_flags(value::new_version_id(), flags);
+    let uuid = if path.had_double_slash() { with_double_slash(uuid) } else { uuid };
     // The same bytes are written again, too. Consul would skip that, but here another value may be on its way to this
     // node, which would win over the value that the client has written last.
-    match kv::put_authorized(&call, &key, needs, body, expiry, condition, flags).await {
+    match kv::put_authorized(&call, &key, needs, body, expiry, condition, uuid).await {
         Ok(_) => acknowledge(&call, acks).await,
         Err(Problem::Precondition(_)) => response::json(&false),
         Err(problem) => Err(problem),
@@ -59,7 +60,6 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
 
 pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
     check_parameters(&call.node, &mut call.query)?;
-    check_path(&path)?;
     let is_recursive = call.query.take("recurse").is_some();
     let cas = take_cas(&call.node, &mut call.query)?;
     if is_recursive {
@@ -74,6 +74,9 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
         Err(_) => return response::json(&true),
         Ok(key) => key,
     };
+    if !path.had_double_slash() {
+        check_spelling(&call, &key).await?;
+    }
     let condition = match cas {
         None => Condition::Always,
         Some(index) => match version_with(&call, &key, index).await? {
@@ -89,11 +92,13 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
     }
 }
 
-/// Refuses to change `a/b` under the name `a//b`. Terraform's `consul_key_prefix` writes the names that it wants, and then
-/// deletes all others that a list returns: it would delete what it has just written.
-fn check_path(path: &KeyPath) -> Result<(), ConsulError> {
-    if path.had_double_slash() {
-        return Err(ConsulError::DoubleSlash(path.as_str().to_owned()));
+/// Refuses to delete `a/b` if it was written as `a//b`. Terraform's `consul_key_prefix` writes the names that it wants, and
+/// then deletes all others that a list returns: it would delete what it has just written. Refusing the write instead would
+/// break every client that only joins paths carelessly.
+async fn check_spelling(call: &Call, key: &Key) -> Result<(), Problem> {
+    let Some(version) = call.node.newest(&call.caller, key).await? else { return Ok(()) };
+    if has_double_slash(version.uuid) && version.absence(call.node.now()).is_none() {
+        return Err(ConsulError::DoubleSlash(key.to_string()).into());
     }
     Ok(())
 }
