@@ -17,6 +17,7 @@ mod helm;
 mod identity;
 mod injected;
 mod ipv6;
+mod lost;
 mod manual;
 mod nothing;
 mod operators;

@@ -16,7 +16,7 @@ use kube::runtime::controller::{Action, Controller};
 use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::{Client, ClientError};
-use kvs_operator_core::config_map::{self, Copied, Data, ObjectStep, Values};
+use kvs_operator_core::config_map::{self, Copied, Data, ObjectStep, Store, Values};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::ready::ReadyCondition;
@@ -102,7 +102,7 @@ struct ConfigMapReconciler<'a> {
 impl ConfigMapReconciler<'_> {
     async fn run(&self) -> Result<Action, Error> {
         let (ready, copied, again) = match self.sync().await {
-            Ok(copied) => (ReadyCondition::ready("InSync"), Some(copied), self.requeue_settled()),
+            Ok(copied) => (copied.ready(self.map), Some(copied), self.requeue_settled()),
             Err(SyncError::NotReady(ready)) => (ready, None, REQUEUE_WAITING),
             Err(SyncError::Node(error)) => {
                 self.connections.report(self.map, &error).await;
@@ -132,18 +132,34 @@ impl ConfigMapReconciler<'_> {
 
     async fn sync(&self) -> Result<Copied, SyncError> {
         config_map::check_prefix(self.map)?;
-        let client = self.connections.client(self.ctx, self.map).await?;
+        let live = self.released_object().await?;
+        let (client, store) = self.connections.client(self.ctx, self.map).await?;
         let values = values::read(&client, self.map).await?;
         match self.map.spec.source {
-            ConfigSource::Cluster => self.update_object(&values).await,
-            ConfigSource::ConfigMap => self.update_keys(&client, &values).await,
+            ConfigSource::Cluster => self.update_object(&values, &store, live).await,
+            ConfigSource::ConfigMap => self.update_keys(&client, &values, live).await,
         }
     }
 
-    async fn update_object(&self, values: &Values) -> Result<Copied, SyncError> {
-        let data = config_map::data(self.map, values)?;
+    /// The live object, after it was made to outlive the `KvsConfigMap` where that is required.
+    async fn released_object(&self) -> Result<Option<Value>, Error> {
         let live = self.object().await?;
-        let step = config_map::next(self.map, &data, live.as_ref())?;
+        let written = live.as_ref().filter(|_| self.map.spec.source == ConfigSource::Cluster);
+        let Some(patch) = written.and_then(|live| config_map::release(self.map, live)) else {
+            return Ok(live);
+        };
+        self.patch(&patch).await?;
+        self.object().await
+    }
+
+    async fn update_object(
+        &self,
+        values: &Values,
+        store: &Store,
+        live: Option<Value>,
+    ) -> Result<Copied, SyncError> {
+        let data = config_map::data(self.map, values)?;
+        let step = config_map::next(self.map, &data, store, live.as_ref())?;
         let changed = step != ObjectStep::Keep;
         match step {
             ObjectStep::Create(object) => objects::create(&self.ctx.client, &object).await?,
@@ -156,9 +172,14 @@ impl ConfigMapReconciler<'_> {
         Ok(Copied { keys: data.len(), changed })
     }
 
-    async fn update_keys(&self, client: &Client, values: &Values) -> Result<Copied, SyncError> {
+    async fn update_keys(
+        &self,
+        client: &Client,
+        values: &Values,
+        live: Option<Value>,
+    ) -> Result<Copied, SyncError> {
         let kind = self.map.spec.kind;
-        let object = self.object().await?.ok_or_else(|| {
+        let object = live.ok_or_else(|| {
             let (kind, name) = (kind.name(), config_map::object_name(self.map));
             let text =
                 format!("there is no {kind} {name} in this namespace; the keys stay as they are");

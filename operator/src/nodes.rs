@@ -133,6 +133,7 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
         peers: status.peers.into_iter().map(peer).collect(),
         secrets: duties.secrets,
         rescue: duties.rescue,
+        supports_join: duties.supports_join,
     })
 }
 
@@ -143,9 +144,9 @@ fn peer(status: PeerStatus) -> (Uuid, ObservedPeer) {
         Some("forgotten") => Membership::Forgotten,
         _ => Membership::NonMember,
     };
-    let (name, reachable) = (status.name, status.reachable);
-    let synced_until = status.agreed.map(UnixMillis);
-    (status.id, ObservedPeer { name, membership, reachable, synced_until })
+    let PeerStatus { id, name, reachable, founded_apart, agreed, .. } = status;
+    let synced_until = agreed.map(UnixMillis);
+    (id, ObservedPeer { name, membership, reachable, synced_until, founded_apart })
 }
 
 #[cfg(test)]

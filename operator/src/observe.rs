@@ -18,13 +18,14 @@ use kvs_client::ClusterFile;
 use kvs_operator_core::build::{LiveConfig, ResourceBuilder, Template, claim_template_hash};
 use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::names::{
-    CLUSTER_FILE, DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, ROTATION, SIZE, TEMPLATE,
+    CLUSTER_FILE, DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, RESTORED_BY, ROTATION,
+    SIZE, TEMPLATE,
 };
 use kvs_operator_core::observed::{
     ClusterFileState, ObservedClaim, ObservedKeyring, ObservedPod, ObservedState,
-    ObservedStatefulSet, Ordinal, RestoreState, Rotation,
+    ObservedStatefulSet, Ordinal, RestoreState, Rotation, StoreState,
 };
-use kvs_operator_core::quantity;
+use kvs_operator_core::{quantity, status};
 use kvs_types::UnixMillis;
 use serde_json::{Value, json};
 
@@ -58,7 +59,7 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
     let (cluster_file, known) = observe_cluster_file(ctx, builder, secret.as_ref());
     let (keyring, nodes) = known.unzip();
     let KubernetesObjects { mut observed, set, pods, config_maps, claims } =
-        objects(&ctx.client, &builder.names).await?;
+        objects(&ctx.client, &builder.names, builder.cluster).await?;
     observed.cluster_file = cluster_file;
     observed.keyring = keyring.filter(|_| builder.cluster.spec.identity_secret.is_none());
     missing::report(&ctx.client, builder, &mut observed, &pods).await?;
@@ -87,7 +88,11 @@ pub struct KubernetesObjects {
 }
 
 /// Observes the objects in Kubernetes, without asking the nodes.
-pub async fn objects(client: &Client, names: &Names) -> Result<KubernetesObjects, Error> {
+pub async fn objects(
+    client: &Client,
+    names: &Names,
+    cluster: &KvsCluster,
+) -> Result<KubernetesObjects, Error> {
     let namespace = names.namespace.as_str();
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let set = sets.get_opt(&names.cluster).await?;
@@ -102,7 +107,8 @@ pub async fn objects(client: &Client, names: &Names) -> Result<KubernetesObjects
     let mut claims: BTreeMap<Ordinal, ObservedClaim> = found
         .iter()
         .filter_map(|claim| {
-            Some((names.claim_ordinal(&claim.name_any())?, observe_claim(claim, uid.as_deref())))
+            let ordinal = names.claim_ordinal(&claim.name_any())?;
+            Some((ordinal, observe_claim(claim, uid.as_deref(), cluster)))
         })
         .collect();
     let begins = claims.get(&0).is_some_and(|claim| claim.restore.is_some());
@@ -113,15 +119,14 @@ pub async fn objects(client: &Client, names: &Names) -> Result<KubernetesObjects
         claim.problem.take_if(|_| !observed_pods.contains_key(ordinal) && restore_pod.is_none());
     }
     let config_maps = ConfigMaps::find(client, names).await?;
-    let LiveConfig { fenced, cluster_exists, .. } = config_maps.live(names);
     let observed = ObservedState {
         now: context::now(),
         set: set.as_ref().map(observe_set),
         pods: observed_pods,
         claims,
         restore_pod,
-        fenced,
-        cluster_exists,
+        fenced: config_maps.live(names).fenced,
+        store: config_maps.store(names, cluster),
         ..ObservedState::default()
     };
     let ours = found.into_iter().filter(|claim| names.claim_ordinal(&claim.name_any()).is_some());
@@ -156,6 +161,17 @@ impl ConfigMaps {
     /// Content of the live `ConfigMap`.
     pub fn live(&self, names: &Names) -> LiveConfig {
         LiveConfig::read(self.get(&names.live()).unwrap_or(&Value::Null), names)
+    }
+
+    /// Whether the cluster has had data. Without the live `ConfigMap`, only the status can tell.
+    fn store(&self, names: &Names, cluster: &KvsCluster) -> StoreState {
+        match self.get(&names.live()) {
+            Some(map) => LiveConfig::read(map, names).store,
+            None if cluster.status.as_ref().is_some_and(status::was_initialized) => {
+                StoreState::Initialized
+            }
+            None => StoreState::Unknown,
+        }
     }
 
     /// The template that was last in use.
@@ -243,7 +259,11 @@ fn observe_set(set: &StatefulSet) -> ObservedStatefulSet {
     }
 }
 
-fn observe_claim(claim: &PersistentVolumeClaim, set: Option<&str>) -> ObservedClaim {
+fn observe_claim(
+    claim: &PersistentVolumeClaim,
+    set: Option<&str>,
+    cluster: &KvsCluster,
+) -> ObservedClaim {
     let annotation = |name: &str| claim.annotations().get(name);
     ObservedClaim {
         uid: claim.uid().unwrap_or_default(),
@@ -266,6 +286,8 @@ fn observe_claim(claim: &PersistentVolumeClaim, set: Option<&str>) -> ObservedCl
             .iter()
             .any(|owner| Some(owner.uid.as_str()) == set),
         rescue: annotation(RESCUE).is_some(),
+        inherited: claim.creation_timestamp() < cluster.creation_timestamp()
+            && annotation(RESTORED_BY) != cluster.metadata.uid.as_ref(),
         rejected_requests: annotation(REFUSED)
             .map(|all| all.split(',').map(str::to_owned).collect())
             .unwrap_or_default(),
@@ -352,4 +374,45 @@ pub async fn find_cluster(
         (snapshot(ctx, &builder).await?, builder.names)
     };
     Ok(Some(ClusterHandle { cluster, names, snapshot }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(status: &Value) -> KvsCluster {
+        serde_json::from_value(json!({
+            "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsCluster",
+            "metadata": { "name": "db", "uid": "new", "creationTimestamp": "2026-01-02T00:00:00Z" },
+            "spec": { "storage": { "size": "1Gi" } }, "status": status,
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn older_claims_are_inherited_unless_this_cluster_restored_them() {
+        for (day, restored_by, inherited) in
+            [(1, "old", true), (1, "new", false), (2, "old", false), (3, "old", false)]
+        {
+            let claim = json!({ "metadata": {
+                "creationTimestamp": format!("2026-01-0{day}T00:00:00Z"),
+                "annotations": { RESTORED_BY: restored_by },
+            } });
+            let claim = serde_json::from_value(claim).unwrap();
+            let observed = observe_claim(&claim, None, &cluster(&Value::Null));
+            assert_eq!(observed.inherited, inherited, "{day} {restored_by}");
+        }
+    }
+
+    #[test]
+    fn the_status_remembers_a_store_if_the_live_config_map_is_lost() {
+        let store = |initialized: &str| {
+            let status = json!({ "conditions": [{
+                "type": "Initialized", "status": initialized, "reason": "", "message": "",
+                "lastTransitionTime": "2026-01-02T00:00:00Z",
+            }] });
+            ConfigMaps(Vec::new()).store(&Names::new("db", "apps"), &cluster(&status))
+        };
+        assert_eq!((store("True"), store("False")), (StoreState::Initialized, StoreState::Unknown));
+    }
 }

@@ -145,6 +145,11 @@ enum PluginCommand {
         /// Number in the name of the pod
         ordinal: u32,
     },
+    /// Starts a cluster that has lost all its data with an empty store
+    StartEmpty {
+        /// Name of the cluster
+        name: String,
+    },
     /// Collects objects and logs for a support request, without secrets
     Gather {
         /// Name of the cluster
@@ -209,6 +214,9 @@ impl Command {
             PluginCommand::Adopt { name } => annotate::adopt(&connection, &name, out).await,
             PluginCommand::Replace { name, ordinal } => {
                 annotate::replace(&connection, &name, ordinal, out).await
+            }
+            PluginCommand::StartEmpty { name } => {
+                annotate::start_empty(&connection, &name, out).await
             }
             PluginCommand::Gather { name, output, operator_namespace } => {
                 gather::gather(&connection, &name, &output, &operator_namespace, out).await

@@ -181,7 +181,7 @@ impl<'a> Reconciler<'a> {
         if self.cluster.status.as_ref() == Some(&new) {
             return Ok(new);
         }
-        self.warn_if_degraded(&new).await;
+        self.record_warnings(&new).await;
         let clusters: Api<KvsCluster> =
             Api::namespaced(self.ctx.client.clone(), &self.builder.names.namespace);
         let patch = json!({
@@ -196,15 +196,11 @@ impl<'a> Reconciler<'a> {
         Ok(new)
     }
 
-    /// Records a warning when a cluster becomes degraded.
-    async fn warn_if_degraded(&self, new: &KvsClusterStatus) {
-        let degraded = |status: &KvsClusterStatus| {
-            let mut all = status.conditions.iter();
-            all.find(|one| one.type_ == "Degraded" && one.status == "True").cloned()
-        };
-        let before = self.cluster.status.as_ref().and_then(degraded);
-        if let (Some(now), None) = (degraded(new), before) {
-            self.ctx.record_event(self.cluster, EventType::Warning, &now.reason, now.message).await;
+    async fn record_warnings(&self, new: &KvsClusterStatus) {
+        let before = self.cluster.status.clone().unwrap_or_default();
+        for one in status::warnings(&before, new) {
+            let note = one.message.clone();
+            self.ctx.record_event(self.cluster, EventType::Warning, &one.reason, note).await;
         }
     }
 }

@@ -9,7 +9,9 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Client, Error};
 use kvs_client::DutyOrder;
 use kvs_operator_core::build::ResourceBuilder;
-use kvs_operator_core::names::{DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, SIZE};
+use kvs_operator_core::names::{
+    DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, RESTORED_BY, SIZE,
+};
 use kvs_operator_core::observed::{Ordinal, RestoreState};
 use kvs_operator_core::plan::{BlockedReason, KeyringChange, Step};
 use serde_json::{Value, json};
@@ -113,7 +115,11 @@ pub async fn execute(
         }
         Step::SetRestoreState { uid, restore } => {
             let mark = restore.map(RestoreState::name);
-            annotate_claim(client, builder, 0, uid, &json!({ RESTORE: mark })).await?;
+            let mut notes = json!({ RESTORE: mark });
+            if *restore == Some(RestoreState::Done) {
+                notes[RESTORED_BY] = json!(builder.cluster.metadata.uid);
+            }
+            annotate_claim(client, builder, 0, uid, &notes).await?;
         }
         Step::DeleteRestorePod { uid, resource_version } => {
             let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
@@ -178,6 +184,9 @@ pub async fn execute(
         }
         Step::RemoveNode { ordinal, node } => {
             send_order(snapshot, *ordinal, *node, DutyOrder::Leave).await?;
+        }
+        Step::RejoinNode { ordinal, node } => {
+            send_order(snapshot, *ordinal, *node, DutyOrder::Join).await?;
         }
         Step::ForgetNode { ordinal, node } => {
             let by =

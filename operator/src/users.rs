@@ -117,9 +117,14 @@ impl UserReconciler<'_> {
         cluster_handle: &'r ClusterHandle,
     ) -> Result<Option<UserSnapshot<'r>>, UserStepError> {
         let name = user::name(self.user);
-        let Some((node, node_now, account)) = account::find(cluster_handle, &name).await? else {
+        let Some((node, node_now, mut account)) = account::find(cluster_handle, &name).await?
+        else {
             return Ok(None);
         };
+        if let Some(account) = &mut account {
+            let marker = user::marker(self.user, account.id);
+            account.marked = account::has_group(cluster_handle, &marker).await?;
+        }
         let url =
             cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode == TlsMode::Secret);
         let endpoint = ClusterEndpoint::of(&self.ctx.client, &cluster_handle.cluster, url).await?;
@@ -170,7 +175,18 @@ impl UserReconciler<'_> {
             }
             UserStep::LeaveGroup(group) => account::leave(&snapshot.node, &name, group).await?,
             UserStep::JoinGroup(group) => account::join(&snapshot.node, &name, group).await?,
-            UserStep::DeleteUser => account::delete(&snapshot.node, &name).await?,
+            UserStep::MarkUser(id) => {
+                account::create_group(&snapshot.node, user::marker(self.user, *id)).await?;
+            }
+            UserStep::DeleteUser(id) => {
+                account::delete(&snapshot.node, &name).await?;
+                account::delete_group(&snapshot.node, &user::marker(self.user, *id)).await?;
+            }
+            UserStep::RevokeToken => {
+                if let Some(token) = snapshot.token_secret.token {
+                    account::revoke(&snapshot.node, token).await?;
+                }
+            }
             UserStep::IssueToken => self.issue_token(&name, snapshot).await?,
             UserStep::RemoveFinalizer => {}
         }

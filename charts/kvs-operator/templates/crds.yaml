@@ -1258,7 +1258,8 @@ spec:
                   fromBackup:
                     description: |-
                       Restores a backup from an S3 bucket onto the first disk before any node starts; the other nodes sync
-                      from the first one. Ignored once the cluster has disks.
+                      from the first one. If the cluster has disks already, they are used instead, and the condition
+                      `RestoreSkipped` reports that.
                     properties:
                       endpoint:
                         description: "URL of the S3 endpoint, such as `https://s3.example.org` (default: Amazon's for the region)."
@@ -2650,7 +2651,9 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "`Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`."
+                description: |-
+                  `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
+                  `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3201,7 +3204,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A user of a KvsCluster. Deleting a KvsUser deletes the user and its tokens.
+        description: >-
+          A user of a KvsCluster. Deleting a KvsUser deletes the user that it created,
+          and its tokens.
         properties:
           spec:
             description: >-
@@ -3211,8 +3216,8 @@ spec:
               adopt:
                 default: false
                 description: |-
-                  Takes over an existing user with this name. Scopes and groups are replaced, and the user is deleted
-                  with the `KvsUser`.
+                  Takes over an existing user with this name. Scopes and groups are replaced. The user stays when the
+                  `KvsUser` is deleted.
                 type: boolean
               cluster:
                 description: Name of the `KvsCluster` in this namespace.
@@ -3486,7 +3491,7 @@ spec:
                 default: false
                 description: |-
                   Takes over what exists already: with `source: cluster` the object, with `source: configMap` the keys
-                  below the prefix. Its content is replaced.
+                  below the prefix. Its content is replaced. The object then stays when the `KvsConfigMap` is deleted.
                 type: boolean
               annotations:
                 additionalProperties:
@@ -3636,7 +3641,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: "`Ready`: whether object and keys are equal."
+                description: "`Ready`: whether object and keys are equal, and there is at least one key."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

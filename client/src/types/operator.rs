@@ -51,6 +51,9 @@ pub struct Duties {
     pub version: String,
     /// Whether the node drains.
     pub draining: bool,
+    /// Whether the node knows [`DutyOrder::Join`]. Nodes of earlier releases start over when they restart after leaving.
+    #[serde(default)]
+    pub supports_join: bool,
     /// `leaving` while the node leaves the cluster, `left` afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub departure: Option<String>,

@@ -3,7 +3,7 @@
 use super::{Requirement, Scenario};
 use super::{
     accounts, backups, broken, config_map, copied, disaster, drain, examples, fence, full, gitops,
-    growth, helm, identity, injected, ipv6, manual, nothing, operators, pause, policies,
+    growth, helm, identity, injected, ipv6, lost, manual, nothing, operators, pause, policies,
     production, quota, refusals, resize, restore, reviews, rights, rolling, rotation, scale,
     sessions, silence, taken, upgrade, users, versions,
 };
@@ -154,6 +154,21 @@ pub(super) static ALL: &[Scenario] = &[
          of a disk, no acknowledged write lost",
         false,
         Requirement::NeedsPlugin(|testbed, namespace| Box::pin(disaster::disk(testbed, namespace))),
+    ),
+    scenario(
+        "data-lost",
+        "3→1, and the only disk lost: reported, and no node serves before `kubectl kvs start-empty`; a KvsConfigMap's \
+         Secret keeps its values; `kvs import` works in a pod; 1→3: the retired disks keep their stores, which are \
+         reported and merged",
+        false,
+        Requirement::NeedsPlugin(|testbed, namespace| Box::pin(lost::run(testbed, namespace))),
+    ),
+    scenario(
+        "deleted-all",
+        "KvsCluster, KvsUser and KvsConfigMap deleted and created again: the KvsUser takes its user back, and an \
+         adopted Secret is never deleted",
+        false,
+        Requirement::Runs(|testbed, namespace| Box::pin(users::deleted_all(testbed, namespace))),
     ),
     scenario(
         "cut-off",
@@ -328,7 +343,7 @@ pub(super) static ALL: &[Scenario] = &[
     scenario(
         "from-backup",
         "a cluster lost with all disks is restored from its backup in S3, with the operator killed meanwhile: \
-         nothing of the backup lost, nothing later; a missing backup is reported",
+         nothing of the backup lost, nothing later; a missing backup and a skipped restore are reported",
         false,
         Requirement::NeedsBucket(|testbed, namespace| Box::pin(restore::run(testbed, namespace))),
     ),

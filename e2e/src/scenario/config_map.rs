@@ -47,20 +47,6 @@ impl Shop {
         self.ask("PUT", key, Some(value)).await.map(drop)
     }
 
-    /// Creates a `KvsConfigMap`.
-    async fn make(&self, name: &str, fields: Value) -> Result<(), Failure> {
-        let mut spec = json!({ "cluster": "db" });
-        for (field, value) in fields.as_object().into_iter().flatten() {
-            spec[field] = value.clone();
-        }
-        let object = json!({
-            "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsConfigMap",
-            "metadata": { "name": name }, "spec": spec,
-        });
-        let Cluster { testbed, namespace, .. } = &self.cluster;
-        Ok(kubernetes::apply_object(&testbed.client, namespace, &object).await?)
-    }
-
     /// Waits until a `ConfigMap` has exactly these values.
     async fn has(
         &self,
@@ -90,20 +76,39 @@ impl Shop {
         .await?;
         Ok(took)
     }
+}
 
-    /// Waits until a `KvsConfigMap` reports this reason with this text.
-    async fn reports(&self, name: &str, reason: &str, text: &str) -> Result<(), Failure> {
-        let maps: Api<KvsConfigMap> = self.cluster.of();
-        until(&format!("KvsConfigMap {name} reports {reason}"), REPORTED, async || {
-            let status = maps.get(name).await?.status.unwrap_or_default();
-            let found = status.conditions.first();
-            let is_it = found.is_some_and(|one| one.reason == reason && one.message.contains(text));
-            expect(is_it, || format!("{found:?}"))?;
-            Ok(Some(()))
-        })
-        .await
-        .map(drop)
+/// Creates a `KvsConfigMap`.
+pub(super) async fn make(cluster: &Cluster, name: &str, fields: Value) -> Result<(), Failure> {
+    let mut spec = json!({ "cluster": "db" });
+    for (field, value) in fields.as_object().into_iter().flatten() {
+        spec[field] = value.clone();
     }
+    let object = json!({
+        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsConfigMap",
+        "metadata": { "name": name }, "spec": spec,
+    });
+    let Cluster { testbed, namespace, .. } = cluster;
+    Ok(kubernetes::apply_object(&testbed.client, namespace, &object).await?)
+}
+
+/// Waits until a `KvsConfigMap` reports this reason with this text.
+pub(super) async fn reports(
+    cluster: &Cluster,
+    name: &str,
+    reason: &str,
+    text: &str,
+) -> Result<(), Failure> {
+    let maps: Api<KvsConfigMap> = cluster.of();
+    until(&format!("KvsConfigMap {name} reports {reason}"), REPORTED, async || {
+        let status = maps.get(name).await?.status.unwrap_or_default();
+        let found = status.conditions.first();
+        let is_it = found.is_some_and(|one| one.reason == reason && one.message.contains(text));
+        expect(is_it, || format!("{found:?}"))?;
+        Ok(Some(()))
+    })
+    .await
+    .map(drop)
 }
 
 fn content(pairs: &[(&str, &str)]) -> Content {
@@ -147,7 +152,7 @@ async fn object_follows_keys(shop: &Shop) -> Result<Duration, Failure> {
     examples::apply_beside(&shop.cluster.testbed, &shop.cluster.namespace, EXAMPLE).await?;
     shop.has("web", &[("theme", "dark"), ("db.options", r#"{"pool": 5}"#)], SOON).await?;
     shop.has_secret("hunter2", SOON).await?;
-    shop.reports("web", "InSync", "").await?;
+    reports(&shop.cluster, "web", "InSync", "").await?;
     // The pod of the example can mount the object.
     Agent::in_pod(&shop.cluster.testbed, &shop.cluster.namespace, &|pod| pod.name_any() == "web")
         .await?;
@@ -179,17 +184,17 @@ async fn refusals_are_reported(shop: &Shop) -> Result<(), Failure> {
         "metadata": { "name": "foreign" }, "data": { "whose": "mine" },
     });
     kubernetes::apply_object(&testbed.client, namespace, &foreign).await?;
-    shop.make("foreign", json!({ "prefix": "shop/config" })).await?;
-    shop.reports("foreign", "ObjectTaken", "spec.adopt").await?;
+    make(&shop.cluster, "foreign", json!({ "prefix": "shop/config" })).await?;
+    reports(&shop.cluster, "foreign", "ObjectTaken", "spec.adopt").await?;
     shop.has("foreign", &[("whose", "mine")], Duration::ZERO).await?;
-    shop.make("foreign", json!({ "prefix": "shop/config", "adopt": true })).await?;
+    make(&shop.cluster, "foreign", json!({ "prefix": "shop/config", "adopt": true })).await?;
     shop.has("foreign", &[("theme", "light")], SOON).await?;
     shop.put("shop/config/a.b", "1").await?;
     shop.put("shop/config/a/b", "2").await?;
-    shop.reports("web", "NamesCollide", "shop/config/a.b and shop/config/a/b").await?;
+    reports(&shop.cluster, "web", "NamesCollide", "shop/config/a.b and shop/config/a/b").await?;
     shop.ask("DELETE", "shop/config/a/b", None).await?;
     shop.has("web", &[("theme", "light"), ("a.b", "1")], SOON).await?;
-    shop.reports("web", "InSync", "").await
+    reports(&shop.cluster, "web", "InSync", "").await
 }
 
 async fn keys_follow_object(shop: &Shop) -> Result<Duration, Failure> {
@@ -200,8 +205,8 @@ async fn keys_follow_object(shop: &Shop) -> Result<Duration, Failure> {
             "metadata": { "name": "flags" }, "data": { "beta": value },
         })
     };
-    shop.make("flags", json!({ "prefix": "flags", "source": "configMap" })).await?;
-    shop.reports("flags", "ObjectAbsent", "no ConfigMap flags").await?;
+    make(&shop.cluster, "flags", json!({ "prefix": "flags", "source": "configMap" })).await?;
+    reports(&shop.cluster, "flags", "ObjectAbsent", "no ConfigMap flags").await?;
     kubernetes::apply_object(&testbed.client, namespace, &source("on")).await?;
     let becomes = async |value: &str| {
         until(&format!("the key is {value}"), POLLED, async || {
@@ -222,13 +227,15 @@ async fn keys_follow_object(shop: &Shop) -> Result<Duration, Failure> {
 async fn content_stays_without_cluster(shop: &Shop) -> Result<(), Failure> {
     shop.cluster.change_spec(json!({ "mode": "Hibernated" })).await?;
     shop.cluster.wait_until_settled(0, Duration::from_mins(1)).await?;
-    shop.reports("web", "ClusterUnreachable", "no node of db answers").await?;
+    reports(&shop.cluster, "web", "ClusterUnreachable", "no node of db answers").await?;
     shop.has("web", &[("theme", "light"), ("a.b", "1")], Duration::ZERO).await?;
     shop.cluster.change_spec(json!({ "mode": "Running" })).await?;
     shop.cluster.wait_until_settled(2, Duration::from_mins(1)).await?;
     shop.put("shop/config/theme", r#""dark""#).await?;
-    shop.has("web", &[("theme", "dark"), ("a.b", "1")], SOON).await?;
-    shop.reports("web", "InSync", "").await
+    for name in ["web", "foreign"] {
+        shop.has(name, &[("theme", "dark"), ("a.b", "1")], SOON).await?;
+    }
+    reports(&shop.cluster, "web", "InSync", "").await
 }
 
 async fn objects_go_with_their_owner(shop: &Shop) -> Result<(), Failure> {
@@ -238,12 +245,12 @@ async fn objects_go_with_their_owner(shop: &Shop) -> Result<(), Failure> {
     }
     let (maps, secrets): (Api<ConfigMap>, Api<Secret>) = (shop.cluster.of(), shop.cluster.of());
     until("the objects are deleted", SOON, async || {
-        let left = maps.get_opt("web").await?.is_some()
-            || maps.get_opt("foreign").await?.is_some()
-            || secrets.get_opt("web-secrets").await?.is_some();
+        let left =
+            maps.get_opt("web").await?.is_some() || secrets.get_opt("web-secrets").await?.is_some();
         Ok((!left).then_some(()))
     })
     .await?;
+    shop.has("foreign", &[("theme", "dark"), ("a.b", "1")], Duration::ZERO).await?;
     let kept = maps.get_opt("flags").await?.is_some();
     expect(kept, || "a ConfigMap that was only read is deleted".into())?;
     expect(shop.ask("GET", "flags/beta?raw", None).await? == r#""off""#, || {

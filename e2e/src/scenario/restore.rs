@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
 
-use super::{Outcome, backups, injected};
+use super::{Outcome, backups, injected, lost};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::testbed::{Agent, Bucket, Cluster, Testbed};
@@ -47,6 +47,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let restored = new.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&new.addresses().await?, Duration::from_secs(30)).await?;
     expect_no_later(&agent, namespace).await?;
+    let status = new.get().await?.status.unwrap_or_default();
+    let skipped = status.conditions.iter().find(|one| one.type_ == "RestoreSkipped");
+    expect(skipped.is_none(), || format!("after the restore: {skipped:?}"))?;
     let again = made_again(&new, &agent, spec).await?;
     Ok(format!(
         "{} writes in a backup of {size} bytes in S3; all disks deleted; with the operator {} meanwhile, \
@@ -132,7 +135,7 @@ async fn absent_is_named(
     Ok(took)
 }
 
-/// Recreating the cluster does not restore the backup again over later writes.
+/// Recreating the cluster does not restore the backup again over later writes, and reports that.
 async fn made_again(cluster: &Cluster, agent: &Agent, spec: Value) -> Result<Duration, Failure> {
     agent.load("restored", 100, 0).await?;
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -143,5 +146,7 @@ async fn made_again(cluster: &Cluster, agent: &Agent, spec: Value) -> Result<Dur
     cluster.make(spec).await?;
     let took = cluster.wait_until_settled(3, WITHIN).await?;
     agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
+    cluster.wait_for_condition("RestoreSkipped", "True", "is not restored", NAMED).await?;
+    lost::has_warning(cluster, "RestoreSkipped").await?;
     Ok(took)
 }

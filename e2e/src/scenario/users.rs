@@ -5,11 +5,11 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
-use kvs_operator_core::crd::KvsUser;
+use kvs_operator_core::crd::{KvsConfigMap, KvsUser};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Outcome, examples};
+use super::{Outcome, config_map, examples, injected};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
@@ -170,6 +170,47 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         "a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
          and {user:.0?} after a user was; users and Secrets of others unchanged; revoked with its KvsUser"
     ))
+}
+
+/// Deletes all custom resources as `kubectl delete all --all` does, the cluster first, and creates them again.
+pub(super) async fn deleted_all(testbed: &Testbed, namespace: &str) -> Outcome {
+    let cluster = Cluster::new(testbed, namespace, "db");
+    let spec = json!({ "config": { "auth_enabled": true } });
+    cluster.make(spec.clone()).await?;
+    let guarded = Guarded::new(cluster).await?;
+    let cluster = &guarded.cluster;
+    let mine = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "mine" } });
+    kubernetes::apply_object(&testbed.client, namespace, &mine).await?;
+    let uid = cluster.of::<Secret>().get("mine").await?.uid();
+    cluster.kvs(&["put", "app/password", "1"]).await?;
+    let apply = async |former: &str| {
+        let user =
+            json!({ "scopes": ["read:shop", "write:shop"], "token": { "secretName": SECRET } });
+        beside(&guarded, "cart", user).await?;
+        let adopts = json!({ "prefix": "app", "kind": "Secret", "adopt": true });
+        config_map::make(cluster, "mine", adopts).await?;
+        guarded.wait_for_condition("cart", "AsAsked").await?;
+        config_map::reports(cluster, "mine", "InSync", "").await?;
+        let (token, took) = guarded.token(SECRET, SOON, former).await?;
+        // Only the same user may write this key again.
+        guarded.is_for_the_shop(&token, "lamp").await?;
+        Ok::<_, Failure>((token, took))
+    };
+    let (first, _) = apply("").await?;
+
+    injected::removed(cluster).await?;
+    cluster.of::<KvsConfigMap>().delete("mine", &DeleteParams::default()).await?;
+    cluster.of::<KvsUser>().delete("cart", &DeleteParams::default()).await?;
+    until("the KvsUser's Secret is gone", SOON, async || {
+        Ok(cluster.of::<Secret>().get_opt(SECRET).await?.is_none().then_some(()))
+    })
+    .await?;
+    cluster.make(spec).await?;
+    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+    let (_, took) = apply(&first).await?;
+    let now = cluster.of::<Secret>().get("mine").await?.uid();
+    expect(now == uid, || "the adopted Secret was deleted".into())?;
+    Ok(format!("the same user has a new token after {took:.1?}; the adopted Secret stayed"))
 }
 
 /// Creates a `KvsUser`.

@@ -127,7 +127,8 @@ impl Cluster {
         self.kvs_in(&format!("{}-0", self.name), arguments).await
     }
 
-    async fn kvs_in(&self, pod: &str, arguments: &[&str]) -> Result<String, Failure> {
+    /// Runs `kvs` in a pod.
+    pub(crate) async fn kvs_in(&self, pod: &str, arguments: &[&str]) -> Result<String, Failure> {
         let exec = ["-n", &self.namespace, "exec", pod, "--", "kvs"];
         let local = ["--local", "/etc/kvs/config/config.yaml"];
         machine::run(Path::new("kubectl"), &[&exec[..], arguments, &local].concat()).await

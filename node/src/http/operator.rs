@@ -114,6 +114,7 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
     }
     Ok(Duties {
         node: me,
+        supports_join: true,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         draining: node.admin().is_draining(),
         departure: node.admin().departure().map(|departure| departure.name().to_owned()),

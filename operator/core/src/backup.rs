@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::crd::{BackupPhase, KvsBackupStatus};
 use crate::names::Names;
-use crate::observed::{NodePhase, ObservedMember, Ordinal};
+use crate::observed::{ObservedMember, Ordinal};
 use crate::status::time;
 
 #[cfg(test)]
@@ -62,9 +62,7 @@ pub fn next(status: &KvsBackupStatus, observed: &SourceCluster<'_>) -> BackupSte
 /// Chooses the highest node that can: it is also the first to restart in a rollout, so a backup delays the
 /// others least.
 fn start(observed: &SourceCluster<'_>) -> BackupStep {
-    let able = |member: &ObservedMember| {
-        member.phase == NodePhase::Serving && !member.draining && member.departure.is_none()
-    };
+    let able = |member: &ObservedMember| member.is_serving() && !member.draining;
     let mut members = observed.members.iter().rev();
     match members.find(|(_, member)| able(member)) {
         Some((ordinal, _)) => BackupStep::Start(*ordinal),

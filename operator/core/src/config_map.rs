@@ -1,7 +1,8 @@
 //! Decides for a `KvsConfigMap` what its object or its keys have to contain.
 //!
 //! Either all keys are copied or none: a program that reads half of its configuration does more harm than one
-//! that keeps the previous one.
+//! that keeps the previous one. And an object loses a value only if its key was deleted: after the loss of a store,
+//! the object may be the last copy.
 
 mod object;
 
@@ -17,7 +18,7 @@ use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapStatus, Obj
 use crate::ready::ReadyCondition;
 use crate::status::time;
 
-pub use self::object::{HASH, ObjectStep, data_of, next};
+pub use self::object::{HASH, ObjectStep, Store, data_of, next, release};
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else.
 pub const USER: &str = "kvs-operator:config-maps";
@@ -73,7 +74,7 @@ pub fn scopes<'a>(maps: impl IntoIterator<Item = &'a KvsConfigMap>) -> Vec<Strin
 }
 
 /// Interval for reading an object that the operator cannot watch: it has no right to watch Secrets, and only
-/// watches its own `ConfigMap`s. All together are read once in two seconds, each at least once a minute.
+/// watches `ConfigMap`s that it owns. All together are read once in two seconds, each at least once a minute.
 pub fn poll_interval(objects: usize) -> Duration {
     let seconds = u64::try_from(objects).unwrap_or(u64::MAX).saturating_mul(2);
     Duration::from_secs(seconds.clamp(4, 60))
@@ -81,7 +82,9 @@ pub fn poll_interval(objects: usize) -> Duration {
 
 /// Whether the object has to be polled.
 pub fn is_polled(map: &KvsConfigMap) -> bool {
-    map.spec.kind == ObjectKind::Secret || map.spec.source == ConfigSource::ConfigMap
+    map.spec.kind == ObjectKind::Secret
+        || map.spec.source == ConfigSource::ConfigMap
+        || map.spec.adopt
 }
 
 /// What the object has to contain.
@@ -182,15 +185,19 @@ pub fn key_changes(
 }
 
 fn keys_taken(map: &KvsConfigMap, foreign: &[&String]) -> ReadyCondition {
-    let listed: Vec<&str> = foreign.iter().take(MAX_LISTED).map(|key| key.as_str()).collect();
-    let more = if foreign.len() > MAX_LISTED { ", …" } else { "" };
     let text = format!(
-        "below {} there are keys of others: {}{more}; choose another prefix, or set spec.adopt to replace \
+        "below {} there are keys of others: {}; choose another prefix, or set spec.adopt to replace \
          everything there",
         map.spec.prefix,
-        listed.join(", ")
+        listed(foreign)
     );
     ReadyCondition::not_ready("KeysTaken", text)
+}
+
+fn listed(names: &[&String]) -> String {
+    let first: Vec<&str> = names.iter().take(MAX_LISTED).map(|name| name.as_str()).collect();
+    let more = if names.len() > MAX_LISTED { ", …" } else { "" };
+    format!("{}{more}", first.join(", "))
 }
 
 fn wanted_values(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyCondition> {
@@ -223,6 +230,18 @@ pub struct Copied {
     pub keys: usize,
     /// Whether something had to be written.
     pub changed: bool,
+}
+
+impl Copied {
+    /// The condition to report.
+    pub fn ready(self, map: &KvsConfigMap) -> ReadyCondition {
+        if self.keys == 0 { no_keys(map) } else { ReadyCondition::ready("InSync") }
+    }
+}
+
+fn no_keys(map: &KvsConfigMap) -> ReadyCondition {
+    let (cluster, prefix) = (&map.spec.cluster, &map.spec.prefix);
+    ReadyCondition::not_ready("NoKeys", format!("{cluster} has no keys below {prefix}"))
 }
 
 /// Equals the previous status if nothing changed.

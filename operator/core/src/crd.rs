@@ -49,6 +49,9 @@ pub const GROUP: &str = "kvs.kalzu.dev";
 pub const PROMOTE: &str = "kvs.kalzu.dev/promote";
 /// Annotation that replaces a lost disk: `ORDINAL/UID-OF-THE-CLAIM/WHEN`.
 pub const REPLACE: &str = "kvs.kalzu.dev/replace";
+/// Annotation that accepts the loss of all data. Its value is the id of an empty node in `status.members`, so it
+/// has no effect on a later loss.
+pub const START_EMPTY: &str = "kvs.kalzu.dev/start-empty";
 /// Annotation that adopts the pod template of a newer operator. Its value is that template's hash.
 pub const ADOPT: &str = "kvs.kalzu.dev/adopt";
 

@@ -6,7 +6,7 @@ use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::build::{claim, claim_template_hash};
-use crate::crd::{KvsCluster, Mode, PROMOTE, REPLACE, Retain, SafetyCheck};
+use crate::crd::{KvsCluster, Mode, PROMOTE, REPLACE, Retain, START_EMPTY, SafetyCheck};
 use crate::names::Names;
 use crate::observed::Ordinal;
 use crate::quantity;
@@ -52,6 +52,8 @@ pub struct DesiredState {
     /// The check that `rollout.override` skips, and until when.
     pub check_override: Option<(SafetyCheck, UnixMillis)>,
     pub replace: Option<DiskReplacement>,
+    /// The empty node by which a user has accepted the loss of all data.
+    pub start_empty: Option<Uuid>,
     /// The number of the last rotation that is asked for.
     pub rotation: u32,
     /// Name of the backup to start from.
@@ -81,6 +83,7 @@ impl DesiredState {
             canary: spec.rollout.canary.map(count).filter(|_| !is_promoted(cluster, template_hash)),
             check_override: check_override.map(|one| (one.gate, millis(one.expires.0))),
             replace: annotation(cluster, REPLACE).and_then(DiskReplacement::read),
+            start_empty: annotation(cluster, START_EMPTY).and_then(|node| node.parse().ok()),
             rotation: count(spec.rotation),
             backup: spec.bootstrap.as_ref().map(|begins| begins.from_backup.name.clone()),
             template_hash: template_hash.to_owned(),

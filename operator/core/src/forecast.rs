@@ -13,6 +13,7 @@ use self::simulation::Simulation;
 use crate::build::{Environment, ResourceBuilder};
 use crate::crd::{KvsCluster, Retain};
 use crate::desired::DesiredState;
+use crate::notice::notices;
 use crate::observed::ObservedState;
 use crate::plan::{DesiredStatefulSet, Plan, plan};
 
@@ -25,11 +26,14 @@ pub struct Forecast {
     pub steps: Vec<(&'static str, String)>,
     /// What blocks the plan after these steps.
     pub blocked_at: Option<String>,
+    /// What is skipped or set aside.
+    pub notices: Vec<String>,
 }
 
 /// All steps from observed to desired state.
 pub fn forecast(desired: &DesiredState, observed: &ObservedState) -> Forecast {
-    follow(Simulation::new(desired, observed.clone()), usize::MAX)
+    let notices = notices(desired, observed).iter().map(ToString::to_string).collect();
+    Forecast { notices, ..follow(Simulation::new(desired, observed.clone()), usize::MAX) }
 }
 
 /// The first steps, once everything in progress has finished.

@@ -1,7 +1,8 @@
 //! Decision logic of the operator, as pure functions: no I/O, no clock, no Kubernetes client.
 //!
 //! [`crd`] defines the custom resources. [`desired`] and [`observed`] hold desired and observed state;
-//! [`plan`](fn@plan::plan) derives the one next step from the two, and [`status`] the status of the resource.
+//! [`plan`](fn@plan::plan) derives the one next step from the two, [`notice`] what was skipped or set aside, and
+//! [`status`] the status of the resource.
 //! [`build`] renders Kubernetes objects, [`forecast`] runs the plan ahead of time, and [`install`] is the
 //! manifest that installs the operator. [`backup`], [`schedule`], [`user`] and [`config_map`] decide for the
 //! other custom resources. `kvs-operator` reads the cluster and carries the steps out.
@@ -14,6 +15,7 @@ pub mod text;
 pub mod desired;
 pub mod observed;
 
+pub mod notice;
 pub mod plan;
 
 pub mod forecast;

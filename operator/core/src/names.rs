@@ -16,7 +16,7 @@ pub const NODE: &str = "kvs.kalzu.dev/node";
 /// Annotation of a claim whose node has left the cluster: id of the node.
 pub const DECOMMISSIONED: &str = "kvs.kalzu.dev/decommissioned";
 
-/// Annotation of a claim with a rescue file: writes that its node set aside.
+/// Annotation of a claim with a kept store or a rescue file: writes that its node set aside.
 pub const RESCUE: &str = "kvs.kalzu.dev/rescue";
 /// Annotation of a claim: rejected requests to forget its node or replace it, separated by commas.
 pub const REFUSED: &str = "kvs.kalzu.dev/refused";
@@ -26,6 +26,9 @@ pub const SIZE: &str = "kvs.kalzu.dev/size";
 
 /// Annotation of a claim: state of the restore onto it. Annotation of the restore pod: uid of that claim.
 pub const RESTORE: &str = "kvs.kalzu.dev/restore";
+
+/// Annotation of a claim: uid of the `KvsCluster` that restored a backup onto it.
+pub const RESTORED_BY: &str = "kvs.kalzu.dev/restored-by";
 
 /// Annotation of the identity Secret: state of the last rotation.
 pub const ROTATION: &str = "kvs.kalzu.dev/rotation";

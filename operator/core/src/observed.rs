@@ -27,11 +27,22 @@ pub struct ObservedState {
     pub in_endpoints: BTreeSet<Ordinal>,
     /// Nodes that the live `ConfigMap` fences: they open neither disk nor port when they start.
     pub fenced: BTreeSet<Ordinal>,
-    /// Whether the live `ConfigMap` sets `join_only`: empty nodes then join a cluster and never initialize
-    /// one.
-    pub cluster_exists: bool,
+    /// As the live `ConfigMap` records it.
+    pub store: StoreState,
     /// The cluster's secrets, where the operator manages them: not with `spec.identitySecret`.
     pub keyring: Option<ObservedKeyring>,
+}
+
+/// Whether the cluster has had data. Unless it is `New`, empty nodes only join, and never initialize a store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StoreState {
+    /// All disks began empty, or a user has accepted that the data is lost.
+    #[default]
+    New,
+    /// There are disks that may have data, and their nodes have not answered yet.
+    Unknown,
+    /// A store was initialized. This stays so when all its disks are lost.
+    Initialized,
 }
 
 /// State of the cluster file in its Secret.
@@ -171,8 +182,11 @@ pub struct ObservedClaim {
     pub capacity: Option<u64>,
     /// Whether the `StatefulSet` owns it, so that both are deleted together.
     pub delete_with_set: bool,
-    /// Whether it holds a rescue file: writes that its node set aside and that may exist nowhere else.
+    /// Whether it holds a kept store or a rescue file: writes that its node set aside and that may exist
+    /// nowhere else.
     pub rescue: bool,
+    /// Whether it is older than the `KvsCluster`, which did not restore a backup onto it either.
+    pub inherited: bool,
     /// Requests to forget its node or replace its disk that came while the node was serving.
     pub rejected_requests: BTreeSet<String>,
 }
@@ -237,8 +251,11 @@ pub struct ObservedMember {
     pub peers: BTreeMap<Uuid, ObservedPeer>,
     /// Fingerprints of the cluster's secrets that it uses. The first is the one in use.
     pub secrets: Vec<String>,
-    /// Whether there is a rescue file on its disk.
+    /// Whether there is a kept store or a rescue file on its disk.
     pub rescue: bool,
+    /// Whether it stays out after leaving until it is asked to join. A node of an earlier release starts over
+    /// at its next start instead, and serves its old data if it reaches no member.
+    pub supports_join: bool,
 }
 
 /// Where a node is in its lifecycle.
@@ -270,6 +287,21 @@ pub struct ObservedPeer {
     pub reachable: bool,
     /// Both nodes hold everything that either had at this time.
     pub synced_until: Option<UnixMillis>,
+    /// Whether it has another store, so that the two refuse each other.
+    pub founded_apart: bool,
+}
+
+impl ObservedPeer {
+    /// A peer of the same store that has not synced yet. It is reachable if it is a member.
+    pub fn new(name: String, membership: Membership) -> Self {
+        let reachable = membership == Membership::Joined;
+        Self { name: Some(name), membership, reachable, synced_until: None, founded_apart: false }
+    }
+
+    /// Whether it runs with a store that was founded apart.
+    pub const fn has_other_store(&self) -> bool {
+        self.founded_apart && self.reachable
+    }
 }
 
 /// Membership of a node in the cluster.
@@ -287,6 +319,11 @@ impl ObservedMember {
     pub fn is_member(&self) -> bool {
         self.phase != NodePhase::Uninitialized && self.departure != Some(Departure::Left)
     }
+
+    /// Whether it is in sync and stays a member. Only such a node has current data.
+    pub fn is_serving(&self) -> bool {
+        self.phase == NodePhase::Serving && self.departure.is_none()
+    }
 }
 
 impl ObservedState {
@@ -300,11 +337,12 @@ impl ObservedState {
         })
     }
 
-    /// Nodes that any node counts as members, with their pod names where known.
+    /// Nodes that any member counts as members, with their pod names where known.
     pub fn known_members(&self) -> BTreeMap<Uuid, Option<&str>> {
-        let own = self.members.values().filter(|member| member.is_member());
-        let own = own.map(|member| (member.node, None));
-        let others = self.members.values().flat_map(|member| member.peers.iter());
+        // A node that has left still lists the members of that time.
+        let members = || self.members.values().filter(|member| member.is_member());
+        let own = members().map(|member| (member.node, None));
+        let others = members().flat_map(|member| member.peers.iter());
         let others = others.filter(|(_, peer)| peer.membership == Membership::Joined);
         let left: BTreeSet<Uuid> = self.left().collect();
         let others = others.filter(|(id, _)| !left.contains(id));
@@ -324,10 +362,18 @@ impl ObservedState {
             count += 1;
             let member = self.members.get(&ordinal);
             member.is_some_and(|member| {
-                member.phase == NodePhase::Serving && !member.counts_as_member(node)
+                member.phase == NodePhase::Serving
+                    && member.is_member()
+                    && !member.counts_as_member(node)
             })
         });
         all && count > 0
+    }
+
+    /// Whether a member that answers ever counted the node as a member. If none did, the node belongs to
+    /// another store, or the nodes that it joined are gone.
+    pub fn is_of_this_store(&self, node: Uuid) -> bool {
+        self.members.values().any(|member| member.is_member() && member.has_known(node))
     }
 
     /// Two ordinals that run the same node: one disk is a copy of the other.

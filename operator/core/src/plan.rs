@@ -16,6 +16,7 @@ mod restore;
 mod rollout;
 mod rotation;
 mod step;
+mod store;
 
 #[cfg(test)]
 mod tests;
@@ -100,8 +101,8 @@ const STAGES: &[fn(&ClusterView<'_>) -> StageResult] = &[
     disks::annotate_claims,
     disks::set_claim_owners,
     restore::finish,
-    replicas::initialize,
-    leave::restart_departed,
+    store::await_data,
+    leave::cancel_leave,
     leave::undrain,
     leave::record_rejected_requests,
     leave::forget_requested,
@@ -113,6 +114,9 @@ const STAGES: &[fn(&ClusterView<'_>) -> StageResult] = &[
     rotation::rotate,
     disks::delete_unused,
     disks::resize_disks,
+    // These orders are repeated until they take effect, and must not keep a repair from being carried out.
+    store::initialize,
+    leave::rejoin,
     replicas::rejected_pod,
 ];
 
@@ -140,11 +144,7 @@ impl<'a> ClusterView<'a> {
 
     fn plan(&self) -> Plan {
         let plan = self.next_step();
-        Plan {
-            fenced: disruption::fenced_nodes(self, &plan),
-            cluster_exists: replicas::cluster_exists(self),
-            ..plan
-        }
+        Plan { fenced: disruption::fenced_nodes(self, &plan), store: store::state(self), ..plan }
     }
 
     fn next_step(&self) -> Plan {
@@ -226,6 +226,12 @@ impl<'a> ClusterView<'a> {
         self.observed.claims.get(&ordinal).is_some_and(noted)
     }
 
+    /// The members that serve clients, in pods that are not about to end.
+    fn ready_members(&self) -> impl Iterator<Item = &ObservedMember> {
+        let ready = self.observed.members.iter().filter(|(at, _)| self.observed.is_ready(**at));
+        ready.map(|(_, member)| member).filter(|member| member.is_serving())
+    }
+
     /// Whether no machine fits a pod.
     fn is_unschedulable(&self, ordinal: Ordinal) -> bool {
         let stays_out = |pod: &ObservedPod| !pod.scheduled && pod.problem.is_some();
@@ -237,21 +243,20 @@ impl<'a> ClusterView<'a> {
         self.has_member(ordinal) || self.known_member_at(ordinal).is_some()
     }
 
-    /// Whether an ordinal certainly has no data: its node reports so, or there is no disk.
+    /// Whether an ordinal certainly has no data: its node reports so, or there is no disk. A pending
+    /// claim may be waiting for a snapshot or a chosen volume.
     fn has_no_data(&self, ordinal: Ordinal) -> bool {
         let claim = self.observed.claims.get(&ordinal);
         !self.has_member(ordinal)
             && (self.observed.members.contains_key(&ordinal)
-                || claim.is_none_or(|claim| claim.capacity.is_none()))
+                || claim.is_none_or(|claim| claim.unbound))
     }
 
     /// Whether an ordinal has the data of a member that no reachable node ever knew. The nodes that it joined
     /// are gone, so its data may exist nowhere else.
     fn is_unknown_to_members(&self, ordinal: Ordinal) -> bool {
         let claim = self.observed.claims.get(&ordinal).filter(|_| self.claim_has_member(ordinal));
-        let heard =
-            |node: Uuid| self.observed.members.values().any(|member| member.has_known(node));
-        claim.and_then(|claim| claim.node).is_some_and(|node| !heard(node))
+        claim.and_then(|claim| claim.node).is_some_and(|node| !self.observed.is_of_this_store(node))
     }
 
     /// Whether all these nodes confirm that neither the node of an ordinal nor one with its name is a member.

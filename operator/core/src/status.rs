@@ -12,9 +12,12 @@ use crate::crd::{
 };
 use crate::desired::DesiredState;
 use crate::names::Names;
-use crate::observed::{NodePhase, ObservedMember, ObservedState, Ordinal};
+use crate::notice::notices;
+use crate::observed::{ObservedMember, ObservedState, Ordinal};
 use crate::plan::{BlockedReason, BlockedStep, Plan};
 use crate::{forecast, quantity};
+
+pub use self::conditions::{warnings, was_initialized};
 
 /// Maximum number of planned steps in the status.
 const MAX_PLANNED: usize = 10;
@@ -42,10 +45,12 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
     let names = Names::new(name, cluster.metadata.namespace.clone().unwrap_or_default());
     let members = members(input, &before);
     let ready = observed.pods.values().filter(|pod| pod.is_ready()).count();
-    let conditions = conditions::conditions(input, &before, &members);
+    let notices = notices(&DesiredState::new(cluster, input.template_hash), observed);
+    let conditions = conditions::conditions(input, &before, &members, &notices);
     KvsClusterStatus {
         observed_generation: cluster.metadata.generation,
-        message: conditions::message(&conditions),
+        message: conditions::message(&conditions)
+            .or_else(|| notices.first().map(ToString::to_string)),
         replicas: number(observed.pods.len()),
         ready_replicas: number(ready),
         selector: Some(names.selector_text()),
@@ -139,11 +144,7 @@ pub fn out_of_sync<'a>(
 ) -> impl DoubleEndedIterator<Item = Ordinal> + 'a {
     let behind = status.members.iter().filter(|member| member.state == MemberState::Behind);
     let behind = behind.filter_map(|member| Ordinal::try_from(member.ordinal).ok());
-    let serves = |at: &Ordinal| {
-        let member = observed.members.get(at);
-        member.is_some_and(|one| one.phase == NodePhase::Serving && one.departure.is_none())
-    };
-    behind.filter(serves)
+    behind.filter(|at| observed.members.get(at).is_some_and(ObservedMember::is_serving))
 }
 
 fn all_in_sync(members: &[crate::crd::MemberStatus], replicas: u32) -> bool {
@@ -186,7 +187,7 @@ fn member_state(
     member: &ObservedMember,
     was: Option<MemberState>,
 ) -> MemberState {
-    if member.phase != NodePhase::Serving || member.departure.is_some() {
+    if !member.is_serving() {
         return MemberState::Behind;
     }
     match oldest_agreement(observed, ordinal, member) {

@@ -4,6 +4,9 @@
 //! time of the node; afterwards, the user's id. So a user that others created is never taken over, and one is
 //! recognized even if the operator was killed right after creating it.
 //! It is not in the status, which a restored object may lack.
+//!
+//! A `KvsUser` that is created again has no annotation, and a restored store may have an earlier user of the same
+//! name. So the store records the owner, too, by a [`marker`].
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -49,6 +52,8 @@ pub struct Account {
     /// Its tokens are rejected.
     pub disabled: bool,
     pub created: UnixMillis,
+    /// Whether the store has the [`marker`] of this `KvsUser` for it.
+    pub marked: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +63,7 @@ pub enum SecretState {
     Foreign,
     /// Unchanged since it was written.
     Intact,
-    /// Edited by others.
+    /// Edited by others, or left by an earlier `KvsUser`.
     Modified,
 }
 
@@ -90,6 +95,12 @@ pub fn name(user: &KvsUser) -> String {
     }
 }
 
+/// Name of a group without members and scopes, which records that a `KvsUser` created the user with this id.
+/// Users have no field for that, and a group is in every backup.
+pub fn marker(user: &KvsUser, id: Uuid) -> String {
+    format!("kvs-operator:user:{}:{id}", user.metadata.name.as_deref().unwrap_or_default())
+}
+
 /// Decides what to do if there is no such cluster.
 pub fn without_cluster(user: &KvsUser) -> UserDecision {
     if is_deleting(user) && has_finalizer(user) {
@@ -102,14 +113,17 @@ pub fn without_cluster(user: &KvsUser) -> UserDecision {
 
 pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
     let account = observed.account.as_ref();
-    let ours = account.filter(|account| is_ours(user, account));
+    let ours = account.and_then(|account| owner_of(user, account));
     if is_deleting(user) {
-        return match (has_finalizer(user), ours) {
-            (false, _) => {
+        return match (has_finalizer(user), ours, observed.token) {
+            (false, ..) => {
                 UserDecision::Report(ReadyCondition::not_ready("Leaving", "it is being deleted"))
             }
-            (true, Some(_)) => UserDecision::Run(UserStep::DeleteUser),
-            (true, None) => UserDecision::Run(UserStep::RemoveFinalizer),
+            (true, Some(Ownership::User(id)), _) => UserDecision::Run(UserStep::DeleteUser(id)),
+            (true, Some(Ownership::Adopted(id)), Some(token)) if token.user == id => {
+                UserDecision::Run(UserStep::RevokeToken)
+            }
+            (true, ..) => UserDecision::Run(UserStep::RemoveFinalizer),
         };
     }
     let scopes = match scopes(user) {
@@ -118,27 +132,31 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
             return UserDecision::Report(ReadyCondition::not_ready("InvalidScope", message));
         }
     };
-    let is = ours
-        .map_or(Ownership::CreatedSince(observed.node_now), |account| Ownership::User(account.id));
+    let is = ours.unwrap_or(Ownership::CreatedSince(observed.node_now));
     match (account, ours, ownership(user)) {
         (Some(_), None, _) => UserDecision::Report(name_taken(user)),
         (None, _, Some(Ownership::CreatedSince(_))) if has_finalizer(user) => {
             UserDecision::Run(UserStep::CreateUser(scopes))
         }
-        (_, Some(account), Some(mark)) if has_finalizer(user) && mark == is => {
+        (Some(account), _, Some(mark)) if has_finalizer(user) && mark == is => {
             update_account(user, observed, account, scopes)
         }
         _ => UserDecision::Run(UserStep::RecordOwnership(is)),
     }
 }
 
-/// Whether the user belongs to this `KvsUser`: created for it, or taken over by `spec.adopt`.
-fn is_ours(user: &KvsUser, account: &Account) -> bool {
+/// How the user belongs to this `KvsUser`, if it does: created for it, or taken over by `spec.adopt`.
+fn owner_of(user: &KvsUser, account: &Account) -> Option<Ownership> {
+    let (created, adopted) = (Ownership::User(account.id), Ownership::Adopted(account.id));
+    // Earlier operators recorded an adopted user like a created one.
+    let is_older = Some(time(account.created)) < user.metadata.creation_timestamp;
     match ownership(user) {
-        Some(Ownership::User(id)) if id == account.id => true,
-        Some(Ownership::CreatedSince(at)) if account.created >= at => true,
+        _ if account.marked => Some(created),
+        Some(mark) if mark == created && user.spec.adopt && is_older => Some(adopted),
+        Some(mark) if mark == created || mark == adopted => Some(mark),
+        Some(Ownership::CreatedSince(at)) if account.created >= at => Some(created),
         // A deleted `KvsUser` takes no user over.
-        _ => user.spec.adopt && !is_deleting(user),
+        _ => (user.spec.adopt && !is_deleting(user)).then_some(adopted),
     }
 }
 
@@ -165,6 +183,9 @@ fn update_account(
     }
     if let Some(group) = wanted.difference(&has).next() {
         return UserDecision::Run(UserStep::JoinGroup((*group).clone()));
+    }
+    if !account.marked && ownership(user) == Some(Ownership::User(account.id)) {
+        return UserDecision::Run(UserStep::MarkUser(account.id));
     }
     UserDecision::Report(ready_condition(user, observed, account))
 }
@@ -256,7 +277,10 @@ pub fn status(
 pub enum Ownership {
     /// The one with this name that was created at or after this time.
     CreatedSince(UnixMillis),
+    /// Created for it, and deleted with it.
     User(Uuid),
+    /// Taken over by `spec.adopt`. It outlives the `KvsUser`.
+    Adopted(Uuid),
 }
 
 impl fmt::Display for Ownership {
@@ -264,6 +288,7 @@ impl fmt::Display for Ownership {
         match self {
             Self::CreatedSince(at) => write!(f, "since-{}", at.0),
             Self::User(id) => id.fmt(f),
+            Self::Adopted(id) => write!(f, "adopted-{id}"),
         }
     }
 }
@@ -274,7 +299,8 @@ impl FromStr for Ownership {
     fn from_str(text: &str) -> Result<Self, ()> {
         let since = text.strip_prefix("since-").and_then(|at| at.parse().ok());
         let is = || text.parse().ok().map(Self::User);
-        since.map(|at| Self::CreatedSince(UnixMillis(at))).or_else(is).ok_or(())
+        let adopted = || text.strip_prefix("adopted-")?.parse().ok().map(Self::Adopted);
+        since.map(|at| Self::CreatedSince(UnixMillis(at))).or_else(is).or_else(adopted).ok_or(())
     }
 }
 
@@ -288,7 +314,12 @@ pub enum UserStep {
     LeaveGroup(String),
     IssueToken,
     JoinGroup(String),
-    DeleteUser,
+    /// Creates the [`marker`] for the user with this id.
+    MarkUser(Uuid),
+    /// Deletes the user with this id, and its marker.
+    DeleteUser(Uuid),
+    /// Revokes the token in the Secret.
+    RevokeToken,
     RemoveFinalizer,
 }
 
@@ -301,7 +332,9 @@ impl fmt::Display for UserStep {
             Self::LeaveGroup(group) => write!(f, "remove it from group {group}"),
             Self::IssueToken => f.write_str("store a new token in the Secret"),
             Self::JoinGroup(group) => write!(f, "add it to group {group}"),
-            Self::DeleteUser => f.write_str("delete the user and its tokens"),
+            Self::MarkUser(_) => f.write_str("record its owner in the cluster"),
+            Self::DeleteUser(_) => f.write_str("delete the user and its tokens"),
+            Self::RevokeToken => f.write_str("revoke the token, and keep the adopted user"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer"),
         }
     }

@@ -23,10 +23,11 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
 
 use super::{SyncError, tls};
 use crate::context::Context;
-use crate::nodes::{AUTH_DISABLED, ApiError};
+use crate::nodes::{AUTH_DISABLED, ApiError, NodeApi};
 use crate::observe::{ClusterHandle, find_cluster};
 use crate::run::MaybeReadable;
 use crate::users::account;
@@ -72,6 +73,7 @@ struct Attempt {
 
 struct Connection {
     client: Client,
+    store: config_map::Store,
     scopes: Vec<String>,
     /// Cancelled once the connection is no longer usable.
     end: CancellationToken,
@@ -92,12 +94,13 @@ impl Connections {
         self.maps.state_filter(|map| map.0.as_ref().is_ok_and(config_map::is_polled)).len()
     }
 
-    /// A client with the rights that the `KvsConfigMap`s of the cluster need. From then on, changes are followed.
+    /// A client with the rights that the `KvsConfigMap`s of the cluster need, and the store that it reads. From then
+    /// on, changes are followed.
     pub(super) async fn client(
         &self,
         ctx: &Context,
         map: &KvsConfigMap,
-    ) -> Result<Client, SyncError> {
+    ) -> Result<(Client, config_map::Store), SyncError> {
         let cluster = ClusterName::of(map);
         let attempt = self.attempt(&cluster);
         let mut attempt = attempt.lock().await;
@@ -105,7 +108,7 @@ impl Connections {
         let scopes = config_map::scopes(maps.iter().filter_map(|map| map.0.as_ref().ok()));
         let usable = |one: &&Connection| !one.end.is_cancelled() && one.scopes == scopes;
         if let Some(connection) = attempt.connection.as_ref().filter(usable) {
-            return Ok(connection.client.clone());
+            return Ok((connection.client.clone(), connection.store.clone()));
         }
         let lost = attempt.connection.take().is_some();
         if let Some((_, failure)) = attempt.failure.as_ref().filter(|(at, _)| at.elapsed() < RETRY)
@@ -114,9 +117,9 @@ impl Connections {
         }
         match Box::pin(self.connect(ctx, &cluster, scopes)).await {
             Ok(connection) => {
-                let client = connection.client.clone();
+                let found = (connection.client.clone(), connection.store.clone());
                 *attempt = Attempt { connection: Some(connection), failure: None };
-                Ok(client)
+                Ok(found)
             }
             Err(error) => {
                 if let SyncError::NotReady(ready) = &error {
@@ -171,11 +174,11 @@ impl Connections {
             let reason = if error.problem().is_some() { "Refused" } else { "ClusterUnreachable" };
             ReadyCondition::not_ready(reason, format!("{name}: {error}"))
         })?;
-        let (ip, token) = access.ok_or_else(|| {
+        let (node, token) = access.ok_or_else(|| {
             ReadyCondition::not_ready("ClusterUnreachable", format!("no node of {name} answers"))
         })?;
         let failed = |error: ClientError| super::unavailable(name, &error);
-        let client = client(ctx, &found, ip, token.as_deref()).await?;
+        let client = client(ctx, &found, node.ip(), token.as_deref()).await?;
         // Everything that changes after this is reported, and everything before it is read.
         let watch = client.watch("", None).await.map_err(failed)?;
         let end = CancellationToken::new();
@@ -187,7 +190,7 @@ impl Connections {
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(follower.run(events(watch)));
-        Ok(Connection { client, scopes, end, _tasks: tasks })
+        Ok(Connection { client, store: store(&found, node.id()), scopes, end, _tasks: tasks })
     }
 }
 
@@ -195,15 +198,23 @@ fn maps_of(maps: &Maps, cluster: &ClusterName) -> Vec<Arc<MaybeReadable<KvsConfi
     maps.state_filter(|map| map.0.as_ref().is_ok_and(|map| ClusterName::of(map) == *cluster))
 }
 
+/// The store of a node.
+fn store(cluster: &ClusterHandle, node: Uuid) -> config_map::Store {
+    let member = cluster.snapshot.observed.members.values().filter(|member| member.node == node);
+    let peers =
+        member.flat_map(|member| member.peers.keys().filter(|peer| member.has_known(**peer)));
+    config_map::Store { node, members: peers.copied().chain([node]).collect() }
+}
+
 /// Gives the operator's user these scopes and no others, and returns a node with a token for it. There is no
 /// token if authentication is disabled. `None` if no node answers.
-async fn authenticate(
-    cluster: &ClusterHandle,
+async fn authenticate<'a>(
+    cluster: &'a ClusterHandle,
     scopes: &[String],
-) -> Result<Option<(IpAddr, Option<String>)>, ApiError> {
+) -> Result<Option<(NodeApi<'a>, Option<String>)>, ApiError> {
     let found = match account::find(cluster, USER).await {
         Err(error) if error.problem().is_some_and(|problem| problem.kind == AUTH_DISABLED) => {
-            return Ok(account::serving(cluster).next().map(|(node, _)| (node.ip(), None)));
+            return Ok(account::serving(cluster).next().map(|(node, _)| (node, None)));
         }
         found => found?,
     };
@@ -214,7 +225,7 @@ async fn authenticate(
         Some(_) => {}
     }
     let token = account::issue(&node, USER, None).await?;
-    Ok(Some((node.ip(), Some(token.token))))
+    Ok(Some((node, Some(token.token))))
 }
 
 /// A client of one node. The host name is that of the Service.
@@ -325,7 +336,6 @@ mod tests {
     use kvs_client::{Change, ChangeOp, Reset};
     use serde_json::json;
     use tokio::sync::mpsc::UnboundedReceiver;
-    use uuid::Uuid;
 
     use super::*;
     use crate::context::tests::{answer, test_context};
@@ -414,6 +424,7 @@ mod tests {
         end.cancel();
         connections.attempt(&cluster).lock().await.connection = Some(Connection {
             client: Client::new("http://127.0.0.1:9", None).unwrap(),
+            store: config_map::Store { node: Uuid::nil(), members: [].into() },
             scopes: Vec::new(),
             end,
             _tasks: JoinSet::new(),

@@ -62,6 +62,10 @@ impl NodeApi<'_> {
         self.ip
     }
 
+    pub const fn id(&self) -> Uuid {
+        self.node
+    }
+
     /// `None` if the resource does not exist.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, ApiError> {
         match self.call(Method::GET, path, None).await {

@@ -5,8 +5,9 @@ use std::io::Write;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
-use kvs_operator_core::crd::{ADOPT, KvsClusterStatus, PROMOTE, REPLACE};
+use kvs_operator_core::crd::{ADOPT, KvsClusterStatus, MemberState, PROMOTE, REPLACE, START_EMPTY};
 use kvs_operator_core::names::Names;
+use kvs_operator_core::plan::BlockedReason;
 use serde_json::json;
 
 use super::{Connection, PluginError};
@@ -73,6 +74,30 @@ pub(super) async fn replace(
     )?)
 }
 
+pub(super) async fn start_empty(
+    connection: &Connection,
+    name: &str,
+    out: &mut impl Write,
+) -> Result<(), PluginError> {
+    let status = connection.clusters().get(name).await?.status.unwrap_or_default();
+    let node = empty_node(&status).map_err(|why| PluginError::Failed(format!("{name} {why}")))?;
+    annotate(connection, name, START_EMPTY, node).await?;
+    Ok(writeln!(
+        out,
+        "{name}: starts with an empty store, without its former keys, users and tokens"
+    )?)
+}
+
+/// An empty node of a cluster that has lost its data. The first one never is a node that has left.
+fn empty_node(status: &KvsClusterStatus) -> Result<&str, &'static str> {
+    if !status.conditions.iter().any(|one| one.reason == BlockedReason::DataLost.name()) {
+        return Err("does not report DataLost, so nothing is changed");
+    }
+    let mut answering = status.members.iter().filter(|one| one.state != MemberState::Unknown);
+    let node = answering.find_map(|member| member.node.as_deref());
+    node.ok_or("has no running node: set spec.mode to Running, and try again once its pods run")
+}
+
 async fn annotate(
     connection: &Connection,
     name: &str,
@@ -94,6 +119,23 @@ fn not_reconciled(name: &str) -> PluginError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_cluster_that_lost_its_data_starts_empty() {
+        let node = |reason: &str, state: &str| {
+            let status = json!({
+                "members": [{ "ordinal": 0, "node": "n", "state": state }],
+                "conditions": [{
+                    "type": "StorageReady", "status": "False", "reason": reason, "message": "",
+                    "lastTransitionTime": "1970-01-01T00:00:00Z",
+                }],
+            });
+            empty_node(&serde_json::from_value(status).unwrap()).map(str::to_owned)
+        };
+        assert_eq!(node("DataLost", "Behind").as_deref(), Ok("n"));
+        assert!(node("ClaimPending", "Behind").unwrap_err().contains("DataLost"));
+        assert!(node("DataLost", "Unknown").unwrap_err().contains("spec.mode"));
+    }
 
     #[test]
     fn adopts_the_template_in_the_condition() {

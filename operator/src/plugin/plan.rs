@@ -12,9 +12,10 @@ use kvs_operator_core::crd::{KvsCluster, MemberState, MemberStatus};
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::forecast::{Forecast, forecast, other_changes};
 use kvs_operator_core::names::Names;
+use kvs_operator_core::notice::FOUNDED_APART;
 use kvs_operator_core::observed::{
-    ClusterFileState, Membership, NodePhase, ObservedKeyring, ObservedMember, ObservedPeer,
-    ObservedState, Ordinal, Rotation,
+    ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
+    ObservedMember, ObservedPeer, ObservedState, Ordinal, Rotation,
 };
 use uuid::Uuid;
 
@@ -61,7 +62,7 @@ async fn forecast_for(
     let names = Names::new(requested.name_any(), connection.namespace.as_str());
     let (cluster, live) = dry_run(connection, requested).await?;
     let KubernetesObjects { mut observed, set, config_maps, .. } =
-        observe::objects(&connection.client, &names).await?;
+        observe::objects(&connection.client, &names, live.as_ref().unwrap_or(&cluster)).await?;
     let image = set.as_ref().and_then(image);
     // The steps do not depend on the operator's image.
     let image = image.unwrap_or_else(|| concat!("kvs:", env!("CARGO_PKG_VERSION")).to_owned());
@@ -79,6 +80,9 @@ async fn forecast_for(
     observed.members = members(&names, &status.members, &observed);
     observed.keyring = live.as_ref().and_then(keyring);
     let mut made = forecast(&DesiredState::new(&cluster, &template.hash), &observed);
+    // Only the operator can ask the nodes about this.
+    let apart = status.conditions.into_iter().filter(|one| one.type_ == FOUNDED_APART);
+    made.notices.splice(..0, apart.map(|one| one.message));
     let other_changes =
         live.map(|live| other_changes(&live, &cluster, &environment)).unwrap_or_default();
     made.steps.splice(..0, other_changes.into_iter().map(|step| ("Beside", step)));
@@ -122,7 +126,7 @@ fn image(set: &StatefulSet) -> Option<String> {
     containers.iter().find(|one| one.name == "kvs")?.image.clone()
 }
 
-/// The nodes that answered according to the status.
+/// The nodes that answered according to the status, in the state that their claims record.
 fn members(
     names: &Names,
     reported: &[MemberStatus],
@@ -136,34 +140,40 @@ fn members(
             Some((ordinal, member.node.as_ref()?.parse().ok()?))
         })
         .collect();
-    let peer = |ordinal: Ordinal| ObservedPeer {
-        name: Some(names.pod(ordinal)),
-        membership: Membership::Joined,
-        reachable: true,
-        synced_until: Some(observed.now),
+    let peer = |ordinal: Ordinal, claim: &ObservedClaim| {
+        let membership = if claim.decommissioned { Membership::Left } else { Membership::Joined };
+        let peer = ObservedPeer::new(names.pod(ordinal), membership);
+        let is_listed = claim.decommissioned || known.contains_key(&ordinal);
+        let node = claim.node.filter(|_| is_listed)?;
+        Some((node, ObservedPeer { synced_until: Some(observed.now), ..peer }))
     };
-    let member = |own: Ordinal, node: Uuid| ObservedMember {
-        node,
-        version: None,
-        phase: NodePhase::Serving,
-        draining: false,
-        departure: None,
-        now: observed.now,
-        peers: known
-            .iter()
-            .filter(|(ordinal, _)| **ordinal != own)
-            .map(|(ordinal, node)| (*node, peer(*ordinal)))
-            .collect(),
-        secrets: vec![SECRET.to_owned()],
-        rescue: false,
+    let member = |own: Ordinal, node: Uuid| {
+        let claim = observed.claims.get(&own);
+        let has_data = claim.is_some_and(|claim| claim.node.is_some());
+        let has_left = has_data && claim.is_some_and(|claim| claim.decommissioned);
+        let others = observed.claims.iter().filter(|(ordinal, _)| **ordinal != own);
+        ObservedMember {
+            node,
+            version: None,
+            phase: if has_data { NodePhase::Serving } else { NodePhase::Uninitialized },
+            draining: false,
+            departure: has_left.then_some(Departure::Left),
+            now: observed.now,
+            peers: others.filter_map(|(ordinal, claim)| peer(*ordinal, claim)).collect(),
+            secrets: vec![SECRET.to_owned()],
+            rescue: claim.is_some_and(|claim| claim.rescue),
+            supports_join: true,
+        }
     };
     known.iter().map(|(ordinal, node)| (*ordinal, member(*ordinal, *node))).collect()
 }
 
 fn render(name: &str, made: &Forecast) -> String {
-    let Forecast { steps, blocked_at } = made;
+    let Forecast { steps, blocked_at, notices } = made;
+    let notices: Vec<String> = notices.iter().map(|notice| format!("Note: {notice}\n")).collect();
+    let notices = notices.concat();
     if steps.is_empty() && blocked_at.is_none() {
-        return format!("{name}: no changes\n");
+        return format!("{name}: no changes\n{notices}");
     }
     let line = |(number, (kind, step)): (usize, &(&str, String))| {
         format!("{:4}. {kind:10} {step}\n", number + 1)
@@ -173,5 +183,5 @@ fn render(name: &str, made: &Forecast) -> String {
         || "The cluster then matches the manifest.".to_owned(),
         |why| format!("Blocked: {why}"),
     );
-    format!("{name}:\n{lines}{end}\n")
+    format!("{name}:\n{lines}{end}\n{notices}")
 }

@@ -7,7 +7,7 @@ use kube::runtime::events::EventType;
 use kvs_operator_core::build::{self, ActiveTemplate, stateful_set};
 use kvs_operator_core::compare;
 use kvs_operator_core::crd::Mode;
-use kvs_operator_core::observed::Ordinal;
+use kvs_operator_core::observed::{Ordinal, StoreState};
 use kvs_operator_core::plan::{BlockedReason, OperationKind, Plan, RejectedSteps, Step};
 use kvs_operator_core::status;
 
@@ -52,7 +52,7 @@ impl Reconciler<'_> {
             }
             Err(error) => Some(error),
         };
-        let mut written_live = (plan.fenced.clone(), plan.cluster_exists);
+        let mut written_live = (plan.fenced.clone(), plan.store);
         if rejected.pods.is_some() {
             plan = self.plan(snapshot, active, config_error, &rejected);
         }
@@ -89,7 +89,7 @@ impl Reconciler<'_> {
         snapshot: &Snapshot,
         active: Option<&ActiveTemplate>,
         plan: &Plan,
-        written_live: &mut (BTreeSet<Ordinal>, bool),
+        written_live: &mut (BTreeSet<Ordinal>, StoreState),
     ) -> Result<(), (Option<Step>, StepError)> {
         let of_set = |error| (None, error);
         if self.write_set(snapshot, active, plan).await.map_err(of_set)? {
@@ -98,7 +98,7 @@ impl Reconciler<'_> {
         let Some(step) = &plan.step else { return Ok(()) };
         let of_act = |error| (Some(step.clone()), error);
         // After a rejected step, the next one may need another live `ConfigMap`.
-        let telling = (plan.fenced.clone(), plan.cluster_exists);
+        let telling = (plan.fenced.clone(), plan.store);
         if *written_live != telling {
             let live = self.live_config_map(snapshot, plan);
             let written = objects::apply(&self.ctx.client, live, None).await;

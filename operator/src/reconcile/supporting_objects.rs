@@ -178,8 +178,8 @@ impl Reconciler<'_> {
         let names = &self.builder.names;
         let (kind, name) = identify(object);
         let input = |map: &Value| {
-            let LiveConfig { fenced, cluster_exists, .. } = LiveConfig::read(map, names);
-            (fenced, cluster_exists)
+            let LiveConfig { fenced, store, .. } = LiveConfig::read(map, names);
+            (fenced, store)
         };
         match kind.as_str() {
             "ConfigMap" if name == names.live() => {
@@ -247,7 +247,7 @@ impl Reconciler<'_> {
         self.builder.live_config_map(&LiveConfig {
             settings,
             fenced: plan.fenced.clone(),
-            cluster_exists: plan.cluster_exists,
+            store: plan.store,
         })
     }
 }

@@ -10,7 +10,7 @@ use kube::{Client, Error, ResourceExt as _};
 use kvs_client::{ClusterFile, RotateKeys, RotatedKeys};
 use kvs_operator_core::build::{Metadata, ResourceBuilder};
 use kvs_operator_core::names::{CLUSTER_FILE, ROTATION};
-use kvs_operator_core::observed::{NodePhase, Rotation};
+use kvs_operator_core::observed::Rotation;
 use kvs_operator_core::plan::KeyringChange;
 use serde_json::json;
 
@@ -111,7 +111,7 @@ fn changed(
 /// result is recorded, another one is created, which does no harm.
 pub(super) async fn rotate_token_key(snapshot: &Snapshot) -> Result<(), StepError> {
     let mut members = snapshot.observed.members.iter();
-    let found = members.find(|(_, member)| member.phase == NodePhase::Serving);
+    let found = members.find(|(_, member)| member.is_serving());
     let (ordinal, member) = found.ok_or(StepError::NoAddress(0))?;
     let (nodes, ip) = (snapshot.nodes.as_ref(), snapshot.addresses.get(ordinal));
     let (nodes, ip) = nodes.zip(ip).ok_or(StepError::NoAddress(*ordinal))?;

@@ -1,7 +1,6 @@
 //! Requests about users and tokens.
 
-use kvs_client::{CreatedToken, NewAccount, NewToken, Token, User, UserPatch};
-use kvs_operator_core::observed::NodePhase;
+use kvs_client::{CreatedToken, Group, NewAccount, NewToken, Token, User, UserPatch};
 use kvs_operator_core::user;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
@@ -14,7 +13,7 @@ pub(crate) fn serving(
     cluster_handle: &ClusterHandle,
 ) -> impl Iterator<Item = (NodeApi<'_>, UnixMillis)> {
     let members = cluster_handle.snapshot.observed.members.iter().rev();
-    let serving = members.filter(|(_, member)| member.phase == NodePhase::Serving);
+    let serving = members.filter(|(_, member)| member.is_serving());
     serving.filter_map(|(ordinal, member)| Some((cluster_handle.api(*ordinal)?, member.now)))
 }
 
@@ -61,6 +60,28 @@ pub(crate) async fn create(
     node.post::<User>("/api/users", Some(&wanted)).await.map(drop)
 }
 
+/// Whether any node has a group.
+pub(super) async fn has_group(
+    cluster_handle: &ClusterHandle,
+    name: &str,
+) -> Result<bool, ApiError> {
+    for (node, _) in serving(cluster_handle) {
+        if node.get::<Group>(&path("groups", name)).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+pub(super) async fn create_group(node: &NodeApi<'_>, name: String) -> Result<(), ApiError> {
+    let wanted = NewAccount { name, scopes: Vec::new() };
+    node.post::<Group>("/api/groups", Some(&wanted)).await.map(drop)
+}
+
+pub(super) async fn delete_group(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
+    node.delete(&path("groups", name)).await
+}
+
 pub(crate) async fn set_scopes(
     node: &NodeApi<'_>,
     name: &str,
@@ -105,5 +126,5 @@ fn path(of: &str, name: &str) -> String {
 
 fn account(user: User) -> user::Account {
     let User { id, scopes, groups, disabled, created, .. } = user;
-    user::Account { id, scopes, groups, disabled, created: UnixMillis(created) }
+    user::Account { id, scopes, groups, disabled, created: UnixMillis(created), marked: false }
 }

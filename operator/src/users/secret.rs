@@ -16,6 +16,8 @@ use uuid::Uuid;
 
 /// Key of the CA certificate, as in cert-manager's Secrets.
 const CA: &str = "ca.crt";
+/// Label with the name of the cluster.
+const INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// How applications reach a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +72,8 @@ pub(super) async fn read(
 
 fn token_secret(user: &KvsUser, found: &Secret, endpoint: &ClusterEndpoint) -> TokenSecret {
     let uid = user.uid().unwrap_or_default();
-    if !found.owner_references().iter().any(|owner| owner.uid == uid) {
+    let is_owned = found.owner_references().iter().any(|owner| owner.uid == uid);
+    if !is_owned && !is_left_behind(user, found) {
         return TokenSecret { state: State::Foreign, ..NONE };
     }
     let text = |name: &str| {
@@ -82,10 +85,19 @@ fn token_secret(user: &KvsUser, found: &Secret, endpoint: &ClusterEndpoint) -> T
     let has = ClusterEndpoint { url: text("url"), ca, inherited: endpoint.inherited.clone() };
     let whole = note(TOKEN_HASH) == Some(&digest(&text("token"), &has)) && has == *endpoint;
     TokenSecret {
-        state: if whole { State::Intact } else { State::Modified },
+        state: if whole && is_owned { State::Intact } else { State::Modified },
         token: note(TOKEN_ID).and_then(|id| id.parse().ok()),
         version: found.uid().zip(found.resource_version()),
     }
+}
+
+/// Whether a Secret has a token that the operator issued for this cluster, and no other owner than an earlier
+/// `KvsUser` of this name. Backup tools restore Secrets like that.
+fn is_left_behind(user: &KvsUser, found: &Secret) -> bool {
+    let mut owners = found.owner_references().iter();
+    found.annotations().contains_key(TOKEN_ID)
+        && found.labels().get(INSTANCE) == Some(&user.spec.cluster)
+        && owners.all(|owner| owner.kind == "KvsUser" && owner.name == user.name_any())
 }
 
 fn digest(token: &str, endpoint: &ClusterEndpoint) -> String {
@@ -145,7 +157,7 @@ fn object(
     secret.metadata.owner_references = Some(vec![owner]);
     let labels = [
         ("app.kubernetes.io/managed-by", MANAGER.to_owned()),
-        ("app.kubernetes.io/instance", user.spec.cluster.clone()),
+        (INSTANCE, user.spec.cluster.clone()),
     ];
     secret.metadata.labels = with(&endpoint.inherited.labels, labels);
     let notes =
@@ -235,13 +247,20 @@ mod tests {
     }
 
     #[test]
-    fn foreign_secret_is_detected() {
+    fn own_secret_is_taken_back_and_others_are_not() {
         let user = user();
+        let state = |secret: &Secret| token_secret(&user, secret, &here()).state;
         let mut secret = object(&user, "cart-token", &made(), &here()).unwrap();
-        secret.metadata.owner_references.as_mut().unwrap()[0].uid = "u2".into();
-        assert_eq!(token_secret(&user, &secret, &here()).state, State::Foreign);
+        secret.owner_references_mut()[0].uid = "u2".into();
+        assert_eq!(state(&secret), State::Modified);
+        secret.owner_references_mut()[0].name = "clerk".into();
+        assert_eq!(state(&secret), State::Foreign);
         secret.metadata.owner_references = None;
-        let is = token_secret(&user, &secret, &here());
-        assert_eq!((is.state, is.token), (State::Foreign, None));
+        assert_eq!(state(&secret), State::Modified);
+        let mut elsewhere = secret.clone();
+        elsewhere.labels_mut().insert(INSTANCE.into(), "other".into());
+        assert_eq!(state(&elsewhere), State::Foreign);
+        secret.annotations_mut().remove(TOKEN_ID);
+        assert_eq!(state(&secret), State::Foreign);
     }
 }

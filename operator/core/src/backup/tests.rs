@@ -1,5 +1,6 @@
 use super::*;
 use crate::observed::Departure;
+use crate::observed::NodePhase;
 
 const NODE: Uuid = Uuid::from_u128(0x0123_4567_89ab_cdef << 64);
 /// The time in `NAME`.
@@ -19,6 +20,7 @@ fn member(node: Uuid, phase: NodePhase) -> ObservedMember {
         peers: BTreeMap::new(),
         secrets: Vec::new(),
         rescue: false,
+        supports_join: true,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The configuration of the nodes: a file whose `ConfigMap` is immutable, so that new content gets a new name;
-//! and the live `ConfigMap` with settings that nodes reload without a restart, fenced nodes, and whether a
-//! cluster exists.
+//! and the live `ConfigMap` with settings that nodes reload without a restart, fenced nodes, and whether the
+//! cluster has had data.
 //!
 //! A pod that restarts in the middle of a change thus keeps the configuration it had.
 
@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::{ResourceBuilder, hash};
 use crate::crd::{NodeConfig, TlsMode};
 use crate::names::{CLIENT_PORT, CLUSTER_FILE, Names, PEER_PORT};
-use crate::observed::Ordinal;
+use crate::observed::{Ordinal, StoreState};
 
 /// Seconds that a node needs at most to close its store.
 const CLOSING: u64 = 15;
@@ -125,6 +125,9 @@ pub(super) const LIVE_FILE: &str = "live.yaml";
 const FENCED: &str = "fenced";
 /// Setting that keeps empty nodes from initializing a cluster.
 const JOIN_ONLY: &str = "join_only";
+/// Key in the `ConfigMap` for [`StoreState::Unknown`]. Without it, `join_only` means that there was a store, as
+/// it did for earlier operators.
+const UNKNOWN: &str = "store-unknown";
 
 /// Content of the live `ConfigMap`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -133,8 +136,7 @@ pub struct LiveConfig {
     pub settings: Map<String, Value>,
     /// Nodes that open neither disk nor port when they start.
     pub fenced: BTreeSet<Ordinal>,
-    /// Whether a cluster exists, so that empty nodes only join.
-    pub cluster_exists: bool,
+    pub store: StoreState,
 }
 
 impl LiveConfig {
@@ -145,8 +147,12 @@ impl LiveConfig {
         let fenced = settings.remove(FENCED).unwrap_or_default();
         let fenced = fenced.as_array().into_iter().flatten().filter_map(Value::as_str);
         let fenced = fenced.filter_map(|name| names.ordinal(name)).collect();
-        let cluster_exists = settings.remove(JOIN_ONLY) == Some(json!(true));
-        Self { settings, fenced, cluster_exists }
+        let store = match settings.remove(JOIN_ONLY) {
+            Some(Value::Bool(true)) if map["data"][UNKNOWN].is_null() => StoreState::Initialized,
+            Some(Value::Bool(true)) => StoreState::Unknown,
+            _ => StoreState::New,
+        };
+        Self { settings, fenced, store }
     }
 }
 
@@ -162,10 +168,13 @@ impl ResourceBuilder<'_> {
         let mut settings = live.settings.clone();
         let fenced: Vec<_> = live.fenced.iter().map(|ordinal| self.names.pod(*ordinal)).collect();
         settings.insert(FENCED.into(), json!(fenced));
-        if live.cluster_exists {
+        if live.store != StoreState::New {
             settings.insert(JOIN_ONLY.into(), json!(true));
         }
-        let fields = json!({ "data": { LIVE_FILE: file(&settings) } });
+        let mut fields = json!({ "data": { LIVE_FILE: file(&settings) } });
+        if live.store == StoreState::Unknown {
+            fields["data"][UNKNOWN] = json!("true");
+        }
         self.object("v1", "ConfigMap", &self.names.live(), fields)
     }
 }

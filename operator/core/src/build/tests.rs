@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use super::*;
 use crate::crd::ADOPT;
 use crate::desired::DesiredState;
+use crate::observed::StoreState;
 use crate::plan::DesiredStatefulSet;
 
 mod metadata;
@@ -214,8 +215,15 @@ fn live_settings_do_not_change_the_pod_template() {
 fn nodes_accept_the_live_config() {
     let (cluster, environment) = (cluster(everything()), environment());
     let builder = ResourceBuilder::new(&cluster, &environment);
-    let written =
-        LiveConfig { settings: builder.live_settings(), fenced: [1].into(), cluster_exists: true };
+    for store in [StoreState::New, StoreState::Unknown, StoreState::Initialized] {
+        let written = LiveConfig { store, ..LiveConfig::default() };
+        let map = builder.live_config_map(&written);
+        assert_eq!(LiveConfig::read(&map, &builder.names), written);
+        let joins = map["data"]["live.yaml"].as_str().unwrap().contains(r#""join_only": true"#);
+        assert_eq!(joins, store != StoreState::New, "{store:?}");
+    }
+    let (settings, store) = (builder.live_settings(), StoreState::Initialized);
+    let written = LiveConfig { settings, fenced: [1].into(), store };
     let map = builder.live_config_map(&written);
     assert_eq!(LiveConfig::read(&map, &builder.names), written);
     let (main, name) = (builder.config().unwrap().text, std::path::Path::new("file"));

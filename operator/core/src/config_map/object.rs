@@ -1,11 +1,12 @@
 //! The `ConfigMap` or Secret of a `KvsConfigMap`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::ByteString;
 use serde_json::{Map, Value, json};
+use uuid::Uuid;
 
-use super::{Data, object_name};
+use super::{Data, listed, no_keys, object_name};
 use crate::build::hash;
 use crate::crd::{KvsConfigMap, ObjectKind};
 use crate::names::MANAGER;
@@ -14,7 +15,23 @@ use crate::ready::ReadyCondition;
 /// Annotation of the object: hash of its values. Pods whose template has it are restarted by a change.
 pub const HASH: &str = "kvs.kalzu.dev/hash";
 
+/// Annotation of the object: where its values are from, as `NODE/PREFIX`.
+const SOURCE: &str = "kvs.kalzu.dev/source";
+/// Annotation of an object that outlives its `KvsConfigMap`: the name of that. It has no owner reference, by which
+/// Kubernetes would delete it.
+const ADOPTED_BY: &str = "kvs.kalzu.dev/adopted-by";
+
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+
+/// The store that values are read from. It is recognized by its nodes: a new or restored store knows none of the
+/// former ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Store {
+    /// The node that is read.
+    pub node: Uuid,
+    /// All that are or were members.
+    pub members: BTreeSet<Uuid>,
+}
 
 /// The next step for the object.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,14 +43,20 @@ pub enum ObjectStep {
     Keep,
 }
 
-/// Compares an object with what it has to contain. Fails if it belongs to something else.
+/// Compares an object with what it has to contain. Fails if it belongs to something else, or would lose values
+/// whose keys nobody deleted.
 pub fn next(
     map: &KvsConfigMap,
     data: &Data,
+    store: &Store,
     live: Option<&Value>,
 ) -> Result<ObjectStep, ReadyCondition> {
-    let wanted = object(map, data);
-    let Some(live) = live else { return Ok(ObjectStep::Create(wanted)) };
+    let Some(live) = live else {
+        let create = || ObjectStep::Create(object(map, data, store.node, map.spec.adopt));
+        return (!data.is_empty()).then(create).ok_or_else(|| no_keys(map));
+    };
+    let adopted = check_owner(map, live)?;
+    let wanted = object(map, data, check_source(map, data, store, live)?, adopted);
     let mut patch = Map::new();
     for field in ["data", "binaryData"] {
         let changes = difference(&wanted[field], &live[field], true);
@@ -48,16 +71,10 @@ pub fn next(
             metadata.insert(field.to_owned(), changes.into());
         }
     }
-    let owners = live["metadata"]["ownerReferences"].as_array().cloned().unwrap_or_default();
-    if !owners.iter().any(|owner| owner["uid"] == json!(map.metadata.uid)) {
-        // Such as the Secret with a cluster file, which has no owner.
-        let of_operator = live["metadata"]["labels"][MANAGED_BY] == MANAGER;
-        let is_controlled = owners.iter().any(|owner| owner["controller"] == true);
-        if !map.spec.adopt || of_operator || is_controlled {
-            return Err(taken(map));
-        }
-        let owners: Vec<Value> = owners.into_iter().chain([owner(map)]).collect();
-        metadata.insert("ownerReferences".to_owned(), owners.into());
+    let own: Vec<&Value> = owners(live).filter(|one| is_named_like(map, one)).collect();
+    if !own.iter().map(|one| &one["uid"]).eq(owners(&wanted).map(|one| &one["uid"])) {
+        let all = other_owners(map, live).chain(owners(&wanted));
+        metadata.insert("ownerReferences".to_owned(), all.cloned().collect());
     }
     if patch.is_empty() && metadata.is_empty() {
         return Ok(ObjectStep::Keep);
@@ -67,6 +84,94 @@ pub fn next(
     }
     patch.insert("metadata".to_owned(), metadata.into());
     Ok(ObjectStep::Patch(patch.into()))
+}
+
+/// A merge patch that lets an object outlive its `KvsConfigMap`, if `spec.adopt` requires that. Earlier operators
+/// owned adopted objects. This must not wait until there are values to copy.
+pub fn release(map: &KvsConfigMap, live: &Value) -> Option<Value> {
+    let is_owned = owners(live).any(|one| is_named_like(map, one));
+    (map.spec.adopt && is_owned).then(|| {
+        json!({ "metadata": {
+            "uid": live["metadata"]["uid"],
+            "resourceVersion": live["metadata"]["resourceVersion"],
+            "annotations": { ADOPTED_BY: map.metadata.name },
+            "ownerReferences": other_owners(map, live).collect::<Vec<_>>(),
+        } })
+    })
+}
+
+fn owners(object: &Value) -> impl Iterator<Item = &Value> {
+    object["metadata"]["ownerReferences"].as_array().into_iter().flatten()
+}
+
+fn other_owners<'a>(map: &KvsConfigMap, object: &'a Value) -> impl Iterator<Item = &'a Value> {
+    owners(object).filter(|one| !is_named_like(map, one))
+}
+
+/// Whether an owner is this `KvsConfigMap`, or an earlier one with its name.
+fn is_named_like(map: &KvsConfigMap, owner: &Value) -> bool {
+    owner["kind"] == "KvsConfigMap" && owner["name"] == json!(map.metadata.name)
+}
+
+/// Whether an object is only adopted. Fails if it belongs to something else.
+fn check_owner(map: &KvsConfigMap, live: &Value) -> Result<bool, ReadyCondition> {
+    if owners(live).any(|one| is_named_like(map, one)) {
+        return Ok(map.spec.adopt);
+    }
+    let notes = &live["metadata"]["annotations"];
+    let is_free = match notes[ADOPTED_BY].as_str() {
+        Some(by) => Some(by) == map.metadata.name.as_deref(),
+        // Backup tools restore objects without their owners. Other objects of the operator, such as the Secret with
+        // a cluster file, have no hash.
+        None if live["metadata"]["labels"][MANAGED_BY] == MANAGER => {
+            notes[HASH].is_string() && (map.spec.adopt || is_of_prefix(map, live))
+        }
+        None => map.spec.adopt,
+    };
+    let is_controlled = owners(live).any(|one| one["controller"] == true);
+    if is_free && !is_controlled { Ok(true) } else { Err(taken(map, live)) }
+}
+
+/// The node and the prefix that the values of an object were read from.
+fn source(live: &Value) -> Option<(Uuid, &str)> {
+    let (node, prefix) = live["metadata"]["annotations"][SOURCE].as_str()?.split_once('/')?;
+    Some((node.parse().ok()?, prefix))
+}
+
+fn is_of_prefix(map: &KvsConfigMap, live: &Value) -> bool {
+    source(live).is_some_and(|(_, prefix)| prefix == map.spec.prefix)
+}
+
+/// The node to record as the source. Fails if the object would be emptied by keys that it never had, or would lose
+/// values that only an earlier store had.
+fn check_source(
+    map: &KvsConfigMap,
+    data: &Data,
+    store: &Store,
+    live: &Value,
+) -> Result<Uuid, ReadyCondition> {
+    let node = source(live).filter(|_| is_of_prefix(map, live)).map(|(node, _)| node);
+    if let Some(node) = node.filter(|node| store.members.contains(node)) {
+        return Ok(node);
+    }
+    if data.is_empty() {
+        return Err(no_keys(map));
+    }
+    let has = data_of(map.spec.kind, live);
+    let lost: Vec<&String> = has.keys().filter(|name| !data.contains_key(*name)).collect();
+    // With `spec.items`, a missing key is an error of its own.
+    if node.is_none() || lost.is_empty() || !map.spec.items.is_empty() {
+        return Ok(store.node);
+    }
+    let (kind, name) = (map.spec.kind.name(), object_name(map));
+    let text = format!(
+        "{kind} {name} has values of an earlier store, for which {} has no keys below {}: {}; write these keys again, \
+         or remove the values from the {kind}",
+        map.spec.cluster,
+        map.spec.prefix,
+        listed(&lost)
+    );
+    Err(ReadyCondition::not_ready("StoreReplaced", text))
 }
 
 /// Fields to set and, with `whole`, others to remove, as a merge patch.
@@ -79,8 +184,15 @@ fn difference(wanted: &Value, live: &Value, whole: bool) -> Map<String, Value> {
     changed.chain(obsolete.map(|name| (name.clone(), Value::Null))).collect()
 }
 
-fn taken(map: &KvsConfigMap) -> ReadyCondition {
+fn taken(map: &KvsConfigMap, live: &Value) -> ReadyCondition {
     let (kind, name) = (map.spec.kind.name(), object_name(map));
+    let by = live["metadata"]["annotations"][ADOPTED_BY].as_str();
+    if let Some(by) = by.filter(|by| Some(*by) != map.metadata.name.as_deref()) {
+        let text = format!(
+            "{kind} {name} was adopted by KvsConfigMap {by}; if that is gone, remove the annotation {ADOPTED_BY}"
+        );
+        return ReadyCondition::not_ready("ObjectTaken", text);
+    }
     let text = format!(
         "{kind} {name} exists and was not created by this KvsConfigMap; delete it, choose another name, or, unless it has \
          another controller, set spec.adopt to replace its content"
@@ -98,21 +210,26 @@ fn owner(map: &KvsConfigMap) -> Value {
     })
 }
 
-fn object(map: &KvsConfigMap, data: &Data) -> Value {
+fn object(map: &KvsConfigMap, data: &Data, node: Uuid, adopted: bool) -> Value {
     let spec = &map.spec;
-    let mut labels = spec.labels.clone();
-    labels.insert(MANAGED_BY.to_owned(), MANAGER.to_owned());
     let mut object = json!({
         "apiVersion": "v1",
         "kind": spec.kind.name(),
         "metadata": {
             "name": object_name(map),
             "namespace": map.metadata.namespace,
-            "labels": labels,
+            "labels": spec.labels,
             "annotations": spec.annotations,
-            "ownerReferences": [owner(map)],
         },
     });
+    let metadata = &mut object["metadata"];
+    metadata["annotations"][SOURCE] = json!(format!("{node}/{}", spec.prefix));
+    if adopted {
+        metadata["annotations"][ADOPTED_BY] = json!(map.metadata.name);
+    } else {
+        metadata["labels"][MANAGED_BY] = json!(MANAGER);
+        metadata["ownerReferences"] = json!([owner(map)]);
+    }
     for (name, value) in data {
         let (field, value) = match (spec.kind, std::str::from_utf8(value)) {
             (ObjectKind::ConfigMap, Ok(text)) => ("data", json!(text)),

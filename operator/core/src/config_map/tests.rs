@@ -1,8 +1,10 @@
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::*;
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
+const ADOPTED_BY: &str = "kvs.kalzu.dev/adopted-by";
 
 fn map(fields: Value) -> KvsConfigMap {
     let mut object = json!({
@@ -88,8 +90,14 @@ fn an_object_has_at_most_one_mebibyte() {
     assert!(message.contains("below shop/web") && message.contains("a Secret"), "{message}");
 }
 
+/// A store whose only node has this number.
+fn store(node: u128) -> Store {
+    let node = Uuid::from_u128(node);
+    Store { node, members: [node].into() }
+}
+
 fn created(map: &KvsConfigMap, data: &Data) -> Value {
-    let Ok(ObjectStep::Create(mut object)) = next(map, data, None) else { panic!() };
+    let Ok(ObjectStep::Create(mut object)) = next(map, data, &store(1), None) else { panic!() };
     object["metadata"]["uid"] = json!("o1");
     object["metadata"]["resourceVersion"] = json!("7");
     object
@@ -118,15 +126,15 @@ fn an_equal_object_is_kept_and_others_are_patched() {
     let of = map(json!({ "labels": { "team": "a" } }));
     let data = bytes(&[("a", "1"), ("b", "2")]);
     let object = created(&of, &data);
-    assert_eq!(next(&of, &data, Some(&object)), Ok(ObjectStep::Keep));
+    assert_eq!(next(&of, &data, &store(1), Some(&object)), Ok(ObjectStep::Keep));
     // Metadata of others stays.
     let mut live = object.clone();
     live["metadata"]["labels"]["more"] = json!("x");
-    assert_eq!(next(&of, &data, Some(&live)), Ok(ObjectStep::Keep));
+    assert_eq!(next(&of, &data, &store(1), Some(&live)), Ok(ObjectStep::Keep));
     live["metadata"]["labels"]["team"] = json!("b");
     live["data"] = json!({ "a": "1", "b": "3", "c": "4" });
     live["binaryData"] = json!({ "d": "/wA=" });
-    let Ok(ObjectStep::Patch(patch)) = next(&of, &data, Some(&live)) else { panic!() };
+    let Ok(ObjectStep::Patch(patch)) = next(&of, &data, &store(1), Some(&live)) else { panic!() };
     assert_eq!(
         patch,
         json!({
@@ -134,7 +142,8 @@ fn an_equal_object_is_kept_and_others_are_patched() {
             "metadata": { "labels": { "team": "a" }, "uid": "o1", "resourceVersion": "7" },
         })
     );
-    let Ok(ObjectStep::Patch(patch)) = next(&of, &bytes(&[("a", "1")]), Some(&object)) else {
+    let Ok(ObjectStep::Patch(patch)) = next(&of, &bytes(&[("a", "1")]), &store(1), Some(&object))
+    else {
         panic!()
     };
     assert_eq!(patch["data"], json!({ "b": null }));
@@ -149,20 +158,85 @@ fn objects_of_others_are_only_replaced_if_asked() {
     live["metadata"]["labels"] = json!({});
     for owners in [json!(null), json!([{ "uid": "u2" }])] {
         live["metadata"]["ownerReferences"] = owners.clone();
-        let (why, message) = reason(next(&of, &data, Some(&live)));
+        let (why, message) = reason(next(&of, &data, &store(1), Some(&live)));
         assert_eq!(why, "ObjectTaken");
         assert!(message.starts_with("ConfigMap web exists"), "{message}");
-        let Ok(ObjectStep::Patch(patch)) = next(&adopts, &data, Some(&live)) else { panic!() };
-        let all = patch["metadata"]["ownerReferences"].as_array().unwrap();
-        assert_eq!(all.len(), owners.as_array().map_or(0, Vec::len) + 1);
-        assert_eq!(all.last().unwrap()["uid"], "u1");
+        let Ok(ObjectStep::Patch(patch)) = next(&adopts, &data, &store(1), Some(&live)) else {
+            panic!()
+        };
+        // With an owner, Kubernetes would delete it.
+        assert_eq!(patch["metadata"].get("ownerReferences"), None);
+        assert_eq!(patch["metadata"]["annotations"], json!({ ADOPTED_BY: "web" }));
     }
     live["metadata"]["ownerReferences"] = json!([{ "uid": "u2", "controller": true }]);
-    assert_eq!(reason(next(&adopts, &data, Some(&live))).0, "ObjectTaken");
+    assert_eq!(reason(next(&adopts, &data, &store(1), Some(&live))).0, "ObjectTaken");
     // The Secret with a cluster file has no owner.
     live["metadata"]["ownerReferences"] = json!([]);
+    live["metadata"]["annotations"] = json!({});
     live["metadata"]["labels"] = json!({ "app.kubernetes.io/managed-by": "kvs-operator" });
-    assert_eq!(reason(next(&adopts, &data, Some(&live))).0, "ObjectTaken");
+    assert_eq!(reason(next(&adopts, &data, &store(1), Some(&live))).0, "ObjectTaken");
+}
+
+#[test]
+fn adopted_objects_outlive_their_config_map() {
+    let (of, adopts) = (map(json!({})), map(json!({ "adopt": true })));
+    let data = bytes(&[("a", "1")]);
+    let mut live = created(&adopts, &data);
+    assert_eq!((live["metadata"].get("ownerReferences"), release(&adopts, &live)), (None, None));
+    for of in [&adopts, &of] {
+        assert_eq!(next(of, &data, &store(1), Some(&live)), Ok(ObjectStep::Keep));
+    }
+    live["metadata"]["annotations"][ADOPTED_BY] = json!("other");
+    let (_, message) = reason(next(&adopts, &data, &store(1), Some(&live)));
+    assert!(message.contains("adopted by KvsConfigMap other"), "{message}");
+    // An earlier operator owned what it adopted.
+    let owned = created(&of, &data);
+    assert_eq!(release(&of, &owned), None);
+    assert_eq!(release(&adopts, &owned).unwrap()["metadata"]["ownerReferences"], json!([]));
+}
+
+#[test]
+fn own_objects_are_taken_back() {
+    let (of, data) = (map(json!({})), bytes(&[("a", "1")]));
+    let mut live = created(&of, &data);
+    live["metadata"]["ownerReferences"][0]["uid"] = json!("earlier");
+    let Ok(ObjectStep::Patch(patch)) = next(&of, &data, &store(1), Some(&live)) else { panic!() };
+    let owners = &created(&of, &data)["metadata"]["ownerReferences"];
+    assert_eq!(&patch["metadata"]["ownerReferences"], owners);
+    // As a backup tool restores it.
+    live["metadata"]["ownerReferences"] = json!(null);
+    assert!(next(&of, &data, &store(1), Some(&live)).is_ok());
+    let other = map(json!({ "prefix": "home" }));
+    assert_eq!(reason(next(&other, &data, &store(1), Some(&live))).0, "ObjectTaken");
+}
+
+#[test]
+fn a_new_store_takes_no_value_from_an_object() {
+    let (of, none) = (map(json!({ "kind": "Secret" })), Data::new());
+    let mut live = created(&of, &bytes(&[("a", "1"), ("b", "2")]));
+    assert_eq!(reason(next(&of, &none, &store(2), Some(&live))).0, "NoKeys");
+    let (why, message) = reason(next(&of, &bytes(&[("a", "3")]), &store(2), Some(&live)));
+    assert_eq!(why, "StoreReplaced");
+    assert!(message.contains("below shop/web: b;"), "{message}");
+    assert!(next(&of, &bytes(&[("a", "3"), ("b", "2")]), &store(2), Some(&live)).is_ok());
+    // Neither does a mistyped prefix, nor a store that an earlier operator may not have read.
+    let mistyped = map(json!({ "kind": "Secret", "prefix": "shop/wbe" }));
+    assert_eq!(reason(next(&mistyped, &none, &store(1), Some(&live))).0, "NoKeys");
+    live["metadata"]["annotations"] = json!({});
+    assert_eq!(reason(next(&of, &none, &store(1), Some(&live))).0, "NoKeys");
+}
+
+#[test]
+fn a_prefix_without_keys_is_not_ready() {
+    let (of, none) = (map(json!({})), Data::new());
+    assert_eq!(reason(next(&of, &none, &store(1), None)).0, "NoKeys");
+    // The last key was deleted, as another node of the same store reports.
+    let live = created(&of, &bytes(&[("a", "1")]));
+    let same = Store { node: Uuid::from_u128(2), ..store(1) };
+    let Ok(ObjectStep::Patch(patch)) = next(&of, &none, &same, Some(&live)) else { panic!() };
+    assert_eq!(patch["data"], json!({ "a": null }));
+    let ready = |keys| Copied { keys, changed: true }.ready(&of).ready;
+    assert_eq!((ready(0), ready(1)), (false, true));
 }
 
 fn synced(mut map: KvsConfigMap) -> KvsConfigMap {

@@ -129,7 +129,7 @@ pub struct KvsConfigMapSpec {
     pub secret_type: Option<String>,
 
     /// Takes over what exists already: with `source: cluster` the object, with `source: configMap` the keys
-    /// below the prefix. Its content is replaced.
+    /// below the prefix. Its content is replaced. The object then stays when the `KvsConfigMap` is deleted.
     #[serde(default)]
     pub adopt: bool,
 }
@@ -183,7 +183,7 @@ impl ObjectKind {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KvsConfigMapStatus {
-    /// `Ready`: whether object and keys are equal.
+    /// `Ready`: whether object and keys are equal, and there is at least one key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,

@@ -10,7 +10,8 @@ use super::kubernetes::merge_by_type;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KvsClusterStatus {
-    /// `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`.
+    /// `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
+    /// `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,

@@ -93,7 +93,8 @@ impl Retain {
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
     /// Restores a backup from an S3 bucket onto the first disk before any node starts; the other nodes sync
-    /// from the first one. Ignored once the cluster has disks.
+    /// from the first one. If the cluster has disks already, they are used instead, and the condition
+    /// `RestoreSkipped` reports that.
     pub from_backup: FromBackup,
 }
 

@@ -19,7 +19,7 @@ use super::kubernetes::{immutable, merge_by_type, rules};
     namespaced,
     status = "KvsUserStatus",
     derive = "PartialEq",
-    doc = "A user of a KvsCluster. Deleting a KvsUser deletes the user and its tokens.",
+    doc = "A user of a KvsCluster. Deleting a KvsUser deletes the user that it created, and its tokens.",
     printcolumn = r#"{"name":"Cluster","type":"string","jsonPath":".spec.cluster"}"#,
     printcolumn = r#"{"name":"User","type":"string","jsonPath":".status.user"}"#,
     printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].status"}"#,
@@ -113,8 +113,8 @@ pub struct KvsUserSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<UserToken>,
 
-    /// Takes over an existing user with this name. Scopes and groups are replaced, and the user is deleted
-    /// with the `KvsUser`.
+    /// Takes over an existing user with this name. Scopes and groups are replaced. The user stays when the
+    /// `KvsUser` is deleted.
     #[serde(default)]
     pub adopt: bool,
 }

@@ -9,7 +9,7 @@ use crate::desired::DesiredState;
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
     ObservedMember, ObservedPeer, ObservedPod, ObservedRestorePod, ObservedState,
-    ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState, Rotation,
+    ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState, Rotation, StoreState,
 };
 use crate::plan::{DesiredStatefulSet, KeyringChange, Plan, Step};
 
@@ -47,7 +47,7 @@ impl<'a> Simulation<'a> {
     pub(super) fn apply(&mut self, next: &Plan, changes: bool) -> bool {
         let before = self.observed.clone();
         self.observed.fenced.clone_from(&next.fenced);
-        self.observed.cluster_exists = next.cluster_exists;
+        self.observed.store = next.store;
         match (&next.set, &next.step) {
             (Some(wanted), _) if changes => self.apply_set(wanted),
             (_, Some(step)) => self.apply_step(step),
@@ -102,9 +102,10 @@ impl<'a> Simulation<'a> {
                     claim.rejected_requests.clone_from(requests);
                 }
             }
-            Step::AnnotateClaim { ordinal, node, decommissioned, .. } => {
+            Step::AnnotateClaim { ordinal, node, decommissioned, rescue, .. } => {
                 if let Some(claim) = observed.claims.get_mut(ordinal) {
-                    (claim.node, claim.decommissioned) = (*node, *decommissioned);
+                    (claim.node, claim.decommissioned, claim.rescue) =
+                        (*node, *decommissioned, *rescue);
                 }
             }
             Step::SetClaimOwners { claims, delete_with_set, .. } => {
@@ -151,10 +152,15 @@ impl<'a> Simulation<'a> {
             }
             Step::DrainNode { ordinal, .. } => self.set_draining(*ordinal, true),
             Step::UndrainNode { ordinal, .. } => self.set_draining(*ordinal, false),
-            Step::InitializeCluster { ordinal, .. } => {
-                if let Some(member) = observed.members.get_mut(ordinal) {
-                    member.phase = NodePhase::Serving;
+            Step::InitializeCluster { .. } => {
+                let empty = observed.members.iter().filter(|(_, one)| one.departure.is_none());
+                for (ordinal, node) in empty.map(|(at, one)| (*at, one.node)).collect::<Vec<_>>() {
+                    self.join(ordinal, node, NodePhase::Serving);
                 }
+            }
+            Step::RejoinNode { ordinal, .. } => {
+                let node = self.new_node();
+                self.join(*ordinal, node, NodePhase::Serving);
             }
             Step::RemoveNode { ordinal, node } => {
                 if let Some(member) = observed.members.get_mut(ordinal) {
@@ -236,45 +242,59 @@ impl<'a> Simulation<'a> {
         self.observed.pods.insert(ordinal, pod);
         let claim =
             self.observed.claims.entry(ordinal).or_insert_with(|| new_claim(ordinal, set.size));
-        let node = claim.node.filter(|_| !claim.decommissioned).unwrap_or_else(|| {
-            self.new_nodes += 1;
-            Uuid::from_u128(u128::MAX - self.new_nodes)
-        });
+        let node = claim.node.filter(|_| !claim.decommissioned);
+        let node = node.unwrap_or_else(|| self.new_node());
         if !self.is_fenced(ordinal) {
-            let name = self.desired.names.pod(ordinal);
-            self.join(ordinal, node, &name);
+            let phase =
+                if self.is_data_lost() { NodePhase::Uninitialized } else { NodePhase::Serving };
+            self.join(ordinal, node, phase);
         }
+    }
+
+    fn new_node(&mut self) -> Uuid {
+        self.new_nodes += 1;
+        Uuid::from_u128(u128::MAX - self.new_nodes)
+    }
+
+    /// Whether new nodes find no store to join, and may not initialize one.
+    fn is_data_lost(&self) -> bool {
+        let may_have_data = |claim: &ObservedClaim| {
+            !claim.decommissioned && (claim.node.is_some() || claim.restore.is_some())
+        };
+        self.observed.store == StoreState::Initialized
+            && !self.observed.members.values().any(ObservedMember::is_member)
+            && !self.observed.claims.values().any(may_have_data)
     }
 
     fn is_fenced(&self, ordinal: Ordinal) -> bool {
         self.observed.fenced.contains(&ordinal)
     }
 
-    fn join(&mut self, ordinal: Ordinal, node: Uuid, name: &str) {
-        let joined = |name: String| ObservedPeer {
-            name: Some(name),
-            membership: Membership::Joined,
-            reachable: true,
-            synced_until: None,
-        };
-        let names = &self.desired.names;
-        let others = self.observed.members.iter();
-        let peers = others.map(|(at, other)| (other.node, joined(names.pod(*at)))).collect();
-        for other in self.observed.members.values_mut() {
-            other.peers.insert(node, joined(name.to_owned()));
+    fn join(&mut self, ordinal: Ordinal, node: Uuid, phase: NodePhase) {
+        let (observed, names) = (&mut self.observed, &self.desired.names);
+        observed.members.remove(&ordinal);
+        let peer = |at: Ordinal, membership| ObservedPeer::new(names.pod(at), membership);
+        let left = observed.claims.iter().filter(|(_, claim)| claim.decommissioned);
+        let left = left.filter_map(|(at, claim)| Some((claim.node?, peer(*at, Membership::Left))));
+        let others = observed.members.iter().filter(|(_, other)| other.is_member());
+        let others = others.map(|(at, other)| (other.node, peer(*at, Membership::Joined)));
+        let peers = left.chain(others).collect();
+        for other in observed.members.values_mut() {
+            other.peers.insert(node, peer(ordinal, Membership::Joined));
         }
         let member = ObservedMember {
             node,
             version: None,
-            phase: NodePhase::Serving,
+            phase,
             draining: false,
             departure: None,
-            now: self.observed.now,
+            now: observed.now,
             peers,
             secrets: Vec::new(),
-            rescue: false,
+            rescue: observed.claims.get(&ordinal).is_some_and(|claim| claim.rescue),
+            supports_join: true,
         };
-        self.observed.members.insert(ordinal, member);
+        observed.members.insert(ordinal, member);
     }
 
     /// Pods that are starting become ready.
@@ -342,6 +362,7 @@ fn new_claim(ordinal: Ordinal, size: u64) -> ObservedClaim {
         capacity: Some(size),
         delete_with_set: false,
         rescue: false,
+        inherited: false,
         rejected_requests: BTreeSet::new(),
     }
 }

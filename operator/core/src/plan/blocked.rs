@@ -11,6 +11,18 @@ pub enum BlockedReason {
     /// There are disks, but not the Secret that they belong to.
     ClusterFileLost,
     ClusterFileUnusable(String),
+    /// The cluster had data, and no disk has it any more.
+    DataLost,
+    /// Empty nodes wait for a disk that may have data.
+    DiskUnexamined(Ordinal),
+    /// The node on this disk has left, and there is no member for it to join.
+    NoMemberServes(Ordinal),
+    /// A disk has another store, and nodes of an earlier release would erase theirs for it.
+    OldImage(Ordinal),
+    /// An unused disk may have data that the members never had.
+    ForeignDisk(Ordinal),
+    /// A node reaches nodes whose store was founded apart from its own.
+    OtherStore(Ordinal),
     InvalidConfig(String),
     /// It is being deleted, or its controller has not processed the last change.
     StatefulSetPending,
@@ -63,6 +75,12 @@ impl BlockedReason {
         match self {
             Self::ClusterFileLost => "IdentityLost",
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
+            Self::DataLost => "DataLost",
+            Self::DiskUnexamined(_) => "DiskUnexamined",
+            Self::NoMemberServes(_) => "NoMemberServes",
+            Self::OldImage(_) => "OldImage",
+            Self::ForeignDisk(_) => "ForeignDisk",
+            Self::OtherStore(_) => "OtherStore",
             Self::InvalidConfig(_) => "ConfigurationRefused",
             Self::StatefulSetPending => "StatefulSetUnsettled",
             Self::PodMissing(_) | Self::PodTerminating(_) | Self::PodNotReady(..) => "PodNotReady",
@@ -98,6 +116,9 @@ impl BlockedReason {
             self,
             Self::ClusterFileLost
                 | Self::ClusterFileUnusable(_)
+                | Self::DataLost
+                | Self::OldImage(_)
+                | Self::ForeignDisk(_)
                 | Self::InvalidConfig(_)
                 | Self::Fenced(_)
                 | Self::OldTemplate(_)
@@ -124,6 +145,30 @@ impl fmt::Display for BlockedReason {
             Self::ClusterFileUnusable(why) => {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }
+            Self::DataLost => f.write_str(
+                "all keys, users and tokens are gone, because the disks of all members were lost or emptied: bring a \
+                 disk back; or delete the KvsCluster and its claims, and create it with spec.bootstrap.fromBackup; or \
+                 accept the loss with `kubectl kvs start-empty`",
+            ),
+            Self::DiskUnexamined(at) => write!(
+                f,
+                "disk {at} may have data, and its node does not answer: get pod {at} running or, if the disk is not \
+                 needed, delete its claim and its pod"
+            ),
+            Self::NoMemberServes(at) => {
+                write!(f, "node {at} has left the cluster, and joins again only once a member serves")
+            }
+            Self::OldImage(at) => write!(
+                f,
+                "disk {at} has the data of an earlier store, for which nodes of this release would erase the current \
+                 one: update the image, or delete the claim"
+            ),
+            Self::ForeignDisk(at) => write!(
+                f,
+                "disk {at} may have data that the current members never had: raise spec.replicas to examine it, or \
+                 delete the claim yourself"
+            ),
+            Self::OtherStore(at) => write!(f, "node {at} and other nodes have different stores"),
             Self::InvalidConfig(why) => write!(f, "spec.config is invalid: {why}"),
             Self::StatefulSetPending => f.write_str("Kubernetes has not processed the last change yet"),
             Self::PodMissing(at) => write!(f, "pod {at} does not exist yet"),
@@ -177,8 +222,8 @@ impl fmt::Display for BlockedReason {
             ),
             Self::RescueFile(at) => write!(
                 f,
-                "disk {at} has a file rescue-TIME.ndjson with writes that its node set aside: check whether they are \
-                 still needed, and delete the claim yourself"
+                "disk {at} has a kept store or a rescue file with writes that its node set aside: check whether \
+                 they are still needed, and delete the claim yourself"
             ),
             Self::DisruptionBudget(why) => write!(f, "no disruption is allowed now: {why}"),
             Self::ConflictingBudgets(at, names) => write!(

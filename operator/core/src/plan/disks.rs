@@ -15,7 +15,7 @@ pub(super) fn annotate_claims(view: &ClusterView<'_>) -> StageResult {
         let decommissioned = match member.departure {
             None => claim.decommissioned && !member.is_member(),
             Some(Departure::Leaving) => claim.decommissioned,
-            // The node becomes an empty one at its next start.
+            // The node becomes an empty one when it joins again.
             Some(Departure::Left) => true,
         };
         let node = match (member.phase, member.departure) {
@@ -237,24 +237,30 @@ pub(super) fn delete_unused(view: &ClusterView<'_>) -> StageResult {
     });
     let mut found = StageResult::Done;
     for (ordinal, claim) in unused {
-        if claim.rescue {
-            let step = format!("delete disk {ordinal}");
-            found = StageResult::Blocked(
-                OperationKind::Cleanup,
-                step,
-                BlockedReason::RescueFile(*ordinal),
-            );
-            continue;
-        }
-        if view.is_removed_for_all(*ordinal, &(0..view.pods)) {
-            return StageResult::Step(OperationKind::Cleanup, delete_claim(*ordinal, claim));
-        }
-        let step = format!("delete disk {ordinal}");
-        found = StageResult::Blocked(
-            OperationKind::Cleanup,
-            step,
-            BlockedReason::RemovalUnconfirmed(*ordinal),
-        );
+        let step = delete_claim(*ordinal, claim);
+        let Err(reason) = check_deletion(view, *ordinal, claim) else {
+            return StageResult::Step(OperationKind::Cleanup, step);
+        };
+        found = StageResult::Blocked(OperationKind::Cleanup, step.to_string(), reason);
     }
     found
+}
+
+/// Checks that the members have everything that is on an unused disk. A node that left handed its data over to
+/// the store of that time, which may have been lost since.
+fn check_deletion(
+    view: &ClusterView<'_>,
+    ordinal: Ordinal,
+    claim: &ObservedClaim,
+) -> Result<(), BlockedReason> {
+    if claim.rescue {
+        return Err(BlockedReason::RescueFile(ordinal));
+    }
+    if !view.is_removed_for_all(ordinal, &(0..view.pods)) {
+        return Err(BlockedReason::RemovalUnconfirmed(ordinal));
+    }
+    if claim.node.map_or(claim.inherited, |node| !view.observed.is_of_this_store(node)) {
+        return Err(BlockedReason::ForeignDisk(ordinal));
+    }
+    Ok(())
 }

@@ -12,7 +12,7 @@ use super::leave::evict_pod;
 use super::step::{OperationKind, Plan, Step};
 use super::{BlockedReason, ClusterView, StageResult, disks};
 use crate::crd::{Mode, SafetyCheck};
-use crate::observed::{Departure, NodePhase, ObservedMember, ObservedPod, Ordinal, Readiness};
+use crate::observed::{Departure, ObservedMember, ObservedPod, Ordinal, Readiness};
 
 impl ClusterView<'_> {
     /// Checks that a node may be out of service: all other nodes are ready, and have synced with each other
@@ -44,10 +44,8 @@ impl ClusterView<'_> {
     }
 
     fn is_serving_member(&self, ordinal: Ordinal) -> bool {
-        let serves = |member: &ObservedMember| {
-            member.phase == NodePhase::Serving && member.departure.is_none()
-        };
-        self.observed.is_ready(ordinal) && self.observed.members.get(&ordinal).is_some_and(serves)
+        let member = self.observed.members.get(&ordinal);
+        self.observed.is_ready(ordinal) && member.is_some_and(ObservedMember::is_serving)
     }
 
     fn has_left(&self, ordinal: Ordinal) -> bool {
@@ -91,7 +89,7 @@ impl ClusterView<'_> {
 
     fn check_synced(&self, ordinal: Ordinal, others: &[Ordinal]) -> Result<(), BlockedReason> {
         let member = self.reachable_member(ordinal)?;
-        if member.phase != NodePhase::Serving || member.departure.is_some() {
+        if !member.is_serving() {
             return Err(BlockedReason::MemberSyncing(ordinal));
         }
         for other in others.iter().filter(|other| **other != ordinal) {

@@ -12,11 +12,12 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::step::{OperationKind, Step};
-use super::{BlockedReason, ClusterView, StageResult, replicas};
+use super::{BlockedReason, ClusterView, StageResult, replicas, store};
 use crate::crd::Mode;
 use crate::desired::DiskReplacement;
 use crate::observed::{
-    Departure, NodePhase, ObservedClaim, ObservedMember, ObservedPod, Ordinal, Readiness,
+    Departure, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod, Ordinal, Readiness,
+    StoreState,
 };
 
 /// How long a pod must be unready, and out of all endpoints, before its node refuses writes: by then no
@@ -42,25 +43,46 @@ fn is_unrecorded(view: &ClusterView<'_>) -> bool {
     left == Some(Departure::Left) && last >= view.desired.replicas && !noted
 }
 
-/// Restarts a node that left but is wanted again: it rejoins as a new node with its old disk. A node that is
-/// still leaving stays if no other node is ready to take over its data.
-pub(super) fn restart_departed(view: &ClusterView<'_>) -> StageResult {
+/// Restarts a node that is still leaving if no other node is ready to take over its data. It then stays.
+pub(super) fn cancel_leave(view: &ClusterView<'_>) -> StageResult {
     let none_ready = !view.observed.pods.values().any(ObservedPod::is_ready);
-    for (ordinal, member) in &view.observed.members {
-        let Some(pod) = view.observed.pods.get(ordinal).filter(|pod| !pod.terminating) else {
-            continue;
-        };
-        let wanted = *ordinal < view.desired.replicas && view.desired.mode == Mode::Running;
-        let starts_anew = match member.departure {
-            Some(Departure::Left) => wanted,
-            Some(Departure::Leaving) => none_ready,
-            None => false,
-        };
-        if starts_anew {
-            return StageResult::Step(OperationKind::ScaleUp, evict_pod(*ordinal, pod));
+    match departed(view, Departure::Leaving).next() {
+        Some((ordinal, _, pod)) if none_ready => {
+            StageResult::Step(OperationKind::ScaleUp, evict_pod(ordinal, pod))
         }
+        _ => StageResult::Done,
     }
-    StageResult::Done
+}
+
+/// Asks the nodes that have left but are wanted again to join as new nodes, once a member serves. The lowest
+/// goes first. A node of an earlier release does that when it is restarted.
+pub(super) fn rejoin(view: &ClusterView<'_>) -> StageResult {
+    let wanted = view.desired.replicas.min(view.pods);
+    let next = departed(view, Departure::Left).find(|(ordinal, ..)| *ordinal < wanted);
+    let Some((ordinal, member, pod)) = next.filter(|_| view.desired.mode == Mode::Running) else {
+        return StageResult::Done;
+    };
+    let (kind, join) = (OperationKind::ScaleUp, Step::RejoinNode { ordinal, node: member.node });
+    if view.ready_members().next().is_none() {
+        return StageResult::Blocked(
+            kind,
+            join.to_string(),
+            BlockedReason::NoMemberServes(ordinal),
+        );
+    }
+    StageResult::Step(kind, if member.supports_join { join } else { evict_pod(ordinal, pod) })
+}
+
+/// The nodes with this departure whose pods are not terminating.
+fn departed<'a>(
+    view: &ClusterView<'a>,
+    departure: Departure,
+) -> impl Iterator<Item = (Ordinal, &'a ObservedMember, &'a ObservedPod)> {
+    let observed = view.observed;
+    observed.members.iter().filter_map(move |(ordinal, member)| {
+        let pod = observed.pods.get(ordinal).filter(|pod| !pod.terminating)?;
+        (member.departure == Some(departure)).then_some((*ordinal, member, pod))
+    })
 }
 
 pub(super) fn evict_pod(ordinal: Ordinal, pod: &ObservedPod) -> Step {
@@ -110,9 +132,7 @@ pub(super) fn forget_node(
     if lives || (kind == OperationKind::Forget && is_forget_rejected(view, node)) {
         return StageResult::Blocked(kind, step, BlockedReason::MemberAlive(node));
     }
-    let able =
-        |member: &ObservedMember| member.phase == NodePhase::Serving && member.departure.is_none();
-    match view.observed.members.iter().find(|(_, member)| able(member)) {
+    match view.observed.members.iter().find(|(_, member)| member.is_serving()) {
         Some((ordinal, _)) => StageResult::Step(kind, Step::ForgetNode { ordinal: *ordinal, node }),
         None => StageResult::Blocked(kind, step, BlockedReason::NoNodeReachable),
     }
@@ -124,6 +144,10 @@ fn remove_node(view: &ClusterView<'_>, ordinal: Ordinal, member: &ObservedMember
     let wait = |reason| StageResult::Blocked(kind, format!("make node {ordinal} leave"), reason);
     if member.departure == Some(Departure::Leaving) {
         return wait(BlockedReason::MemberLeaving(ordinal));
+    }
+    // Its data would not reach the nodes that stay.
+    if member.peers.values().any(ObservedPeer::has_other_store) {
+        return wait(BlockedReason::OtherStore(ordinal));
     }
     if let Err(reason) = view.check_disruption(ordinal) {
         return wait(reason);
@@ -159,8 +183,9 @@ pub(super) fn may_remove_last(view: &ClusterView<'_>, ordinal: Ordinal) -> bool 
 /// Whether all members confirm that the node at an ordinal is not one of them. If no ordinal has data, no
 /// confirmation is needed.
 fn has_left(view: &ClusterView<'_>, ordinal: Ordinal) -> bool {
-    let nothing =
-        |at: Ordinal| !view.has_member(at) && view.is_unschedulable(at) || view.has_no_data(at);
+    // Only in a new cluster is a disk known to be empty although its pod never ran.
+    let is_new = store::state(view) == StoreState::New;
+    let nothing = |at: Ordinal| is_new && view.is_unschedulable(at) || view.has_no_data(at);
     if (0..=ordinal).all(nothing) {
         return true;
     }
@@ -238,9 +263,7 @@ fn requests(view: &ClusterView<'_>, ordinal: Ordinal, claim: &ObservedClaim) -> 
 }
 
 fn is_serving_member(view: &ClusterView<'_>, ordinal: Ordinal) -> bool {
-    let serves = |member: &ObservedMember| {
-        member.phase == NodePhase::Serving && member.departure.is_none() && !member.draining
-    };
+    let serves = |member: &ObservedMember| member.is_serving() && !member.draining;
     view.observed.is_ready(ordinal) && view.observed.members.get(&ordinal).is_some_and(serves)
 }
 

@@ -1,15 +1,11 @@
-//! Decides how many pods the `StatefulSet` is to have, and how a cluster is initialized: by several empty nodes
-//! together, or by a single one on request. `build/stateful_set.rs` renders the object from what is decided here.
-//!
-//! Empty nodes that reach only each other initialize a new cluster, and would outvote the nodes with data that
-//! come back later. So as soon as any node or claim shows that a cluster exists, the live `ConfigMap` makes
-//! empty nodes only join.
+//! Decides how many pods the `StatefulSet` is to have. `build/stateful_set.rs` renders the object from what is
+//! decided here.
 
-use super::step::{DesiredStatefulSet, OperationKind, Step};
-use super::{BlockedReason, ClusterView, StageResult, disks, leave, restore, rollout};
+use super::step::{DesiredStatefulSet, OperationKind};
+use super::{BlockedReason, ClusterView, StageResult, disks, leave, restore, rollout, store};
 use crate::crd::Mode;
 use crate::observed::{
-    NodePhase, ObservedClaim, ObservedMember, ObservedPod, ObservedStatefulSet, Ordinal, Readiness,
+    ObservedClaim, ObservedPod, ObservedStatefulSet, Ordinal, Readiness, StoreState,
 };
 
 /// The desired `StatefulSet`, and the operation that a change of it belongs to.
@@ -69,8 +65,34 @@ fn blocked_pod(view: &ClusterView<'_>) -> Option<(Ordinal, BlockedReason)> {
         return Some((required_pods(view), BlockedReason::MemberUnreachable(silent)));
     }
     let mut claims = view.observed.claims.range(view.pods..);
-    let going = claims.find(|(_, claim)| claim.deleting);
-    going.map(|(ordinal, _)| (*ordinal, BlockedReason::DiskTerminating(*ordinal)))
+    claims.find_map(|(ordinal, claim)| Some((*ordinal, check_disk(view, *ordinal, claim).err()?)))
+}
+
+/// Checks that a new pod may use its disk. With the image of an earlier release, a node that has left serves its
+/// old data if it reaches no member, and makes the members of another store erase theirs.
+fn check_disk(
+    view: &ClusterView<'_>,
+    ordinal: Ordinal,
+    claim: &ObservedClaim,
+) -> Result<(), BlockedReason> {
+    if claim.deleting {
+        return Err(BlockedReason::DiskTerminating(ordinal));
+    }
+    // A member above it needs its pod in any case.
+    let is_optional = ordinal >= required_pods(view).max(1);
+    let Some(node) = claim.node.filter(|_| claim.decommissioned && is_optional) else {
+        return Ok(());
+    };
+    if view.ready_members().next().is_none() {
+        return Err(BlockedReason::NoMemberServes(ordinal));
+    }
+    if view.observed.is_of_this_store(node)
+        || view.ready_members().all(|member| member.supports_join)
+    {
+        Ok(())
+    } else {
+        Err(BlockedReason::OldImage(ordinal))
+    }
 }
 
 /// Why hibernation has to wait. Without pods, Kubernetes considers a rollout finished, and all pods would
@@ -134,36 +156,11 @@ pub(super) fn required_pods(view: &ClusterView<'_>) -> u32 {
     disks.max(view.pods)
 }
 
-/// Several empty nodes initialize a cluster together. A single node waits for others unless the
-/// operator initializes it.
-pub(super) fn initialize(view: &ClusterView<'_>) -> StageResult {
-    let one = view.pods == 1 && view.desired.replicas == 1 && view.known_members.is_empty();
-    let others =
-        view.observed.claims.keys().any(|ordinal| *ordinal > 0 && view.claim_has_member(*ordinal));
-    match view.observed.members.get(&0) {
-        Some(member) if one && !others && member.phase == NodePhase::Uninitialized => {
-            StageResult::Step(
-                OperationKind::Start,
-                Step::InitializeCluster { ordinal: 0, node: member.node },
-            )
-        }
-        _ => StageResult::Done,
-    }
-}
-
-/// Whether a cluster exists. If that cannot be determined any more, the previous answer stays.
-pub(super) fn cluster_exists(view: &ClusterView<'_>) -> bool {
-    view.observed.members.values().any(ObservedMember::is_member)
-        || view.observed.claims.keys().any(|ordinal| view.claim_has_member(*ordinal))
-        || view.observed.cluster_exists
-            && !(0..required_pods(view)).all(|ordinal| view.has_no_data(ordinal))
-}
-
 /// A node that may have data and does not answer; adding nodes could initialize a second cluster. That cannot
 /// happen where all pods read the live `ConfigMap`.
 fn unreachable_node(view: &ClusterView<'_>) -> Option<Ordinal> {
-    let informed =
-        cluster_exists(view) && view.observed.pods.values().all(|pod| pod.supports_live_config);
+    let informed = store::state(view) != StoreState::New
+        && view.observed.pods.values().all(|pod| pod.supports_live_config);
     (0..required_pods(view)).find(|ordinal| !informed && may_know(view, *ordinal))
 }
 
@@ -173,7 +170,7 @@ fn possible_founder(view: &ClusterView<'_>) -> Option<Ordinal> {
     let fails = |pod: &ObservedPod| pod.ready == Readiness::Never && pod.problem.is_some();
     let never_was = |ordinal| view.observed.pods.get(&ordinal).is_some_and(fails);
     let silent = |ordinal: &Ordinal| may_know(view, *ordinal) && !never_was(*ordinal);
-    (0..view.pods).find(silent).filter(|_| !cluster_exists(view))
+    (0..view.pods).find(silent).filter(|_| store::state(view) == StoreState::New)
 }
 
 fn may_know(view: &ClusterView<'_>, ordinal: Ordinal) -> bool {

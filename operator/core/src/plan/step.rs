@@ -6,7 +6,7 @@ use std::fmt;
 use uuid::Uuid;
 
 use super::{BlockedReason, RejectedSteps};
-use crate::observed::{Ordinal, RestoreState};
+use crate::observed::{Ordinal, RestoreState, StoreState};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
@@ -19,8 +19,8 @@ pub struct Plan {
     pub blocked: Vec<BlockedStep>,
     /// Nodes to fence in the live `ConfigMap`, which is written before the step.
     pub fenced: BTreeSet<Ordinal>,
-    /// Whether to set `join_only` in the live `ConfigMap`, which is written before nodes are added.
-    pub cluster_exists: bool,
+    /// To record in the live `ConfigMap`, which is written before nodes are added.
+    pub store: StoreState,
 }
 
 /// The desired `StatefulSet`, as far as it can change.
@@ -54,7 +54,7 @@ pub enum Step {
         node: Option<Uuid>,
         /// Whether the node has left.
         decommissioned: bool,
-        /// Whether there is a rescue file.
+        /// Whether there is a kept store or a rescue file.
         rescue: bool,
     },
     /// Sets or removes the `StatefulSet` as owner of claims.
@@ -140,13 +140,18 @@ pub enum Step {
         ordinal: Ordinal,
         node: Uuid,
     },
-    /// Initializes a cluster of this node alone.
+    /// Initializes an empty store on this node, which the others join.
     InitializeCluster {
         ordinal: Ordinal,
         node: Uuid,
     },
     /// Makes a node leave for good.
     RemoveNode {
+        ordinal: Ordinal,
+        node: Uuid,
+    },
+    /// Makes a node that has left start over and join again.
+    RejoinNode {
         ordinal: Ordinal,
         node: Uuid,
     },
@@ -346,6 +351,7 @@ impl fmt::Display for Step {
                 write!(f, "initialize the cluster on node {ordinal}")
             }
             Self::RemoveNode { ordinal, .. } => write!(f, "make node {ordinal} leave"),
+            Self::RejoinNode { ordinal, .. } => write!(f, "make node {ordinal} join again"),
             Self::ForgetNode { node, .. } => write!(f, "forget node {node}"),
         }
     }

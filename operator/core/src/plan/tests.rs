@@ -19,7 +19,7 @@ use crate::crd::Retain;
 use crate::names::Names;
 use crate::observed::{
     Departure, Membership, NodePhase, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod,
-    ObservedStatefulSet, Ordinal, Readiness,
+    ObservedStatefulSet, Ordinal, Readiness, StoreState,
 };
 
 const NOW: u64 = 1_000_000;
@@ -38,6 +38,7 @@ fn desired(replicas: u32) -> DesiredState {
         canary: None,
         check_override: None,
         replace: None,
+        start_empty: None,
         rotation: 0,
         backup: None,
         template_hash: "t".into(),
@@ -74,7 +75,7 @@ fn settled(replicas: u32) -> ObservedState {
         restore_pod: None,
         in_endpoints: BTreeSet::new(),
         fenced: BTreeSet::new(),
-        cluster_exists: true,
+        store: StoreState::Initialized,
         keyring: None,
     }
 }
@@ -108,6 +109,7 @@ fn claim(ordinal: Ordinal) -> ObservedClaim {
         capacity: Some(1 << 30),
         delete_with_set: false,
         rescue: false,
+        inherited: false,
         rejected_requests: BTreeSet::new(),
     }
 }
@@ -118,10 +120,8 @@ fn delete(ordinal: Ordinal) -> Step {
 
 fn member(ordinal: Ordinal, replicas: u32) -> ObservedMember {
     let peer = |other: Ordinal| ObservedPeer {
-        name: Some(format!("db-{other}")),
-        membership: Membership::Joined,
-        reachable: true,
         synced_until: Some(UnixMillis(NOW - 5_000)),
+        ..ObservedPeer::new(format!("db-{other}"), Membership::Joined)
     };
     let others = (0..replicas).filter(|other| *other != ordinal);
     ObservedMember {
@@ -134,6 +134,7 @@ fn member(ordinal: Ordinal, replicas: u32) -> ObservedMember {
         peers: others.map(|other| (node(other), peer(other))).collect(),
         secrets: Vec::new(),
         rescue: false,
+        supports_join: true,
     }
 }
 
@@ -168,7 +169,7 @@ fn cluster_file_is_created_first_but_never_for_existing_disks() {
 
 #[test]
 fn single_empty_node_initializes_the_cluster() {
-    let mut observed = settled(1);
+    let mut observed = ObservedState { store: StoreState::New, ..settled(1) };
     observed.members.get_mut(&0).unwrap().phase = NodePhase::Uninitialized;
     observed.claims.get_mut(&0).unwrap().node = None;
     assert_eq!(

@@ -7,11 +7,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{StatusInput, all_in_sync, since, time};
 use crate::crd::{KvsClusterStatus, MemberState, MemberStatus, Mode};
-use crate::observed::{ClusterFileState, ObservedPod};
+use crate::notice::Notice;
+use crate::observed::{ClusterFileState, ObservedPod, StoreState};
 use crate::plan::{BlockedReason, BlockedStep};
 
 /// Kubernetes retries to create a refused pod, since a quota may count the previous one for a moment.
 const REJECTED_POD_TIMEOUT: Duration = Duration::from_secs(30);
+
+const INITIALIZED: &str = "Initialized";
 
 /// A condition without time and generation.
 struct ConditionDraft {
@@ -34,17 +37,47 @@ pub(super) fn conditions(
     input: &StatusInput<'_>,
     before: &KvsClusterStatus,
     members: &[MemberStatus],
+    notices: &[Notice],
 ) -> Vec<Condition> {
     let all = [
         available(input),
         converged(input, members),
-        degraded(input, before),
+        degraded(input, before, notices),
+        initialized(input),
         paused(input),
         progressing(input),
         storage(input),
         update(input),
     ];
-    all.into_iter().map(|one| with_time(one, input, before)).collect()
+    let notices = notices.iter().map(|one| draft(one.name(), true, one.name(), one.to_string()));
+    all.into_iter().chain(notices).map(|one| with_time(one, input, before)).collect()
+}
+
+/// The conditions that deserve a warning event: a new reason of `Degraded`, and new notices.
+pub fn warnings<'a>(before: &KvsClusterStatus, now: &'a KvsClusterStatus) -> Vec<&'a Condition> {
+    let is_notice = |one: &Condition| one.type_ == one.reason;
+    let is_known = |one: &Condition| {
+        let mut all = before.conditions.iter().filter(|was| was.type_ == one.type_);
+        all.any(|was| was.reason == one.reason && (!is_notice(one) || was.message == one.message))
+    };
+    // A notice that degrades the cluster has an event of its own.
+    let degrades = |one: &Condition| {
+        one.type_ == "Degraded" && !now.conditions.iter().any(|notice| notice.type_ == one.reason)
+    };
+    let all = now.conditions.iter().filter(|one| one.status == "True" && !is_known(one));
+    all.filter(|one| is_notice(one) || degrades(one)).collect()
+}
+
+fn initialized(input: &StatusInput<'_>) -> ConditionDraft {
+    match input.observed.store {
+        StoreState::Initialized => draft(INITIALIZED, true, "StoreFounded", ""),
+        StoreState::New | StoreState::Unknown => draft(INITIALIZED, false, "NoStoreSeen", ""),
+    }
+}
+
+/// Whether the cluster has had data, for when the live `ConfigMap` was lost together with the disks.
+pub fn was_initialized(status: &KvsClusterStatus) -> bool {
+    status.conditions.iter().any(|one| one.type_ == INITIALIZED && one.status == "True")
 }
 
 /// Keeps the transition time while the status stays the same.
@@ -90,8 +123,19 @@ fn converged(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraf
 
 /// Write errors come first, but other problems are listed as well, since an error may last while everything
 /// else continues.
-fn degraded(input: &StatusInput<'_>, before: &KvsClusterStatus) -> ConditionDraft {
-    let other = degraded_by_plan(input, before);
+fn degraded(
+    input: &StatusInput<'_>,
+    before: &KvsClusterStatus,
+    notices: &[Notice],
+) -> ConditionDraft {
+    let by_plan = degraded_by_plan(input, before);
+    let other = match notices.iter().find(|notice| notice.degrades()) {
+        // Steps that wait for the two stores to sync are only a symptom.
+        Some(notice) if !by_plan.holds || matches!(notice, Notice::FoundedApart(..)) => {
+            draft("Degraded", true, notice.name(), notice.to_string())
+        }
+        _ => by_plan,
+    };
     let Some(problem) = input.problem else { return other };
     let other = Some(other.message).filter(|other| !other.is_empty());
     let all: Vec<&str> = iter::once(problem).chain(other.as_deref()).collect();
@@ -189,6 +233,10 @@ fn storage(input: &StatusInput<'_>) -> ConditionDraft {
         }
         ClusterFileState::Unusable(why) => return draft(kind, false, "IdentityUnusable", why),
         ClusterFileState::Absent | ClusterFileState::Present => {}
+    }
+    let lost = BlockedReason::DataLost;
+    if input.plan.blocked.iter().any(|wait| wait.reason == lost) {
+        return draft(kind, false, lost.name(), lost.to_string());
     }
     // Claims beyond the desired replicas need no disk.
     let replicas = input.observed.set.as_ref().map_or(0, |set| set.replicas);

@@ -106,7 +106,7 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
     let now = UnixMillis(100_000);
     let synced_until = Some(UnixMillis(99_000));
     let (name, membership, reachable) = (None, Membership::Joined, true);
-    let peer = ObservedPeer { name, membership, reachable, synced_until };
+    let peer = ObservedPeer { name, membership, reachable, synced_until, founded_apart: false };
     ObservedMember {
         node: id(ordinal),
         version: None,
@@ -117,6 +117,7 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
         peers: with.iter().map(|other| (id(*other), peer.clone())).collect(),
         secrets: Vec::new(),
         rescue: false,
+        supports_join: true,
     }
 }
 
@@ -213,6 +214,7 @@ fn pending_disk_is_reported() {
             problem: Some("storage class fast has made none".into()),
             capacity: None,
             rescue: false,
+            inherited: false,
             rejected_requests: std::collections::BTreeSet::new(),
         },
     );

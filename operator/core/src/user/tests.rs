@@ -32,7 +32,11 @@ fn leaving(mark: Option<Ownership>) -> KvsUser {
 
 fn account(id: Uuid, created: u64) -> Account {
     let created = UnixMillis(created);
-    Account { id, scopes: Vec::new(), groups: Vec::new(), disabled: false, created }
+    Account { id, scopes: Vec::new(), groups: Vec::new(), disabled: false, created, marked: false }
+}
+
+fn marked(id: Uuid, created: u64) -> Account {
+    Account { marked: true, ..account(id, created) }
 }
 
 fn observed(account: Option<Account>) -> ObservedUser {
@@ -50,6 +54,7 @@ fn step(user: &KvsUser, observed: &ObservedUser) -> String {
 const MAKE: &str = "create the user";
 const NOTE: &str = "record the owner of the user";
 const IS: Option<Ownership> = Some(Ownership::User(ID));
+const ADOPTED: Option<Ownership> = Some(Ownership::Adopted(ID));
 const SINCE: Option<Ownership> = Some(Ownership::CreatedSince(UnixMillis(500)));
 
 #[test]
@@ -60,7 +65,8 @@ fn only_own_users_are_changed() {
         (None, json!({}), None, NOTE),
         (SINCE, json!({}), None, MAKE),
         (SINCE, json!({}), Some(account(ID, 500)), NOTE),
-        (IS, json!({}), Some(account(ID, 500)), "AsAsked"),
+        (IS, json!({}), Some(account(ID, 500)), "record its owner in the cluster"),
+        (IS, json!({}), Some(marked(ID, 500)), "AsAsked"),
         // A deleted user is recreated.
         (IS, json!({}), None, NOTE),
         // The user does not belong to this `KvsUser`.
@@ -71,7 +77,7 @@ fn only_own_users_are_changed() {
         (None, adopt.clone(), Some(account(ID, 400)), NOTE),
         (SINCE, adopt.clone(), Some(account(ID, 400)), NOTE),
         (IS, adopt.clone(), Some(account(OTHER, 400)), NOTE),
-        (IS, adopt, Some(account(ID, 400)), "AsAsked"),
+        (ADOPTED, adopt, Some(account(ID, 400)), "AsAsked"),
     ] {
         let (of, is) = (user(mark, spec.clone()), observed(account.clone()));
         assert_eq!(step(&of, &is), does, "{mark:?} {spec} {account:?}");
@@ -80,7 +86,7 @@ fn only_own_users_are_changed() {
 
 #[test]
 fn ownership_round_trips() {
-    for mark in [Ownership::CreatedSince(NOW), Ownership::User(ID)] {
+    for mark in [Ownership::CreatedSince(NOW), Ownership::User(ID), Ownership::Adopted(ID)] {
         assert_eq!(mark.to_string().parse(), Ok(mark));
     }
     for text in ["", "since-", "since-x", "7", "since--1"] {
@@ -127,6 +133,31 @@ fn only_own_user_is_deleted() {
 }
 
 #[test]
+fn own_user_is_taken_back() {
+    // The `KvsUser` was created again; or the store was restored with an earlier user of this name.
+    for mark in [None, Some(Ownership::User(OTHER)), SINCE] {
+        let decision = next(&user(mark, json!({})), &observed(Some(marked(ID, 1))));
+        assert_eq!(decision, UserDecision::Run(UserStep::RecordOwnership(Ownership::User(ID))));
+    }
+}
+
+#[test]
+fn adopted_user_is_kept_without_its_token() {
+    // An earlier operator recorded it like a user that it had created.
+    let mut earlier = leaving(IS);
+    earlier.spec.adopt = true;
+    earlier.metadata.creation_timestamp = Some(time(UnixMillis(5_000)));
+    for of in [leaving(ADOPTED), earlier.clone()] {
+        let mut is = observed(Some(account(ID, 1)));
+        assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RemoveFinalizer));
+        is.token = Some(Token { user: ID, issued: NOW, expires: NOW });
+        assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RevokeToken));
+    }
+    let created = observed(Some(account(ID, 5_000)));
+    assert_eq!(next(&earlier, &created), UserDecision::Run(UserStep::DeleteUser(ID)));
+}
+
+#[test]
 fn deleted_cluster_releases_its_users() {
     assert_eq!(without_cluster(&leaving(IS)), UserDecision::Run(UserStep::RemoveFinalizer));
     let UserDecision::Report(ready) = without_cluster(&user(IS, json!({}))) else { panic!() };
@@ -142,7 +173,7 @@ fn permissions_are_removed_before_others_are_added() {
         json!({ "scopes": ["write:shop", "read"], "groups": ["staff"],
                 "token": { "secretName": "s", "ttl": "24h" } }),
     );
-    let mut account = account(ID, 1);
+    let mut account = marked(ID, 1);
     account.scopes = vec!["*".into()];
     account.groups = vec!["admin".into()];
     let mut is = observed(Some(account));
@@ -176,7 +207,7 @@ fn permissions_are_removed_before_others_are_added() {
 #[test]
 fn equivalent_scopes_are_not_changed() {
     let of = user(IS, json!({ "scopes": ["write:shop/carts", "write:shop", "read"] }));
-    let mut account = account(ID, 1);
+    let mut account = marked(ID, 1);
     account.scopes = vec!["write:shop".into(), "read".into()];
     assert_eq!(step(&of, &observed(Some(account))), "AsAsked");
     let odd = user(IS, json!({ "scopes": ["fly"] }));
@@ -200,14 +231,14 @@ fn token_is_renewed_when_a_third_of_its_ttl_is_left() {
         (SecretState::Absent, token(left(90_000)), issue),
         (SecretState::Foreign, None, "SecretTaken"),
     ] {
-        let is = ObservedUser { secret, token, ..observed(Some(account(ID, 1))) };
+        let is = ObservedUser { secret, token, ..observed(Some(marked(ID, 1))) };
         assert_eq!(step(&of, &is), does, "{is:?}");
     }
 }
 
 #[test]
 fn disabled_user_is_reported() {
-    let disabled = Account { disabled: true, ..account(ID, 1) };
+    let disabled = Account { disabled: true, ..marked(ID, 1) };
     let UserDecision::Report(ready) = next(&user(IS, json!({})), &observed(Some(disabled))) else {
         panic!()
     };

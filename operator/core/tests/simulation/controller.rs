@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_operator_core::crd::Retain;
-use kvs_operator_core::observed::{Ordinal, Readiness};
+use kvs_operator_core::observed::{Ordinal, Readiness, StoreState};
 use kvs_types::UnixMillis;
 
 use crate::world::{BROKEN, Claim, Pod, Set, World};
@@ -91,6 +91,7 @@ fn create(world: &mut World, ordinal: Ordinal, revision: String, size: u64) {
         caught_up: false,
         secrets: Vec::new(),
         joins: false,
+        asked_to_join: false,
     };
     world.say(format!("pod {ordinal} is made of {}", pod.revision));
     world.pods.insert(ordinal, pod);
@@ -176,13 +177,13 @@ pub(crate) fn kubelet(world: &mut World, ordinal: Ordinal) {
         world.boot(&claim.uid, ordinal);
         pod.runs = Some(claim.uid);
         pod.secrets = secrets(world);
-        pod.joins = world.cluster_exists;
+        pod.joins = world.store != StoreState::New;
     } else {
         probe(world, ordinal, &mut pod);
         // Kubelets update mounted files with different delays.
         if world.now.is_multiple_of(3) {
             pod.secrets = secrets(world);
-            pod.joins = world.cluster_exists;
+            pod.joins = world.store != StoreState::New;
         }
     }
     world.pods.insert(ordinal, pod);

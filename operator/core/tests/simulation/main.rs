@@ -1,7 +1,7 @@
 //! Simulates random clusters: an API server, the StatefulSet controller, kubelets and nodes, with an operator
 //! that is killed between any two writes and reads stale caches. In all cases there is one disruption at a
-//! time, no disk is deleted whose data is not elsewhere, no acknowledged write is lost, and the cluster
-//! settles.
+//! time, no disk is deleted whose data is not elsewhere, no acknowledged write is lost, no empty store
+//! replaces a lost one unless a user accepts that, and the cluster settles.
 //!
 //! `KVS_SEED` repeats a seed, and `KVS_ROUNDS` sets the number of seeds per test.
 
@@ -10,11 +10,14 @@
 mod controller;
 #[path = "../../../../node/tests/cluster/evidence.rs"]
 mod evidence;
+mod losses;
 mod nodes;
 mod operator;
 mod restore;
+mod scenarios;
 #[path = "../../../../node/tests/simulation/seeds.rs"]
 mod seeds;
+mod stores;
 mod trials;
 mod user_actions;
 mod world;

@@ -8,7 +8,6 @@ use kvs_operator_core::observed::{
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
-use crate::restore::IN_BACKUP;
 use crate::world::{Pod, World};
 
 /// State on a node's disk.
@@ -16,23 +15,30 @@ use crate::world::{Pod, World};
 pub(crate) struct Disk {
     pub(crate) node: Uuid,
     pub(crate) name: String,
-    pub(crate) born: bool,
+    /// The founder of its store; `None` while it is empty.
+    pub(crate) store: Option<Uuid>,
     pub(crate) left: bool,
     pub(crate) data: BTreeSet<u32>,
+    /// The writes of the stores that it set aside.
+    pub(crate) kept: BTreeSet<u32>,
+    /// Whether it has started over, so that it founds no store by itself.
+    pub(crate) started_over: bool,
     /// Membership of all nodes, as this node knows it.
     pub(crate) members: BTreeMap<Uuid, (String, Membership)>,
     pub(crate) synced_until: BTreeMap<Uuid, u64>,
 }
 
 impl World {
-    fn new_disk(&mut self, ordinal: Ordinal) -> Disk {
+    pub(crate) fn new_disk(&mut self, ordinal: Ordinal) -> Disk {
         let node = Uuid::from_u128(u128::from(self.fresh_version()));
         Disk {
             node,
             name: self.desired.names.pod(ordinal),
-            born: false,
+            store: None,
             left: false,
             data: BTreeSet::new(),
+            kept: BTreeSet::new(),
+            started_over: false,
             members: BTreeMap::new(),
             synced_until: BTreeMap::new(),
         }
@@ -41,30 +47,9 @@ impl World {
     /// Starts a node on a disk.
     pub(crate) fn boot(&mut self, claim: &str, ordinal: Ordinal) {
         if !self.disks.contains_key(claim) {
-            self.begin(claim, ordinal);
-        }
-    }
-
-    fn begin(&mut self, claim: &str, ordinal: Ordinal) {
-        let disk = self.new_disk(ordinal);
-        self.say(format!("node {} begins at {ordinal}", disk.node.as_u128()));
-        self.disks.insert(claim.to_owned(), disk);
-    }
-
-    /// Restores a backup onto a disk: its node is the first of the cluster, with all data of the backup.
-    pub(crate) fn restored(&mut self, claim: &str) {
-        let mut disk = self.new_disk(0);
-        disk.found();
-        disk.data = (1..=IN_BACKUP).collect();
-        self.disks.insert(claim.to_owned(), disk);
-    }
-
-    /// A node that left in an earlier run starts as a new one, once another node knows that it left.
-    fn start_over(&mut self, ordinal: Ordinal) {
-        let pod = &self.pods[&ordinal];
-        let Some(claim) = pod.runs.clone() else { return };
-        if self.disks[&claim].left && pod.leaving_since.is_none() {
-            self.begin(&claim, ordinal);
+            let disk = self.new_disk(ordinal);
+            self.say(format!("node {} begins at {ordinal}", disk.node.as_u128()));
+            self.disks.insert(claim.to_owned(), disk);
         }
     }
 
@@ -79,6 +64,11 @@ impl World {
         let running = self.running();
         let ((a, one), (b, other)) = (running[left].clone(), running[right].clone());
         let (mut one, mut other) = (self.disks[&one].clone(), self.disks[&other].clone());
+        if one.is_apart_from(&other) {
+            self.meet_other_store(a, b);
+            self.meet_other_store(b, a);
+            return;
+        }
         if one.left || other.left {
             // Only members learn and remember it.
             if !(one.is_member() || other.is_member()) {
@@ -96,8 +86,8 @@ impl World {
         }
         self.disks.insert(running[left].1.clone(), one);
         self.disks.insert(running[right].1.clone(), other);
-        self.start_over(a);
-        self.start_over(b);
+        self.rejoin(a, b);
+        self.rejoin(b, a);
     }
 
     fn met(&mut self, ordinal: Ordinal, node: Uuid) {
@@ -106,9 +96,9 @@ impl World {
 
     /// Whether both are members afterwards. Nodes that know only empty ones initialize a cluster.
     fn take_in(&mut self, one: &mut Disk, other: &mut Disk) -> bool {
-        if !one.born && !other.born {
-            let born = |(_, claim): &(Ordinal, String)| self.disks[claim].born;
-            let joins = |(at, _): &(Ordinal, String)| self.pods[at].joins;
+        if !one.is_born() && !other.is_born() {
+            let born = |(_, claim): &(Ordinal, String)| self.disks[claim].is_born();
+            let joins = |(at, _): &(Ordinal, String)| self.pods[at].joins || one.started_over;
             let running = self.running();
             let first = running.iter().find(|(_, claim)| self.disks[claim].node == one.node);
             if running.iter().any(born) || first.is_some_and(joins) {
@@ -119,36 +109,13 @@ impl World {
         }
         for (newcomer, member) in [(0, 1), (1, 0)] {
             let both = [&mut *one, &mut *other];
-            if !both[newcomer].born && both[member].born {
+            if !both[newcomer].is_born() && both[member].is_born() {
                 let (node, name) = (both[newcomer].node, both[newcomer].name.clone());
                 both[member].members.insert(node, (name, Membership::Joined));
-                both[newcomer].born = true;
+                both[newcomer].store = both[member].store;
             }
         }
         true
-    }
-
-    /// Initializes a cluster of one node.
-    pub(crate) fn found(&mut self, ordinal: Ordinal) {
-        let Some(claim) = self.pods[&ordinal].runs.clone() else { return };
-        if self.disks[&claim].born || !self.reachable(ordinal).is_empty() {
-            return;
-        }
-        self.founds_beside("a node that was told to");
-        self.disks.get_mut(&claim).unwrap().found();
-    }
-
-    /// Checks that no second cluster is initialized while members, even unreachable ones, or a backup have
-    /// data.
-    fn founds_beside(&mut self, who: &str) {
-        if self.desired.backup.is_some() {
-            self.violation(format!("{who} found a cluster beside the backup"));
-        }
-        let lost = self.unreadable.as_ref();
-        let holds = |disk: &Disk| disk.is_member() && !disk.data.is_empty();
-        if self.disks.iter().any(|(claim, disk)| holds(disk) && Some(claim) != lost) {
-            self.violation(format!("{who} found a second cluster"));
-        }
     }
 
     /// A leaving node leaves once all others have its data. A node that has synced with all reachable ones
@@ -160,7 +127,7 @@ impl World {
         let mut disk = self.disks[&claim].clone();
         let counted = others.iter().filter(|node| disk.counts(**node));
         let met = counted.clone().all(|node| pod.met.contains(node));
-        let caught_up = pod.caught_up || (disk.born && !disk.left && met);
+        let caught_up = pod.caught_up || (disk.is_member() && met);
         if let Some(since) = pod.leaving_since.filter(|_| !disk.left) {
             let synced_until =
                 |node: &Uuid| disk.synced_until.get(node).is_some_and(|at| *at > since);
@@ -174,7 +141,7 @@ impl World {
         self.pods.get_mut(&ordinal).unwrap().caught_up = caught_up;
     }
 
-    fn reachable(&self, ordinal: Ordinal) -> Vec<Uuid> {
+    pub(crate) fn reachable(&self, ordinal: Ordinal) -> Vec<Uuid> {
         let others = self.running().into_iter().filter(|(at, _)| *at != ordinal);
         others.map(|(_, claim)| self.disks[&claim].node).collect()
     }
@@ -185,7 +152,7 @@ impl World {
             self.pods.keys().copied().filter(|at| self.is_ready(*at)).collect();
         let Some(ordinal) = self.pick(&ready) else { return };
         let pod = &self.pods[&ordinal];
-        if pod.leaving_since.is_some() {
+        if pod.leaving_since.is_some() || !pod.caught_up {
             return;
         }
         let claim = pod.runs.clone().unwrap();
@@ -206,6 +173,7 @@ impl World {
         }
         (pod.runs, pod.draining, pod.leaving_since) = (None, false, None);
         (pod.caught_up, pod.version) = (false, version);
+        pod.asked_to_join = false;
         pod.met.clear();
         self.say(format!("pod {ordinal} crashed"));
     }
@@ -231,15 +199,24 @@ impl World {
                 membership: *membership,
                 reachable: reachable.contains(node),
                 synced_until: disk.synced_until.get(node).map(|at| UnixMillis(*at)),
+                founded_apart: false,
             };
             (*node, observed)
         };
         let others = disk.members.iter().filter(|(node, _)| **node != disk.node);
-        let leaving = pod.leaving_since.map(|_| Departure::Leaving);
+        let running = self.running().into_iter().map(|(_, claim)| &self.disks[&claim]);
+        let apart =
+            running.filter(|other| other.is_member() && other.is_apart_from(disk)).map(|other| {
+                let peer = ObservedPeer::new(other.name.clone(), Membership::NonMember);
+                (other.node, ObservedPeer { reachable: true, founded_apart: true, ..peer })
+            });
+        // A node of an earlier release does not report a departure from before its start.
+        let departs = pod.leaving_since.is_some() || disk.left && !self.earlier_release;
+        let leaving = departs.then_some(Departure::Leaving);
         ObservedMember {
             node: disk.node,
             version: None,
-            phase: match (disk.born, pod.caught_up) {
+            phase: match (disk.is_born(), pod.caught_up) {
                 (false, _) => NodePhase::Uninitialized,
                 _ if disk.left && leaving.is_none() => NodePhase::Uninitialized,
                 (true, false) => NodePhase::Bootstrapping,
@@ -248,21 +225,30 @@ impl World {
             draining: pod.draining,
             departure: leaving.map(|leaving| if disk.left { Departure::Left } else { leaving }),
             now: UnixMillis(self.now),
-            peers: others.map(peer).collect(),
+            peers: others.map(peer).chain(apart).collect(),
             secrets: pod.secrets.clone(),
-            rescue: false,
+            rescue: !disk.kept.is_empty(),
+            supports_join: !self.earlier_release,
         }
     }
 }
 
 impl Disk {
-    fn found(&mut self) {
-        self.born = true;
+    pub(crate) fn found(&mut self) {
+        self.store = Some(self.node);
         self.members.insert(self.node, (self.name.clone(), Membership::Joined));
     }
 
+    pub(crate) const fn is_born(&self) -> bool {
+        self.store.is_some()
+    }
+
     pub(crate) const fn is_member(&self) -> bool {
-        self.born && !self.left
+        self.is_born() && !self.left
+    }
+
+    pub(crate) fn is_apart_from(&self, other: &Self) -> bool {
+        self.is_born() && other.is_born() && self.store != other.store
     }
 
     pub(crate) fn counts(&self, node: Uuid) -> bool {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kvs_operator_core::desired::DesiredState;
-use kvs_operator_core::observed::{ObservedKeyring, ObservedState, Ordinal, Rotation};
+use kvs_operator_core::observed::{ObservedKeyring, ObservedState, Ordinal, Rotation, StoreState};
 use kvs_operator_core::plan::{
     BlockedReason, DesiredStatefulSet, KeyringChange, Plan, RejectedSteps, Step, plan,
     plan_skipping,
@@ -18,8 +18,8 @@ use crate::world::{Claim, Pod, Set, World};
 pub(crate) struct Pending {
     /// Nodes to fence, which is written first.
     fenced: BTreeSet<Ordinal>,
-    /// Whether a cluster exists, which is written first, too.
-    cluster_exists: bool,
+    /// Written first, too.
+    store: StoreState,
     write: Option<Write>,
     /// Whether a failure may have happened since the observation.
     disturbed: bool,
@@ -70,14 +70,9 @@ fn reject_writes(
 
 fn pending(plan: Plan, observed: &ObservedState) -> Option<Pending> {
     let write = write_of(&plan, observed);
-    let told = (&plan.fenced, plan.cluster_exists) == (&observed.fenced, observed.cluster_exists);
-    let Plan { fenced, cluster_exists, .. } = plan;
-    (write.is_some() || !told).then_some(Pending {
-        fenced,
-        cluster_exists,
-        write,
-        disturbed: false,
-    })
+    let told = (&plan.fenced, plan.store) == (&observed.fenced, observed.store);
+    let Plan { fenced, store, .. } = plan;
+    (write.is_some() || !told).then_some(Pending { fenced, store, write, disturbed: false })
 }
 
 fn write_of(plan: &Plan, observed: &ObservedState) -> Option<Write> {
@@ -108,9 +103,9 @@ pub(crate) fn arrive(world: &mut World, pending: Pending, killed: u32) {
         world.say(format!("operator: held are {:?}", pending.fenced));
         world.fenced = pending.fenced;
     }
-    if world.cluster_exists != pending.cluster_exists {
-        world.say(format!("operator: there is a cluster: {}", pending.cluster_exists));
-        world.cluster_exists = pending.cluster_exists;
+    if world.store != pending.store {
+        world.say(format!("operator: the store is {:?}", pending.store));
+        world.store = pending.store;
     }
     if world.fenced.len() > 1 {
         world.violation(format!("{:?} are held down at once", world.fenced));
@@ -178,10 +173,10 @@ fn carry_out(world: &mut World, step: &Step, disturbed: bool) {
                 (claim.rejected_requests, claim.version) = (requests.clone(), version);
             }
         }
-        Step::AnnotateClaim { ordinal, uid, node, decommissioned, .. } => {
+        Step::AnnotateClaim { ordinal, uid, node, decommissioned, rescue } => {
             if let Some(claim) = world.claims.get_mut(ordinal).filter(|one| one.uid == *uid) {
                 (claim.node, claim.decommissioned) = (*node, *decommissioned);
-                claim.version = version;
+                (claim.rescue, claim.version) = (*rescue, version);
             }
         }
         Step::SetClaimOwners { claims, set, delete_with_set } => {
@@ -293,6 +288,13 @@ fn carry_out(world: &mut World, step: &Step, disturbed: bool) {
                 pod.leaving_since = pod.leaving_since.or(Some(now));
             }
         }
+        Step::RejoinNode { ordinal, node } => {
+            if world.earlier_release {
+                world.violation(format!("{ordinal} gets an order that it does not know"));
+            } else if runs(world, *ordinal, *node) {
+                world.pods.get_mut(ordinal).unwrap().asked_to_join = true;
+            }
+        }
         Step::ForgetNode { ordinal, node } => forget(world, *ordinal, *node),
     }
 }
@@ -374,6 +376,9 @@ fn delete_claim(world: &mut World, ordinal: u32, uid: &str) {
     let alone = world.alone(ordinal, |_other| true).count();
     if alone > 0 {
         world.violation(format!("disk {ordinal} is deleted with {alone} writes nobody else has"));
+    }
+    if world.unreadable.as_deref() != Some(uid) && world.is_last_copy(uid) {
+        world.violation(format!("disk {ordinal} is deleted with the last copy of another store"));
     }
     world.claims.get_mut(&ordinal).unwrap().deleting = true;
 }

@@ -35,7 +35,11 @@ pub(crate) fn get_on(world: &mut World) {
         if world.disks.contains_key(&pod.claim) {
             world.violation("a backup is brought back onto a disk that has something".into());
         }
-        world.restored(&pod.claim);
+        // Its node is the first of the cluster.
+        let mut disk = world.new_disk(0);
+        disk.found();
+        disk.data = (1..=IN_BACKUP).collect();
+        world.disks.insert(pod.claim.clone(), disk);
     }
     let version = world.fresh_version();
     let outcome = Some(if fails { Outcome::Failed } else { Outcome::Succeeded });

@@ -12,8 +12,8 @@ use crate::controller::{collect, kubelet, route, sync, terminate};
 use crate::operator::{Pending, SILENT, arrive, look};
 use crate::restore::{self, IN_BACKUP};
 use crate::seeds::each_seed;
-use crate::user_actions;
 use crate::world::{BROKEN, LARGEST, World};
+use crate::{losses, user_actions};
 
 /// Simulated time between two actions: about three per second.
 const TICK: u64 = 300;
@@ -21,7 +21,7 @@ const TICK: u64 = 300;
 /// Number of actions in a row without a write, after which no step may be left, not even a blocked one.
 const QUIET: u32 = 600;
 
-fn desired() -> DesiredState {
+pub(crate) fn desired() -> DesiredState {
     DesiredState {
         names: Names::new("db", "apps"),
         replicas: 3,
@@ -35,6 +35,7 @@ fn desired() -> DesiredState {
         canary: None,
         check_override: None,
         replace: None,
+        start_empty: None,
         rotation: 0,
         backup: None,
         template_hash: "t0".into(),
@@ -183,6 +184,8 @@ enum UserActions {
     OnSecrets,
     /// Deleting claims.
     OnClaims,
+    /// Losing all disks, and following the advice in the status.
+    OnLosses,
 }
 
 /// `troubles`: processes crash, pods are deleted, and machines disappear.
@@ -212,11 +215,31 @@ fn live(world: &mut World, ticks: u32, chaos: bool, actions: UserActions) {
         if actions == UserActions::OnClaims && world.chance(2) {
             user_actions::clear_up(world);
         }
+        if actions == UserActions::OnLosses && world.rng.random_ratio(1, 300) {
+            losses::lose_all(world);
+        }
+        if actions == UserActions::OnLosses && world.chance(2) {
+            losses::follow_advice(world);
+            user_actions::clear_up(world);
+        }
     }
 }
 
+/// Lets everything happen that can without a failure or a user.
+pub(crate) fn pass_time(world: &mut World) {
+    let mut quiet = 0;
+    for _ in 0..20 * QUIET {
+        happen(world);
+        quiet = if operate(world, false, 0) { 0 } else { quiet + 1 };
+        if quiet > QUIET {
+            return;
+        }
+    }
+    world.violation("the operator keeps writing".to_owned());
+}
+
 /// Ends all failures, and requests a running cluster.
-fn calm(world: &mut World) -> Result<(), String> {
+pub(crate) fn calm(world: &mut World) -> Result<(), String> {
     world.desired.mode = Mode::Running;
     world.desired.canary = None;
     world.desired.template_hash = "good".into();
@@ -240,7 +263,7 @@ fn calm(world: &mut World) -> Result<(), String> {
         let wrote = operate(world, false, 0);
         quiet = if wrote { 0 } else { quiet + 1 };
         if quiet > QUIET {
-            if outlook(world).kind.is_none() {
+            if !losses::follow_advice(world) && outlook(world).kind.is_none() {
                 return settled(world);
             }
             quiet = 0;
@@ -280,6 +303,9 @@ fn settled(world: &mut World) -> Result<(), String> {
         if !joined.clone().all(|node| nodes.contains(node)) || joined.count() != nodes.len() {
             return wrong(format!("{ordinal} counts {:?}", disk.members));
         }
+        if !disk.kept.is_empty() {
+            return wrong(format!("{ordinal} has a kept store that is not reported"));
+        }
         let all = (1..=world.written).filter(|write| !world.lost.contains(write));
         // The last writes may not be replicated yet.
         let missing: Vec<u32> = all.filter(|write| !disk.data.contains(write)).collect();
@@ -308,7 +334,9 @@ fn held_somewhere(world: &World, write: u32) -> bool {
 }
 
 fn trial(seed: u64, chaos: bool, actions: UserActions) -> Result<String, String> {
-    come_to_rest(World::new(seed, desired()), chaos, actions)
+    let mut world = World::new(seed, desired());
+    world.earlier_release = seed.is_multiple_of(4) && actions != UserActions::OnLosses;
+    come_to_rest(world, chaos, actions)
 }
 
 /// The same for a cluster that starts from a backup.
@@ -321,18 +349,18 @@ fn trial_of_backup(seed: u64) -> Result<String, String> {
 
 fn come_to_rest(mut world: World, chaos: bool, actions: UserActions) -> Result<String, String> {
     live(&mut world, 3_000, chaos, actions);
-    let told = |world: &World, why: String| {
-        let shown = if std::env::var_os("KVS_SEED").is_some() { usize::MAX } else { 150 };
-        let from = world.log.len().saturating_sub(shown);
-        format!("{why}\n{}", world.log[from..].join("\n"))
+    let rested = if world.violations.is_empty() { calm(&mut world) } else { Ok(()) };
+    outcome(&world, rested)
+}
+
+/// The first violation or else this result, with the end of the log.
+pub(crate) fn outcome(world: &World, result: Result<(), String>) -> Result<String, String> {
+    let Some(why) = world.violations.first().cloned().or(result.err()) else {
+        return Ok(format!("{} writes", world.written));
     };
-    if world.violations.is_empty() {
-        calm(&mut world).map_err(|why| told(&world, why))?;
-    }
-    match world.violations.first() {
-        None => Ok(format!("{} writes", world.written)),
-        Some(violation) => Err(told(&world, violation.clone())),
-    }
+    let shown = if std::env::var_os("KVS_SEED").is_some() { usize::MAX } else { 150 };
+    let from = world.log.len().saturating_sub(shown);
+    Err(format!("{why}\n{}", world.log[from..].join("\n")))
 }
 
 #[test]
@@ -363,4 +391,9 @@ fn rotation_keeps_all_nodes_connected() {
 #[test]
 fn deleted_claims_lose_no_data() {
     each_seed("deletions", 60, |seed| trial(seed, true, UserActions::OnClaims));
+}
+
+#[test]
+fn lost_stores_are_reported_and_replaced_only_on_request() {
+    each_seed("losses", 60, |seed| trial(seed, true, UserActions::OnLosses));
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::observed::{
     ClusterFileState, ObservedClaim, ObservedKeyring, ObservedPod, ObservedRestorePod,
-    ObservedState, ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState,
+    ObservedState, ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState, StoreState,
 };
 use kvs_types::UnixMillis;
 use rand::rngs::StdRng;
@@ -44,8 +44,12 @@ pub(crate) struct World {
     pub(crate) deleted: BTreeSet<String>,
     /// Fenced nodes in the live `ConfigMap`.
     pub(crate) fenced: BTreeSet<Ordinal>,
-    /// `join_only` in the live `ConfigMap`.
-    pub(crate) cluster_exists: bool,
+    /// In the live `ConfigMap`.
+    pub(crate) store: StoreState,
+    /// Whether nodes are of a release that does not know the order to join.
+    pub(crate) earlier_release: bool,
+    /// Whether the disks of all members were lost, and no user has accepted that.
+    pub(crate) is_lost: bool,
     /// Ordinals whose disk is on a lost machine: their pods cannot be scheduled.
     pub(crate) stranded: BTreeSet<Ordinal>,
     /// Uids of scheduled pods.
@@ -95,9 +99,12 @@ pub(crate) struct Pod {
     pub(crate) secrets: Vec<String>,
     /// Whether its node started with `join_only`.
     pub(crate) joins: bool,
+    /// Whether its node was asked to join again since it started.
+    pub(crate) asked_to_join: bool,
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is so or not, whatever the others are")]
 pub(crate) struct Claim {
     pub(crate) uid: String,
     pub(crate) version: u64,
@@ -108,6 +115,9 @@ pub(crate) struct Claim {
     pub(crate) capacity: Option<u64>,
     pub(crate) node: Option<Uuid>,
     pub(crate) decommissioned: bool,
+    pub(crate) rescue: bool,
+    /// Whether it is older than the `KvsCluster`.
+    pub(crate) inherited: bool,
     pub(crate) deleting: bool,
     pub(crate) restore: Option<RestoreState>,
     /// Whether the `StatefulSet` owns it.
@@ -141,7 +151,9 @@ impl World {
             unreadable: None,
             deleted: BTreeSet::new(),
             fenced: BTreeSet::new(),
-            cluster_exists: false,
+            store: StoreState::Unknown,
+            earlier_release: false,
+            is_lost: false,
             stranded: BTreeSet::new(),
             scheduled: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -203,7 +215,7 @@ impl World {
             restore_pod: self.restore_pod.as_ref().map(observed_restore_pod),
             in_endpoints: self.in_endpoints().collect(),
             fenced: self.fenced.clone(),
-            cluster_exists: self.cluster_exists,
+            store: self.store,
             keyring: self.keyring.clone(),
         }
     }
@@ -315,6 +327,8 @@ impl Claim {
             capacity: None,
             node: None,
             decommissioned: false,
+            rescue: false,
+            inherited: false,
             deleting: false,
             restore: None,
             delete_with_set: false,
@@ -368,7 +382,8 @@ fn observed_claim(claim: &Claim) -> ObservedClaim {
         problem: None,
         capacity: claim.capacity,
         delete_with_set: claim.delete_with_set,
-        rescue: false,
+        rescue: claim.rescue,
+        inherited: claim.inherited,
         rejected_requests: claim.rejected_requests.clone(),
     }
 }

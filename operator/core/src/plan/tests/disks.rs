@@ -7,6 +7,13 @@ use crate::desired::DiskReplacement;
 fn disk_is_deleted_only_if_all_nodes_confirm() {
     let mut observed = settled(2);
     observed.claims.insert(2, ObservedClaim { decommissioned: true, ..claim(2) });
+    // Its node has left another store, or it was there before the cluster and never had a pod.
+    assert_eq!(blocked(&plan(&desired(2), &observed)), ["ForeignDisk"]);
+    let mut unexamined = settled(2);
+    unexamined.claims.insert(2, ObservedClaim { node: None, inherited: true, ..claim(2) });
+    assert_eq!(blocked(&plan(&desired(2), &unexamined)), ["ForeignDisk"]);
+    let left = ObservedPeer::new("db-2".into(), Membership::Left);
+    observed.members.get_mut(&0).unwrap().peers.insert(node(2), left);
     let delete = Some(delete(2));
     assert_eq!(plan(&desired(2), &observed).step, delete);
     let retain = DesiredState { retain: Retain::Retain, ..desired(2) };
@@ -84,11 +91,11 @@ fn unschedulable_pods_are_removed() {
         Some(Step::DrainNode { ordinal: 4, node: node(4) })
     );
     // Without a cluster yet, one pod remains and initializes it.
-    observed = without_room(3, 1);
+    observed = ObservedState { store: StoreState::New, ..without_room(3, 1) };
     observed.claims.get_mut(&0).unwrap().node = None;
     observed.members.get_mut(&0).unwrap().phase = NodePhase::Uninitialized;
     check_removal(&observed, 1, 2);
-    let mut one = settled(1);
+    let mut one = ObservedState { store: StoreState::New, ..settled(1) };
     one.members.get_mut(&0).unwrap().phase = NodePhase::Uninitialized;
     let left = ObservedClaim { node: None, decommissioned: true, ..claim(1) };
     one.claims = [(0, ObservedClaim { node: None, ..claim(0) }), (1, left)].into();
@@ -285,7 +292,13 @@ fn disk_with_a_rescue_file_is_not_deleted() {
     observed.claims.insert(2, ObservedClaim { decommissioned: true, rescue: true, ..claim(2) });
     for member in observed.members.values_mut() {
         let (name, membership) = (Some("db-2".to_owned()), Membership::Left);
-        let peer = ObservedPeer { name, membership, reachable: false, synced_until: None };
+        let peer = ObservedPeer {
+            name,
+            membership,
+            reachable: false,
+            synced_until: None,
+            founded_apart: false,
+        };
         member.peers.insert(node(2), peer);
     }
     let kept = plan(&desired(2), &observed);

@@ -1,0 +1,112 @@
+//! What was skipped or set aside. No step waits for it, but a user must learn of it: each notice is a condition
+//! and an event of the `KvsCluster`, and a line of `kubectl kvs plan`.
+
+use std::fmt;
+
+use crate::desired::DesiredState;
+use crate::observed::{ObservedClaim, ObservedMember, ObservedState, Ordinal};
+
+/// Type of the condition for [`Notice::FoundedApart`].
+pub const FOUNDED_APART: &str = "FoundedApart";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// The names of the nodes of two stores that refuse each other.
+    FoundedApart(Vec<String>, Vec<String>),
+    /// The pods whose disks have kept stores or rescue files.
+    StoreKept(Vec<String>),
+    /// The backup that was not restored, since there were disks.
+    RestoreSkipped(String),
+    /// The disk that was not replaced, since its node served.
+    ReplacementSkipped(Ordinal),
+}
+
+/// All notices, the most important first.
+pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> {
+    let all = [founded_apart, store_kept, restore_skipped, replacement_skipped];
+    all.iter().filter_map(|find| find(desired, observed)).collect()
+}
+
+fn founded_apart(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let apart = |member: &ObservedMember| -> Vec<String> {
+        let peers = member.peers.iter().filter(|(_, peer)| peer.has_other_store());
+        peers.map(|(node, peer)| peer.name.clone().unwrap_or_else(|| node.to_string())).collect()
+    };
+    let members = observed.members.values().filter(|member| member.is_member());
+    let mut members = members.map(|member| (member, apart(member)));
+    let (first, mut theirs) = members.find(|(_, theirs)| !theirs.is_empty())?;
+    theirs.sort_unstable();
+    let ours = observed.members.iter().filter(|(_, member)| first.counts_as_member(member.node));
+    Some(Notice::FoundedApart(ours.map(|(at, _)| desired.names.pod(*at)).collect(), theirs))
+}
+
+fn store_kept(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let has_one = |(at, claim): &(&Ordinal, &ObservedClaim)| {
+        observed.members.get(at).map_or(claim.rescue, |member| member.rescue)
+    };
+    let pods = observed.claims.iter().filter(has_one).map(|(at, _)| desired.names.pod(*at));
+    Some(pods.collect::<Vec<_>>()).filter(|pods| !pods.is_empty()).map(Notice::StoreKept)
+}
+
+fn restore_skipped(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let is_old =
+        |claim: &ObservedClaim| claim.inherited && !claim.deleting && claim.restore.is_none();
+    desired
+        .backup
+        .clone()
+        .filter(|_| observed.claims.values().any(is_old))
+        .map(Notice::RestoreSkipped)
+}
+
+fn replacement_skipped(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let replace = desired.replace.as_ref()?;
+    let rejected = &observed.claims.get(&replace.ordinal)?.rejected_requests;
+    rejected.contains(&replace.request).then_some(Notice::ReplacementSkipped(replace.ordinal))
+}
+
+impl Notice {
+    /// The type and the reason of its condition.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::FoundedApart(..) => FOUNDED_APART,
+            Self::StoreKept(_) => "StoreKept",
+            Self::RestoreSkipped(_) => "RestoreSkipped",
+            Self::ReplacementSkipped(_) => "ReplacementSkipped",
+        }
+    }
+
+    /// Whether clients may miss acknowledged writes until a user acts.
+    pub const fn degrades(&self) -> bool {
+        matches!(self, Self::FoundedApart(..) | Self::StoreKept(_))
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::FoundedApart(one, other) => write!(
+                f,
+                "the store on {} and the store on {} were founded apart, so both serve but do not replicate: run `kvs \
+                 cluster rejoin --yes` in each pod of the store that is to give way, then `kvs cluster kept --merge` there",
+                one.join(", "),
+                other.join(", ")
+            ),
+            Self::StoreKept(pods) => write!(
+                f,
+                "a store that was set aside on the disk of {} may have writes that the cluster lacks: in that pod, `kvs \
+                 cluster kept --merge` merges it, and `kvs cluster kept --delete --yes` deletes it",
+                pods.join(", ")
+            ),
+            Self::RestoreSkipped(backup) => write!(
+                f,
+                "backup {backup} is not restored, because the cluster uses disks that existed before it: to restore \
+                 the backup, delete the KvsCluster and its claims, and create it again"
+            ),
+            Self::ReplacementSkipped(at) => write!(
+                f,
+                "disk {at} is not replaced, because its node served when that was requested: request it again if the \
+                 disk is lost, or remove the annotation kvs.kalzu.dev/replace"
+            ),
+        }
+    }
+}
