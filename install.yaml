@@ -1701,6 +1701,13 @@ spec:
                   revisions:
                     description: "Number of older versions to keep for each key. More: longer history, but proportionally more disk space. Allowed: 1 to 255."
                     type: integer
+                  seed_timeout:
+                    description: "How long new nodes that reach only each other wait for a seed that does not answer, before they found a cluster. That seed may have the data. Shorter: a cluster forms sooner while one of its machines is missing, but new nodes may found a second store while the only member restarts. Allowed: 1s to 1h."
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
+                      rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
                   serve_while_syncing:
                     description: >-
                       Serves clients before the node has synced with its cluster after a start.

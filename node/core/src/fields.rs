@@ -106,6 +106,12 @@ impl Edited {
     pub fn of(written: Vec<Field>) -> Self {
         Self { written, ..Self::default() }
     }
+
+    /// A write of the fields that differ.
+    pub fn between(record: &RecordId, before: &Body, after: &Body) -> Self {
+        let differs = |field: &Field| value(before, *field) != value(after, *field);
+        Self::of(Field::of(record).iter().copied().filter(differs).collect())
+    }
 }
 
 /// The writes that a version consists of. None of these heads has such a list itself.

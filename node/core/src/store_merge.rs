@@ -111,7 +111,7 @@ fn add(
     }
     let command = put(theirs, None, context);
     MergeStep::Add(match record.kind {
-        Kind::Meta => command.editing(differing(record, &Body::Tombstone, &theirs.body)),
+        Kind::Meta => command.editing(Edited::between(record, &Body::Tombstone, &theirs.body)),
         Kind::Value => command,
     })
 }
@@ -136,7 +136,7 @@ fn merge_fields(
         }),
         _ => fields::merged(record, ours, theirs).body,
     };
-    let edited = differing(record, &ours.body, &body);
+    let edited = Edited::between(record, &ours.body, &body);
     if edited.written.is_empty() {
         MergeStep::Keep(Kept::Newer)
     } else if body == Body::Tombstone {
@@ -167,11 +167,6 @@ fn creation(version: &Version) -> Option<Rank> {
         Some(writes) => writes.whole.as_ref().map(Version::rank),
         None => Some(version.rank()),
     }
-}
-
-fn differing(record: &RecordId, before: &Body, after: &Body) -> Edited {
-    let differs = |field: &Field| fields::value(before, *field) != fields::value(after, *field);
-    Edited::of(Field::of(record).iter().copied().filter(differs).collect())
 }
 
 /// A version that an earlier merge wrote has the id of the original, and expires a moment later.

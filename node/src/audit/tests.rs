@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kvs_config::{Settings, Size};
+use kvs_core::Timestamp;
 use kvs_core::audit::{Entry, Event, KeyHasher, Outcome, SignedTreeHead, Subject};
+use kvs_core::engine::{Cause, StartOver};
 use kvs_core::scope::Right;
 use kvs_core::{Body, Command, ContentType, Key, Meta, NodeId, RecordId, UserId, Value, VersionId};
 use kvs_system::time::ManualClock;
@@ -226,15 +228,19 @@ async fn a_head_is_only_signed_after_new_entries() {
     running.stop().await.unwrap();
 }
 
+fn schedule_start_over(site: &Site, cause: Cause) {
+    local::start_over::schedule(&site.store(), &StartOver::new(cause, Timestamp::MAX)).unwrap();
+}
+
 #[tokio::test]
 async fn a_reset_node_keeps_its_log_and_a_new_identity_begins_another() {
     let site = Site::with(300).await;
     let node = local::identity(&site.store()).unwrap().unwrap().node;
-    local::schedule_reset(&site.store(), false).unwrap();
+    schedule_start_over(&site, Cause::Stale);
     site.start().stop().await.unwrap();
     assert_eq!(site.verify().unwrap().summary.size, 301);
 
-    local::schedule_reset(&site.store(), true).unwrap();
+    schedule_start_over(&site, Cause::NewIdentity);
     site.start().stop().await.unwrap();
     let report = site.verify().unwrap();
     assert_eq!(report.summary.size, 1);
@@ -251,7 +257,7 @@ async fn a_reset_node_keeps_its_log_and_a_new_identity_begins_another() {
 async fn a_node_with_a_full_disk_can_get_a_new_identity() {
     let site = Site::with(300).await;
     let node = local::identity(&site.store()).unwrap().unwrap().node;
-    local::schedule_reset(&site.store(), true).unwrap();
+    schedule_start_over(&site, Cause::NewIdentity);
     let full = Settings { disk_reserve: Size::gib(u16::MAX), ..site.settings() };
     start(full).stop().await.unwrap();
     let aside = site.path().join("audit").join(node.to_string());

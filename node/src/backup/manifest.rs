@@ -200,7 +200,7 @@ pub(super) mod tests {
         assert!(error.contains("format 2") && error.contains("up to 1"), "{error}");
         let newer = Manifest { store_format: 9, ..manifest() };
         let error = read(&newer).unwrap_err().to_string();
-        assert!(error.contains("store format 9") && error.contains("up to 3"), "{error}");
+        assert!(error.contains("store format 9") && error.contains("up to 4"), "{error}");
     }
 
     #[test]

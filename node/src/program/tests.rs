@@ -47,7 +47,7 @@ fn has_option(command: &clap::Command, option: &str) -> bool {
 
 #[test]
 fn every_command_and_option_of_every_release_still_exists() {
-    let mut root = Cli::command();
+    let mut root = arguments::program();
     root.build();
     let mut releases = 0;
     for folder in std::fs::read_dir(RELEASED).unwrap() {

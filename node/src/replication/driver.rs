@@ -305,7 +305,7 @@ impl Driver {
         match local::start_over::schedule(self.database.store(), start_over) {
             Ok(()) => self.database.request_restart(),
             Err(error) => {
-                self.database.fail(format!("{reason}, but it cannot start over: {error}"))
+                self.database.fail(format!("{reason}, but it cannot start over: {error}"));
             }
         }
     }

@@ -222,7 +222,8 @@ async fn a_start_that_is_refused_leaves_the_saved_tree() {
     batch.put(Column::Local, rows::local::FORMAT, &9u64.to_be_bytes());
     store.write(&batch, Flush::Synced).unwrap();
     drop(store);
-    assert!(matches!(refused(), Err(StartError::Open(OpenError::Newer { .. }))));
+    let Err(StartError::StartOver(error)) = refused() else { panic!("it is not refused") };
+    assert!(matches!(error, StartOverError::Open(OpenError::Newer { .. })));
     assert!(tree.exists());
 }
 

@@ -240,7 +240,7 @@ fn a_store_with_a_newer_format_is_refused_with_both_numbers() {
     store.write(&batch, Flush::Synced).unwrap();
     drop(store);
     let refused = machine.kvs(["run", "node1"]).assert().code(1);
-    one_line(&refused, ["format 9", "up to 3", text(&data)]);
+    one_line(&refused, ["format 9", "up to 4", text(&data)]);
 }
 
 #[test]

@@ -63,7 +63,7 @@ async fn a_node_on_a_public_address_does_not_start_with_seeds_but_no_cluster_fil
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_standalone_node_with_data_does_not_join_and_logs_how_to_import_it() {
+async fn a_standalone_node_with_data_that_may_only_join_stops_and_logs_the_way_out() {
     let site = Site::new();
     let standalone = site.home(1, "clustering_enabled: false\n");
     let node = standalone.start();
@@ -71,9 +71,9 @@ async fn a_standalone_node_with_data_does_not_join_and_logs_how_to_import_it() {
     node.put("mine", "1").await;
     node.stop().await;
     site.cluster_file("cluster.kvs");
-    let mut node = site.member(1, 2, "").start();
+    let mut node = site.member(1, 2, "join_only: true\n").start();
     assert!(!node.wait_for_exit().await.success());
-    node.logs(["standalone node", "kvs export", "kvs import"]).await;
+    node.logs(["standalone node", "kvs cluster join"]).await;
     let node = standalone.start();
     node.wait_until_ready().await;
     node.wait_for_value("mine", "1").await;

@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use kvs_client::Client;
+use kvs_core::Timestamp;
 use kvs_core::UnixMillis;
 use kvs_core::audit::{Entry, SignedTreeHead, TreeHead};
+use kvs_core::engine::{Cause, StartOver};
 use kvs_node::audit_log::{Appender, EntryContent, LogReader, NodeKey, ResumePoint, layout};
 use kvs_node::local;
 use kvs_node::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
@@ -69,7 +71,8 @@ fn rewrite(data_dir: &Path, changed: u64) {
 /// Restarts a node with an empty store, as after it missed purged tombstones. It bootstraps from the others.
 async fn reset(node: Process, home: &Home) -> Process {
     node.stop().await;
-    local::schedule_reset(&open(&home.data()), false).unwrap();
+    let start_over = StartOver::new(Cause::Stale, Timestamp::MAX);
+    local::start_over::schedule(&open(&home.data()), &start_over).unwrap();
     let node = home.start();
     node.wait_until_ready().await;
     node

@@ -112,7 +112,7 @@ fn a_newer_format_is_refused_with_both_numbers() {
     drop(store);
     let (code, output) = home.failed_start();
     assert_eq!(code, Some(1), "{output}");
-    assert!(output.contains("format 7") && output.contains("up to 3"), "{output}");
+    assert!(output.contains("format 7") && output.contains("up to 4"), "{output}");
 }
 
 #[test]

@@ -300,6 +300,10 @@ impl Running {
         self.host.commit.last_sequence()
     }
 
+    pub(crate) fn origin(&self) -> kvs_core::Origin {
+        self.host.identity.origin()
+    }
+
     /// The root of the digest tree, after checking it against the rows.
     pub(crate) fn checked_root(&self) -> kvs_core::digest::Summary {
         let commit = &self.host.commit;

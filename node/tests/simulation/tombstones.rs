@@ -56,10 +56,11 @@ fn has_system_key(bytes: &[u8]) -> bool {
     bytes.windows(7).any(|window| window == b"_system")
 }
 
-/// Waits until no running node has rows of clients' records.
+/// Waits until no running member has rows of clients' records. A node that has left keeps its disk as it is.
 fn wait_until_purged(world: &mut World) -> Result<(), String> {
     let left = |world: &World| -> Vec<usize> {
-        let running = (0..world.machines.len()).filter(|at| world.is_up(*at));
+        let running =
+            (0..world.machines.len()).filter(|at| world.is_up(*at) && !world.has_left(*at));
         running.map(|at| client_rows(world, at)).collect()
     };
     for _ in 0..60 {

@@ -65,7 +65,10 @@ pub async fn until_joined(
             Ok(status) if status.life == "serving" && status.peers.iter().any(is_joined) => {
                 return Ok(status);
             }
-            Ok(status) if let Some(others) = founded_apart(&status) => {
+            Ok(status)
+                if status.life == "serving"
+                    && let Some(others) = founded_apart(&status) =>
+            {
                 return Err(Failure::new(format!(
                     "the node has a store of its own, which was founded apart from that of {others}; \
                      `kvs cluster rejoin` keeps it as a backup, and joins"

@@ -328,6 +328,8 @@ fn a_node_forgets_neither_itself_nor_an_unknown_node() {
 fn a_peer_that_was_refused_for_a_delayed_hello_is_greeted_again() {
     let (mut engine, mut host) = founder();
     assert!(purges(&mut engine, &mut host, 60));
+    let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(60).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(60), 0, &mut host);
     let present = Box::new(Hello { node: node(2), ..engine.own_hello(at(60), &host) });
     let delayed = Box::new(Hello { watermarks: Watermarks::default(), ..*present.clone() });
     for hello in [present, delayed] {

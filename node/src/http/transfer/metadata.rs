@@ -11,6 +11,7 @@
 
 use kvs_core::access::{Action, GoverningMetadata, Reason};
 use kvs_core::decide::{Condition, Expiry};
+use kvs_core::fields::Edited;
 use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, Mode, RecordId, UserId};
 
 use super::{Transfer, is_at_or_below, renamed};
@@ -229,15 +230,17 @@ impl Transfer<'_> {
         }
         let record = RecordId::meta((*target).clone());
         let current = call.node.version(&record).await?;
+        let (before, body) = (Body::Meta(own), Body::Meta(meta));
+        let edited = Edited::between(&record, &before, &body);
         let condition = match current.filter(|version| version.absence(call.node.now()).is_none()) {
-            Some(version) if version.body == Body::Meta(own) => Condition::Is(vec![version.uuid]),
+            Some(version) if version.body == before => Condition::Is(vec![version.uuid]),
             _ => Condition::Absent,
         };
         let author = self.first_writer(pair, governing(&pair.old).and_then(|old| old.first_writer));
-        let (body, uuid) = (Body::Meta(meta), value::new_version_id());
+        let uuid = value::new_version_id();
         let command = Command::Put { body, expiry: Expiry::Never, condition, uuid, author };
         call.session.note_rules();
-        match kv::submit(call, Write { record, command }).await? {
+        match kv::submit(call, Write { record, command: command.editing(edited) }).await? {
             Ok(_) => Ok(()),
             Err(_) => {
                 Err(Problem::Incomplete(format!("the metadata of {target} was changed meanwhile")))

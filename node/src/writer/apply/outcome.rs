@@ -27,9 +27,8 @@ impl Write {
         {
             command = inner;
         }
-        let body = match command {
-            Command::Put { body, .. } | Command::Merge(Version { body, .. }) => body,
-            _ => return 256,
+        let (Command::Put { body, .. } | Command::Merge(Version { body, .. })) = command else {
+            return 256;
         };
         match body {
             kvs_core::Body::Value(value) => 256 + value.stored_len(),

@@ -179,7 +179,10 @@ async fn every_route_authorizes_every_kind_of_credentials() {
     bad.push(("revoked", format!("Bearer {revoked}"), "token-revoked"));
     // The log needs a signed head.
     node.entries().await;
-    for route in ROUTES {
+    // A node that was asked to restart refuses some other calls.
+    let mut routes: Vec<_> = ROUTES.iter().collect();
+    routes.sort_by_key(|route| route.operation == "cluster_restart");
+    for route in routes {
         let token = prepare(&node).await;
         let Example { path, body, right } = example(route, &token);
         let line = format!("{} {path}", route.method);
