@@ -184,6 +184,10 @@ pub fn purge_horizon(store: &dyn Read) -> Result<Option<Timestamp>, StoreError> 
     Ok(read_number(store, local::PURGE_HORIZON)?.map(Timestamp::from_bits))
 }
 
+pub fn purge_horizon_row(horizon: Timestamp) -> OwnedRow {
+    (local::PURGE_HORIZON.to_vec(), horizon.bits().to_be_bytes().to_vec())
+}
+
 pub fn format_row(format: Format) -> OwnedRow {
     (local::FORMAT.to_vec(), u64::from(format.number()).to_be_bytes().to_vec())
 }

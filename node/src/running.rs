@@ -151,8 +151,10 @@ impl Running {
     /// write is lost.
     pub async fn stop(self) -> Result<(), StoreError> {
         if let Some(cluster) = self.node.cluster.get() {
-            let receiver = cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await;
-            if receiver.is_none() && !cluster.engine.latest().coverage.others_with_data.is_empty() {
+            // A node that has left handed everything over before.
+            let is_handed_over = self.node.admin().has_left()
+                || cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await.is_some();
+            if !is_handed_over && !cluster.engine.latest().coverage.others_with_data.is_empty() {
                 tracing::info!(
                     "no other member has confirmed the last writes of this node: keep its disk until it runs again"
                 );

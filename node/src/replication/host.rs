@@ -78,6 +78,7 @@ impl Commit for Arc<Database> {
     }
 
     fn adopt(&mut self, state: InitialState) -> Result<(), SubmitError> {
+        self.advance_purge_horizon(state.purge_horizon);
         self.writer().adopt(state)
     }
 
@@ -279,6 +280,8 @@ impl<C: Commit> Host for NodeHost<C> {
         let mut rows = local_rows(updates);
         rows.push(cluster::identity_row(&identity));
         rows.push(local::format_row(format));
+        // This node never receives the tombstones that its cluster has purged.
+        rows.push(local::purge_horizon_row(horizon));
         self.commit.merge_blocking(Vec::new(), rows, Flush::Synced)?;
         self.commit.adopt(InitialState {
             identity: identity.clone(),

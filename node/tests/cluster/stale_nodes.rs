@@ -5,7 +5,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use kvs_client::{ClientError, ClusterStatus};
+use kvs_client::{ClientError, ClusterStatus, WatchEvent};
 
 use crate::process::{Process, json, problem};
 use crate::site::{Home, PORT, Site, import, kvs};
@@ -34,6 +34,30 @@ async fn all_purged(nodes: &[&Process], before: u64, count: usize) {
     };
     for node in nodes {
         node.wait_for_status("purged tombstones", purged).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_member_knows_which_deletes_were_purged_before_it_joined() {
+    let site = Site::new();
+    let homes = site.cluster::<3>("tombstone_retention: 1s\n");
+    let (first, second) = (homes[0].start(), homes[1].start());
+    all_connected(&[&first, &second]).await;
+    let mut watch = first.client().watch("", None).await.unwrap();
+    first.put("a", "1").await;
+    watch.next().await.unwrap().unwrap();
+    all_replicated(&[&first, &second]).await;
+    let before = first.status().await.unwrap().records.unwrap();
+    first.delete("a").await;
+    all_purged(&[&first, &second], before, 1).await;
+    // While a member is away, no later purge tells the new one.
+    second.stop().await;
+    for _start in 0..2 {
+        let third = homes[2].start();
+        third.wait_until_ready().await;
+        let mut watch = third.client().watch("", watch.cursor()).await.unwrap();
+        assert!(matches!(watch.next().await, Some(Ok(WatchEvent::Reset(_)))));
+        third.stop().await;
     }
 }
 

@@ -111,6 +111,22 @@ fn a_member_does_not_start_over_for_an_old_image_from_before_it_joined() {
 }
 
 #[test]
+fn a_delayed_hello_from_before_a_peer_joined_parts_the_two_only_until_the_next() {
+    let (mut engine, mut host) = founder();
+    let apart = Hello {
+        membership: [joined(2)].into_iter().collect::<MemberRecords>().summary(),
+        ..hello_of(2, Phase::Serving, at(1))
+    };
+    let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(1).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
+    let present = Hello { node: node(2), ..engine.own_hello(at(1), &host) };
+    for (hello, is_apart) in [(apart, true), (present, false)] {
+        assert_eq!(start_over(greet(&mut engine, &mut host, hello, at(1))), None);
+        assert_eq!(engine.status(at(1)).peers[0].is_founded_apart, is_apart);
+    }
+}
+
+#[test]
 fn a_node_that_left_keeps_its_store_until_it_is_asked_to_join_and_a_member_serves() {
     let left = Member { state: MemberState::Left, ..joined(1) };
     let own: MemberRecords = [left, joined(2)].into_iter().collect();

@@ -1,0 +1,55 @@
+//! When an empty node founds a cluster.
+
+use super::*;
+
+#[test]
+fn a_node_with_seeds_waits_for_them_and_is_never_woken_for_what_is_past() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    for second in 0..100 {
+        engine.step(Input::Tick, at(second), 0, &mut host);
+        assert!(engine.wake_at() > at(second).uptime);
+    }
+    assert_eq!(engine.phase(), Phase::Uninitialized);
+}
+
+#[test]
+fn a_node_with_seeds_founds_a_cluster_only_on_request() {
+    let mut host = Empty::default();
+    let mut single = engine(&host, true, false);
+    single.step(Input::CreateCluster, at(1), 0, &mut host);
+    assert_eq!(single.phase(), Phase::Serving);
+    let mut host = Empty::default();
+    let mut met = engine(&host, true, false);
+    met.step(Input::Reachable(node(2)), at(0), 0, &mut host);
+    met.step(Input::CreateCluster, at(1), 0, &mut host);
+    assert_eq!(met.phase(), Phase::Uninitialized);
+}
+
+#[test]
+fn an_empty_node_that_is_to_join_founds_no_cluster_with_others() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    engine.step(Input::JoinOnly(true), at(0), 0, &mut host);
+    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(5).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(5), 0, &mut host);
+    assert_eq!(engine.phase(), Phase::Uninitialized);
+    engine.step(Input::JoinOnly(false), at(6), 0, &mut host);
+    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(7).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(7), 0, &mut host);
+    assert_eq!(engine.phase(), Phase::Serving);
+}
+
+#[test]
+fn a_node_whose_clock_has_jumped_founds_no_cluster() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    engine.step(Input::Tick, at(0), 0, &mut host);
+    let jumped = |second| Now { wall: UnixMillis(NOON + 3_600_000), ..at(second) };
+    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(5).wall));
+    engine.step(Input::Request { peer: node(2), request }, jumped(5), 0, &mut host);
+    assert_eq!(engine.phase(), Phase::Uninitialized);
+    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(6).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(6), 0, &mut host);
+    assert_eq!(engine.phase(), Phase::Serving, "its clock is right again");
+}
