@@ -66,12 +66,15 @@ halt() {
   container=
 }
 
+first_process() { cut -d ' ' -f 1 "/proc/$container/task/$container/children"; }
+
 # inside COMMAND…: runs a command in the container, with its environment and $variables.
 inside() {
-  local first
-  first=$(<"/proc/$container/task/$container/children")
-  env -i PATH=/usr/sbin:/usr/bin HOME=/root ${variables[@]+"${variables[@]}"} nsenter --target "${first%% *}" --all -- "$@"
+  env -i PATH=/usr/sbin:/usr/bin HOME=/root ${variables[@]+"${variables[@]}"} nsenter --target "$(first_process)" --all -- "$@"
 }
+
+# add_address IP: gives the container an address that is not one of loopback.
+add_address() { nsenter --target "$(first_process)" --net -- ip address add "$1/32" dev lo; }
 
 # eventually WHAT COMMAND…: waits up to a minute until the command succeeds.
 eventually() {

@@ -31,7 +31,8 @@ jobs:
           path: ~/.cache/kvs
           key: kvs-${{ hashFiles('Cargo.lock') }}
       - uses: helm/kind-action@v1
-        with: { install_only: true }
+        # Earlier versions cannot load images into a node of Kubernetes 1.36.
+        with: { install_only: true, version: v0.32.0 }
       - name: scenarios
         run: |
           sed -i 's#^- role: control-plane#&\n  image: kindest/node:${{ matrix.kubernetes }}#; s#^- {role: worker,#& image: "kindest/node:${{ matrix.kubernetes }}",#' e2e/kind.yaml

@@ -113,7 +113,8 @@ Type=notify
 TimeoutStartSec=infinity
 User={user}
 {variables}ExecStart={program} run {config}
-ExecReload=/bin/kill -HUP $MAINPID
+# A minimal system has no /bin/kill.
+ExecReload=/bin/sh -c 'kill -HUP $MAINPID'
 # drain_delay and drain_timeout for clients, and time to close the store.
 TimeoutStopSec={stop}
 Restart=on-failure
