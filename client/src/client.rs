@@ -155,7 +155,7 @@ impl Client {
             && let Some(count) = response.headers().get("kvs-acks")
         {
             let count = count.to_str().unwrap_or("some");
-            let detail = format!("the write stands, but only {count} nodes have it so far");
+            let detail = format!("the write stands, but only {count} of the nodes had it in time");
             return Err(ClientError::unexpected(response.url().clone(), 202, detail));
         }
         Ok(response)

@@ -83,10 +83,8 @@ impl View<'_> {
     }
 
     /// The newest version of a record, which may be deleted or expired, without a check of permissions.
-    fn row(&self, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
-        let row_key = record.encode();
-        let value = self.read.get(Column::Data, &row_key)?;
-        value.map(|value| decode(&row_key, value)).transpose()
+    pub fn row(&self, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
+        row(self.read, record)
     }
 
     /// The current version of a value, or why there is none that the caller may read.
@@ -109,12 +107,13 @@ impl View<'_> {
 
     /// The metadata that applies to a key, and the key or ancestor that it belongs to. Permissions are not checked.
     pub fn governing_metadata(&self, key: &Key) -> Result<Option<(Key, Meta)>, StoreError> {
-        for key in self.metadata.near(key) {
-            if let Some((_, meta)) = self.own_metadata(&key)? {
-                return Ok(Some((key, meta)));
-            }
-        }
-        Ok(None)
+        let own = |record: &RecordId| {
+            Ok::<_, StoreError>(self.own_metadata(&record.key)?.map(|(version, _)| version))
+        };
+        Ok(self.metadata.governing(key, own)?.and_then(|(key, version)| match version.body {
+            Body::Meta(meta) => Some((key, meta)),
+            _ => None,
+        }))
     }
 
     /// The newest version of a value, as [`Self::newest`], then the older ones, newest first. Without those from before
@@ -146,6 +145,11 @@ impl View<'_> {
         let history = self.history(key, oldest)?;
         Ok(history.into_iter().find(|revision| revision.version.uuid == uuid))
     }
+}
+
+fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
+    let row_key = record.encode();
+    store.get(Column::Data, &row_key)?.map(|value| decode(&row_key, value)).transpose()
 }
 
 /// Decodes a row of [`Column::Data`] without its body.

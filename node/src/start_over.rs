@@ -13,12 +13,14 @@ use kvs_client::ClusterFile;
 use kvs_client::cluster_file::FileError;
 use kvs_config::Settings;
 use kvs_core::engine::{Cause, StartOver};
+use kvs_core::members::MemberState;
 use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_system::config;
 use thiserror::Error;
 
 use crate::backup::{self, CreateError};
 use crate::local::{self, kept};
+use crate::replication::stored_members;
 use crate::store::{Column, OpenError, Read as _, RocksStore, StoreError};
 
 /// The file in the data directory in which `kvs cluster join` leaves the cluster file for the next start. The node then
@@ -55,14 +57,24 @@ pub fn before_start(
     local::reset_if_scheduled(store, data_dir, newest)?;
     let path = data_dir.join(INVITATION);
     let invitation = path.exists().then(|| ClusterFile::load(&path)).transpose()?;
-    let cluster = local::identity(store)?.and_then(|identity| identity.cluster);
+    let identity = local::identity(store)?;
+    let cluster = identity.as_ref().and_then(|identity| identity.cluster);
     let moves = invitation.as_ref().is_some_and(|file| Some(file.cluster()) != cluster);
     if moves {
         tracing::info!(
             "this node has an invitation to another cluster, so it starts as an empty node"
         );
         local::cluster::forget_cluster(store)?;
-        local::start_over::schedule(store, &StartOver::new(Cause::Rejoin, Timestamp::MIN))?;
+        // A person may have given up the data, since there was no room to keep it.
+        if local::start_over::scheduled(store)?
+            .is_none_or(|earlier| earlier.cause != Cause::NewIdentity)
+        {
+            local::start_over::schedule(store, &StartOver::new(Cause::Rejoin, Timestamp::MIN))?;
+        }
+    } else if let (Some(_), Some(identity)) = (&invitation, &identity)
+        && stored_members(store)?.get(identity.node).is_some_and(|me| me.state == MemberState::Left)
+    {
+        local::start_over::ask_to_rejoin(store)?;
     } else if cluster.is_none() && is_to_join(settings) && has_only_first_accounts(store)? {
         let mut start_over = StartOver::new(Cause::Unused, Timestamp::MIN);
         start_over.rejoining.knows_cluster = false;
@@ -124,7 +136,7 @@ fn keep(
 fn keep_cluster_file(data_dir: &Path, cluster: uuid::Uuid) -> Result<(), StartOverError> {
     let own = config::own_cluster_file(data_dir);
     if own.exists() {
-        let copy = kept::folder(data_dir).join(format!("cluster-{cluster}.kvs"));
+        let copy = kept::cluster_file(&kept::folder(data_dir), cluster);
         ClusterFile::load(&own)?.save(&copy)?;
     }
     Ok(())

@@ -621,7 +621,7 @@ async fn a_write_on_too_few_nodes_is_an_error() {
     client.delete("a").await.expect("deleted");
     let error = client.with_acks("majority").delete("a").await.expect_err("one node is too few");
     assert_eq!(error.status(), Some(202));
-    assert!(error.to_string().contains("only 1 nodes have it"), "{error}");
+    assert!(error.to_string().contains("only 1 of the nodes had it"), "{error}");
     let error = client.delete("billing/a").await.expect_err("its prefix asks for more");
     assert_eq!(error.status(), Some(202));
 }

@@ -292,6 +292,8 @@ pub enum MergeAction {
     Delete,
     /// The record stays as it is.
     Keep,
+    /// The record is left out, since keys would be open to more users than in the store that has them.
+    Withhold,
 }
 
 /// The response of `POST /cluster/drain`.

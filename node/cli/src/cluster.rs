@@ -13,7 +13,7 @@ use kvs_system::config::Environment;
 
 use self::status::is_joined;
 use crate::remote::Remote;
-use crate::{CommandResult, output, terminal};
+use crate::{CommandResult, Failure, output, terminal};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -49,6 +49,9 @@ enum ModeArgument {
 /// The node refuses writes, waits until another member has all of its data, and is then no member any more, so that
 /// purging tombstones no longer depends on it. Stop it afterwards. Its data directory stays, but it serves no data, also
 /// after a restart, until `kvs cluster rejoin`. For a restart or an update, just stop the node.
+///
+/// The node goes on leaving if this command is interrupted. It needs a member that stays; until it has found one, a restart
+/// of the node cancels the leave.
 ///
 /// A node that is lost cannot leave: use `kvs member forget` on another one.
 #[derive(Debug, Args)]
@@ -91,6 +94,11 @@ impl Mode {
         output::line(match (health.mode.as_str(), mode) {
             ("syncing", _) => "The mode takes effect when the node has synced with its cluster",
             (_, NodeMode::ReadOnly) => "The node refuses writes",
+            ("read_only", NodeMode::Normal) => {
+                return Err(Failure::new(
+                    "the node still refuses writes; `kvs cluster status` tells whether it is leaving",
+                ));
+            }
             (_, NodeMode::Normal) => "The node accepts writes",
         })
     }
@@ -128,7 +136,10 @@ fn leave_progress(status: &ClusterStatus) -> String {
     let names: Vec<String> = peers.map(|peer| status.called(peer.id)).collect();
     match names.as_slice() {
         [] => "waiting: no other member is reachable".to_owned(),
-        names => format!("replicating the last writes to {}", names.join(", ")),
+        names => format!(
+            "replicating the last writes to {}; unless one of them stays, restart this node to cancel",
+            names.join(", ")
+        ),
     }
 }
 

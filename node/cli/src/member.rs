@@ -36,7 +36,7 @@ struct List {
 /// Remove a lost member from its cluster.
 ///
 /// Tombstones can then be purged without it. Writes that only this member had are lost to the cluster. If it comes back, it
-/// saves such writes to a file for `kvs import`, and starts again as an empty node. Refused for a member that is
+/// keeps its store for `kvs cluster kept --merge`, and starts again as an empty node. Refused for a member that is
 /// reachable: stop it, or use `kvs cluster leave`.
 #[derive(Debug, Args)]
 struct Forget {

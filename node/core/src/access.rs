@@ -385,5 +385,5 @@ impl<'a> Resource<'a> {
 }
 
 fn mode_of(record: MetadataSource, meta: &Meta, owner: Option<UserId>) -> EffectiveMode {
-    EffectiveMode { record, owner, group: meta.group, mode: meta.mode.unwrap_or(Mode::DEFAULT) }
+    EffectiveMode { record, owner, group: meta.group, mode: meta.effective_mode() }
 }

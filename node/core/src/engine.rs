@@ -106,8 +106,6 @@ pub struct Engine {
     next_single_member_advance_at: Duration,
     clock_monitor: ClockMonitor,
     leaving: Option<LeaveState>,
-    /// The node has left, and was asked to join again.
-    is_rejoining: bool,
     last_failure: Option<(String, Duration)>,
     next_request_id: u64,
     last_step_at: Duration,
@@ -163,7 +161,6 @@ impl Engine {
             next_single_member_advance_at: if may_be_stale { PEER_WAIT } else { Duration::ZERO },
             clock_monitor,
             leaving: left.then(LeaveState::of_earlier_run),
-            is_rejoining: false,
             last_failure: None,
             next_request_id: 0,
             last_step_at: Duration::ZERO,
@@ -259,6 +256,7 @@ impl Engine {
             Input::EarlierRelease(peer) => {
                 self.peers.entry(peer).or_default().is_of_earlier_release = true;
             }
+            Input::Seed(peer) => self.peers.entry(peer).or_default().is_seed = true,
             Input::SilentSeeds(seeds) => self.silent_seeds = Some(seeds),
             Input::CreateCluster => self.found_on_request(now, host)?,
             Input::JoinOnly(join_only) => self.config.join_only = join_only,

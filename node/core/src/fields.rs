@@ -140,6 +140,10 @@ impl Edit {
         Self { ranks_at: write.timestamp, write, above: Meta::default() }
     }
 
+    fn is_inherited(&self) -> bool {
+        self.ranks_at < self.write.timestamp
+    }
+
     const fn rank(&self) -> (Timestamp, Rank) {
         (self.ranks_at, self.write.rank())
     }
@@ -270,9 +274,20 @@ pub fn last_write(head: &Head, field: Field) -> Option<Head> {
     FieldWrites::of(head).last(field).map(|edit| edit.write)
 }
 
+/// Whether no client has set this field of metadata, so that it has the value of the prefix above at some earlier time.
+pub fn is_inherited(version: &Version, field: Field) -> bool {
+    let last = version.fields.as_ref().map(|writes| writes.last(field));
+    last.is_some_and(|last| last.is_none_or(|edit| edit.is_inherited()))
+}
+
 /// The value of a field; `null` if it is not set. A time to live is in milliseconds.
 pub fn value(body: &Body, field: Field) -> Json {
     values::of(body, field)
+}
+
+/// An account with one field as in `other`.
+pub fn with_field_of(record: &RecordId, account: &Body, other: &Body, field: Field) -> Body {
+    values::account(Field::of(record), |each| if each == field { other } else { account })
 }
 
 /// A write of a field that loses against one whose writer did not know it.
@@ -291,7 +306,7 @@ pub(crate) fn lost_writes(record: &RecordId, first: &Version, second: &Version) 
     let lost_write = |field: &Field| {
         let (loser, winner) = pair.loser_and_winner(*field);
         let (lost, won) = (loser.writes.last(*field)?, winner.writes.last(*field)?);
-        let is_inherited = lost.ranks_at < lost.write.timestamp;
+        let is_inherited = lost.is_inherited();
         // The account is gone as its deleter asked, also if another one has its name now.
         let is_deleted = loser.writes.edits.contains_key(&Field::Id);
         let is_overwrite = won.write.knew(&lost.write);

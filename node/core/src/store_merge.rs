@@ -3,6 +3,8 @@
 //! The later write wins, as between nodes. But the winners are written anew instead of being replicated: every member is
 //! proven to have all versions up to its watermark, and sessions, cursors and purging rely on that.
 
+pub mod access;
+
 use serde::{Deserialize, Serialize};
 
 use crate::account::AccountPath;
@@ -15,14 +17,28 @@ use crate::key::{Kind, RecordId};
 use crate::merge::Rank;
 use crate::metadata::Meta;
 use crate::version::{Body, Version};
-use crate::wire::VersionBatch;
+use crate::wire::EncodedVersion;
 
-/// Current versions of the other store.
+/// Records of the other store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergeBatch {
     /// This store has had everything that the other one has up to here.
     pub replicated_up_to: Timestamp,
-    pub versions: VersionBatch,
+    /// When the merge began, by the clock of this node. It must have all that its members wrote before.
+    pub began: UnixMillis,
+    /// Whether a person has allowed that keys become open to more users.
+    pub may_open: bool,
+    pub offers: Vec<Offer>,
+}
+
+/// The current version of a record in the other store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub current: EncodedVersion,
+    /// The versions that it replaced there, as far as that store has kept them.
+    pub earlier: Vec<VersionId>,
+    /// The metadata that governs a value there.
+    pub governing: Option<EncodedVersion>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +46,9 @@ pub struct MergeContext {
     pub now: UnixMillis,
     /// A record that is missing here was deleted and purged if the other store's version is no later than this.
     pub purged_up_to: Timestamp,
+    /// Whether the other store has replaced the very version that this one has. That version may look later here, since
+    /// an earlier merge wrote it anew.
+    pub is_replaced_there: bool,
     /// For a version that combines fields. Others keep their ids, which have the flags of a value.
     pub new_id: VersionId,
 }
@@ -43,6 +62,19 @@ pub enum MergeStep {
     Delete(Command),
     /// This store's version stays, although the other one differs.
     Keep(Kept),
+    /// The record is left out, since keys would be open to more users than in the store that has them.
+    Withhold,
+}
+
+impl MergeStep {
+    /// What the record is afterwards, if it changes.
+    pub fn body(&self) -> Option<Body> {
+        let (Self::Add(command) | Self::Replace(command) | Self::Delete(command)) = self else {
+            return None;
+        };
+        let command = if let Command::Edit(_, edited) = command { edited } else { command };
+        Some(if let Command::Put { body, .. } = command { body.clone() } else { Body::Tombstone })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,6 +85,8 @@ pub enum Kept {
     Deleted,
     #[error("the two stores have different records for this name")]
     OtherAccount,
+    #[error("it came with an earlier merge, and it is not known which store has the later fields")]
+    MergedBefore,
     #[error("the user is disabled here")]
     Disabled,
 }
@@ -90,9 +124,11 @@ pub fn merge_record(
         None => add(record, ours, theirs, context),
         Some(ours) if is_live(theirs) && is_equal(ours, theirs) => MergeStep::Unchanged,
         Some(ours) if has_fields(record) => merge_fields(record, ours, theirs, context),
-        Some(ours) if ours.rank() > theirs.rank() => MergeStep::Keep(Kept::Newer),
+        Some(ours) if ours.rank() > theirs.rank() && !context.is_replaced_there => {
+            MergeStep::Keep(Kept::Newer)
+        }
         Some(ours) if is_live(theirs) => MergeStep::Replace(put(theirs, Some(ours), context)),
-        Some(ours) => MergeStep::Delete(delete(ours, context)),
+        Some(ours) => MergeStep::Delete(delete(ours, theirs.uuid)),
     }
 }
 
@@ -104,9 +140,8 @@ fn add(
 ) -> MergeStep {
     // No later change of a field takes back that an account was deleted.
     let written = creation(theirs).filter(|_| is_account(record)).unwrap_or(theirs.rank());
-    if tombstone
-        .map_or(written.timestamp <= context.purged_up_to, |tombstone| tombstone.rank() > written)
-    {
+    let is_later = |tombstone: &Version| tombstone.rank() > written && !context.is_replaced_there;
+    if tombstone.map_or(written.timestamp <= context.purged_up_to, is_later) {
         return MergeStep::Keep(Kept::Deleted);
     }
     let command = put(theirs, None, context);
@@ -122,18 +157,34 @@ fn merge_fields(
     theirs: &Version,
     context: &MergeContext,
 ) -> MergeStep {
-    if is_account(record) && creation(ours) != creation(theirs) {
-        return MergeStep::Keep(Kept::OtherAccount);
-    }
     let body = match (&ours.body, &theirs.body) {
-        // Before format 4, a write does not say which of its fields a client changed. So it only adds those that are not set.
-        (Body::Meta(set), Body::Meta(other)) if theirs.fields.is_none() => Body::Meta(Meta {
-            owner: set.owner.or(other.owner),
-            group: set.group.or(other.group),
-            mode: set.mode.or(other.mode),
-            ttl: set.ttl.or(other.ttl),
-            acks: set.acks.or(other.acks),
-        }),
+        _ if is_account(record) && creation(ours) != creation(theirs) => {
+            if fields::value(&ours.body, Field::Id) != fields::value(&theirs.body, Field::Id) {
+                return MergeStep::Keep(Kept::OtherAccount);
+            }
+            // An earlier merge wrote the account anew, so the times of its fields are lost. Disabling cannot do harm.
+            let changed_here =
+                ours.fields.as_ref().and_then(|writes| writes.edits.get(&Field::Disabled));
+            if changed_here.is_some() || fields::value(&theirs.body, Field::Disabled) != true {
+                return MergeStep::Keep(Kept::MergedBefore);
+            }
+            fields::with_field_of(record, &ours.body, &theirs.body, Field::Disabled)
+        }
+        // Before format 4, a write does not say which of its fields a client changed. So it only adds those that are not
+        // set, and takes permissions away.
+        (Body::Meta(set), Body::Meta(other)) if theirs.fields.is_none() => {
+            let later = other.mode.filter(|_| theirs.rank() > ours.rank());
+            Body::Meta(Meta {
+                owner: set.owner.or(other.owner),
+                group: set.group.or(other.group),
+                mode: set
+                    .mode
+                    .map(|mode| later.map_or(mode, |later| mode.and(later)))
+                    .or(other.mode),
+                ttl: set.ttl.or(other.ttl),
+                acks: set.acks.or(other.acks),
+            })
+        }
         _ => fields::merged(record, ours, theirs).body,
     };
     let edited = Edited::between(record, &ours.body, &body);
@@ -141,7 +192,7 @@ fn merge_fields(
         MergeStep::Keep(Kept::Newer)
     } else if body == Body::Tombstone {
         let edited = if is_account(record) { Edited::of(vec![Field::Id]) } else { edited };
-        MergeStep::Delete(delete(ours, context).editing(edited))
+        MergeStep::Delete(delete(ours, context.new_id).editing(edited))
     } else if edited.written.contains(&Field::Disabled)
         && fields::value(&ours.body, Field::Disabled) == true
     {
@@ -196,92 +247,9 @@ fn put(version: &Version, replaced: Option<&Version>, context: &MergeContext) ->
     }
 }
 
-fn delete(ours: &Version, context: &MergeContext) -> Command {
-    Command::Delete { condition: Condition::Is(vec![ours.uuid]), uuid: context.new_id }
+fn delete(ours: &Version, uuid: VersionId) -> Command {
+    Command::Delete { condition: Condition::Is(vec![ours.uuid]), uuid }
 }
 
 #[cfg(test)]
-mod tests {
-    use uuid::Uuid;
-
-    use super::*;
-    use crate::id::NodeId;
-    use crate::key::Key;
-    use crate::value::{ContentType, Value};
-    use crate::version::Origin;
-    use crate::version_vector::VersionVector;
-
-    fn version(millis: u64, body: Body) -> Version {
-        Version {
-            timestamp: Timestamp::at(UnixMillis(millis)),
-            origin: Origin { node: NodeId::from_bytes([1; 16]), first_started: UnixMillis(1) },
-            uuid: VersionId::new(Uuid::new_v4()),
-            created_at: UnixMillis(millis),
-            owner: None,
-            expires_at: None,
-            replaced: VersionVector::default(),
-            fields: None,
-            body,
-        }
-    }
-
-    fn value(millis: u64, json: &'static str) -> Version {
-        version(millis, Body::Value(Value::plain(ContentType::JSON, json.into())))
-    }
-
-    fn step(record: &RecordId, ours: Option<&Version>, theirs: &Version) -> MergeStep {
-        let (now, purged_up_to) = (UnixMillis(100), Timestamp::at(UnixMillis(10)));
-        merge_record(
-            record,
-            ours,
-            theirs,
-            &MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::nil()) },
-        )
-    }
-
-    #[test]
-    fn the_later_write_of_a_value_wins_and_a_purged_delete_stays() {
-        let deleted = |millis| version(millis, Body::Tombstone);
-        let expired = Version { expires_at: Some(UnixMillis(50)), ..value(40, "2") };
-        for (ours, theirs, expected) in [
-            (None, value(20, "1"), "Add"),
-            (None, value(10, "1"), "Keep(Deleted)"),
-            (None, deleted(20), "Unchanged"),
-            (None, expired, "Unchanged"),
-            (Some(value(20, "1")), value(30, "2"), "Replace"),
-            (Some(value(30, "1")), value(20, "2"), "Keep(Newer)"),
-            (Some(value(20, "1")), value(30, "1"), "Unchanged"),
-            (Some(value(20, "1")), deleted(30), "Delete"),
-            (Some(value(30, "1")), deleted(20), "Keep(Newer)"),
-            (Some(deleted(30)), value(20, "1"), "Keep(Deleted)"),
-            (Some(deleted(20)), value(30, "1"), "Add"),
-        ] {
-            let found = step(&RecordId::value(Key::client("a").unwrap()), ours.as_ref(), &theirs);
-            assert!(
-                format!("{found:?}").starts_with(expected),
-                "{ours:?} and {theirs:?}: {found:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn later_metadata_of_an_earlier_format_takes_no_mode_away() {
-        let private = Meta { mode: Some("cdwr--------".parse().unwrap()), ..Meta::default() };
-        let expiring = Meta { ttl: Some(std::time::Duration::from_secs(9)), ..Meta::default() };
-        let both = Body::Meta(Meta { ttl: expiring.ttl, ..private.clone() });
-        let (ours, theirs) = (version(20, Body::Meta(private)), version(30, Body::Meta(expiring)));
-        let found = step(&RecordId::meta(Key::client("hr").unwrap()), Some(&ours), &theirs);
-        let MergeStep::Replace(Command::Edit(edited, command)) = found else { panic!("{found:?}") };
-        assert_eq!(edited.written, [Field::Ttl]);
-        assert!(matches!(*command, Command::Put { body, .. } if body == both));
-    }
-
-    #[test]
-    fn an_account_of_the_same_name_is_neither_replaced_nor_deleted() {
-        let record = RecordId::value(AccountPath::User("ann".parse().unwrap()).key().unwrap());
-        for theirs in [value(30, r#"{"id":2}"#), version(30, Body::Tombstone)] {
-            let found = step(&record, Some(&value(20, r#"{"id":1}"#)), &theirs);
-            assert_eq!(found, MergeStep::Keep(Kept::OtherAccount));
-        }
-    }
-}
+mod tests;

@@ -11,7 +11,7 @@
 //! published under another list of members do not count; a node is stale exactly if it may have
 //! missed a delete whose tombstone may have been purged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -89,6 +89,9 @@ pub struct SavedWatermarks {
     /// the cluster, that half may lack everything written later.
     #[serde(rename = "parted", default)]
     pub replicated_when_forgotten: BTreeMap<NodeId, Timestamp>,
+    /// For a node that has left: the members that had all of its data then.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub handed_over_to: BTreeSet<NodeId>,
 }
 
 impl SavedWatermarks {
@@ -218,6 +221,10 @@ impl WatermarkTracker {
             self.saved.replicated_up_to = self.saved.replicated_up_to.max(least);
             self.saved.published_list = Some(self.saved.member_list);
         }
+    }
+
+    pub const fn handed_over_to(&mut self) -> &mut BTreeSet<NodeId> {
+        &mut self.saved.handed_over_to
     }
 
     pub fn record_peer(&mut self, peer: NodeId, watermarks: Watermarks) {

@@ -210,6 +210,7 @@ pub struct View {
     pub has_contact: bool,
     /// The numbers of the seeds at which no node has answered; nothing before they were tried.
     pub silent_seeds: Option<Vec<usize>>,
+    pub seed_addresses: Vec<SocketAddr>,
     /// Another process that runs with this node's id.
     pub duplicate: Option<DuplicateNode>,
     /// The response to nodes that pull the list.
@@ -233,6 +234,7 @@ impl View {
             nodes: Vec::new(),
             has_contact: false,
             silent_seeds: None,
+            seed_addresses: Vec::new(),
             duplicate: None,
             introductions,
         }
@@ -250,6 +252,7 @@ impl View {
             nodes: state.nodes().into_iter().map(known).collect(),
             has_contact: state.has_contact(),
             silent_seeds: Some(state.silent_seeds()),
+            seed_addresses: state.seed_addresses(),
             duplicate: state.duplicate(),
             introductions: state.introductions(),
         }
@@ -261,6 +264,7 @@ impl View {
         let same = |(a, b): (&KnownNode, &KnownNode)| a.info == b.info && a.liveness == b.liveness;
         self.me != other.me
             || self.silent_seeds != other.silent_seeds
+            || self.seed_addresses != other.seed_addresses
             || summary(self) != summary(other)
             || !self.nodes.iter().zip(&other.nodes).all(same)
     }

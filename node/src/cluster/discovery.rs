@@ -78,6 +78,9 @@ impl Discovery {
         if node.protocol < u32::from(KEEPING_PROTOCOL) {
             self.engine.input(Input::EarlierRelease(node.node)).await;
         }
+        if self.failure_detector.view().seed_addresses.contains(&node.peer) {
+            self.engine.input(Input::Seed(node.node)).await;
+        }
         self.engine.input(Input::Reachable(node.node)).await;
     }
 
@@ -110,7 +113,9 @@ impl Discovery {
         let is_reachable = |id| view.reachable().any(|node| node.info.node == id);
         self.addresses.peers.retain(|node, _| is_wanted(*node) || is_reachable(*node));
         self.save_addresses().await;
-        self.failure_detector.add_addresses(self.addresses.peers.values().copied().collect()).await;
+        // Nodes of another store are not sought, so that a person can part the two.
+        let wanted = self.addresses.peers.iter().filter(|(node, _)| is_wanted(**node));
+        self.failure_detector.add_addresses(wanted.map(|(_, address)| *address).collect()).await;
     }
 
     /// If that fails, the next event tries again.

@@ -195,7 +195,11 @@ struct Update {
 }
 
 impl Update {
-    fn new(metadata: &KeyMetadata, before: Meta, after: Meta, written: Vec<MetaField>) -> Self {
+    fn new(metadata: &KeyMetadata, before: Meta, after: Meta, mut written: Vec<MetaField>) -> Self {
+        if metadata.own.is_none() && !after.is_empty() {
+            // What the key no longer has from above must not come back with a copy that another node makes meanwhile.
+            written.extend(differing(&metadata.above, &after));
+        }
         let own = metadata.own.as_ref().map(meta_of).unwrap_or_default();
         let above = if after.is_empty() { metadata.above.clone() } else { Meta::default() };
         let applies = if after.is_empty() { &above } else { &after };

@@ -14,12 +14,13 @@ use crate::store::rows::{self, local};
 use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
-const IN_BACKUP: [&[u8]; 10] = [
+const IN_BACKUP: [&[u8]; 11] = [
     local::FORMAT,
     local::IDENTITY,
     local::CLOCK,
     local::PURGE_HORIZON,
     local::WATERMARKS,
+    local::START_OVER,
     audit::END,
     audit::BASE,
     audit::HEAD,

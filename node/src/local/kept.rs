@@ -1,14 +1,26 @@
 //! The files in which a node kept its stores when it started over. Only a person deletes them.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use kvs_client::KeptStore;
 use kvs_system::data_dir::is_rescue_file;
+use uuid::Uuid;
 
 /// The folder with the backups of whole stores. Unlike in `backup_target`, they never become too old.
 pub fn folder(data_dir: &Path) -> PathBuf {
     data_dir.join("kept")
+}
+
+/// The copy of a cluster's file, in that folder.
+pub fn cluster_file(folder: &Path, cluster: Uuid) -> PathBuf {
+    folder.join(format!("cluster-{cluster}.kvs"))
+}
+
+/// Deletes those copies: they are secrets, and of no use without the backups.
+pub fn delete_cluster_files(folder: &Path) -> io::Result<()> {
+    let is_copy = |name: &str| name.starts_with("cluster-") && name.strip_suffix(".kvs").is_some();
+    files(folder, is_copy).into_iter().try_for_each(|file| fs::remove_file(file.path))
 }
 
 /// The archives of the backups and the rescue files, each oldest first.

@@ -4,17 +4,29 @@
 //! kept, and only then marked to be emptied (`reset.rs`). A crash between any two steps repeats the last one.
 
 use kvs_core::Timestamp;
-use kvs_core::engine::{Cause, StartOver};
+use kvs_core::engine::{Cause, Rejoining, StartOver};
 
 use super::cluster::is_unused;
 use super::{put_json, read_json};
 use crate::store::rows::local;
-use crate::store::{Batch, Column, Flush, Store, StoreError};
+use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Saves the decision for the next start.
 pub fn schedule(store: &dyn Store, start_over: &StartOver) -> Result<(), StoreError> {
     let mut batch = Batch::default();
     put_json(&mut batch, local::START_OVER, start_over)?;
+    store.write(&batch, Flush::Synced)
+}
+
+/// The decision that is still to be carried out. The backup of a store that was kept has it too.
+pub fn scheduled(store: &dyn Read) -> Result<Option<StartOver>, StoreError> {
+    read_json(store, local::START_OVER)
+}
+
+/// Makes a node that has left start over as soon as it meets a member.
+pub fn ask_to_rejoin(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    put_json(&mut batch, local::REJOINING, &Rejoining { is_asked: true, ..Rejoining::default() })?;
     store.write(&batch, Flush::Synced)
 }
 
@@ -27,7 +39,7 @@ pub fn carry_out<E: From<StoreError>>(
     store: &dyn Store,
     keep: impl FnOnce(&StartOver) -> Result<(), E>,
 ) -> Result<(), E> {
-    let Some(start_over) = read_json::<StartOver>(store, local::START_OVER)? else { return Ok(()) };
+    let Some(start_over) = scheduled(store)? else { return Ok(()) };
     let mut batch = Batch::default();
     batch.delete(Column::Local, local::START_OVER);
     let is_unused = is_unused(store)?;

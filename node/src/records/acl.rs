@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{PoisonError, RwLock};
 
 use kvs_core::access::{Action, GoverningMetadata, Resource};
+use kvs_core::fields::{self, Field};
 use kvs_core::{Body, Head, Key, Kind, Prefix, RecordId, UnixMillis, UserId, Version};
 
 use super::{View, live};
@@ -44,6 +45,45 @@ impl MetaKeys {
         }
         let all = std::iter::once(key.clone()).chain(key.ancestors());
         all.filter(|key| known.contains(&hash(key))).collect()
+    }
+
+    /// The metadata that governs a key: the nearest at or above it. `current` reads the current version of a record.
+    ///
+    /// A mode that no client has set there grants no more than the metadata above it does now. Otherwise setting a `ttl`
+    /// would exempt a key from a later or concurrent `chmod` of its prefix.
+    ///
+    /// # Errors
+    ///
+    /// Those of `current`.
+    pub fn governing<E>(
+        &self,
+        key: &Key,
+        current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
+    ) -> Result<Option<(Key, Version)>, E> {
+        let mut governing: Option<(Key, Version)> = None;
+        for record in self.near(key).into_iter().map(RecordId::meta) {
+            let Some(version) = current(&record)? else { continue };
+            let Body::Meta(meta) = &version.body else { continue };
+            let (mode, is_inherited) =
+                (meta.effective_mode(), fields::is_inherited(&version, Field::Mode));
+            if let Body::Meta(nearest) = &mut governing.get_or_insert((record.key, version)).1.body
+            {
+                nearest.limit_mode(mode);
+            }
+            if !is_inherited {
+                break;
+            }
+        }
+        Ok(governing)
+    }
+
+    /// The same in a store that no node runs on.
+    pub fn governing_in(
+        &self,
+        store: &dyn Read,
+        key: &Key,
+    ) -> Result<Option<(Key, Version)>, StoreError> {
+        self.governing(key, |record| Ok(super::row(store, record)?.map(|(_, version)| version)))
     }
 }
 
@@ -91,27 +131,18 @@ impl AclContext {
         head: Option<Head>,
         current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
     ) -> Result<Self, E> {
-        let mut context = Self::of(head);
-        for near in metadata.near(key) {
-            let Some(version) = current(&RecordId::meta(near.clone()))? else { continue };
+        let governing = |key: &Key| {
+            let Some((near, version)) = metadata.governing(key, &current)? else { return Ok(None) };
             let value = current(&RecordId::value(near.clone()))?.map(|version| version.head());
-            if let Some(found) = metadata_of(&near, version, value.as_ref())
-                && context.add(key, found)
-            {
-                break;
+            Ok(metadata_of(&near, version, value.as_ref()))
+        };
+        let (own, above) = match governing(key)? {
+            Some(own) if own.key == *key => {
+                (Some(own), key.ancestors().next().map_or(Ok(None), |parent| governing(&parent))?)
             }
-        }
-        Ok(context)
-    }
-
-    /// Adds metadata of the key or an ancestor, nearest first. Returns whether no more is needed.
-    fn add(&mut self, key: &Key, found: GoverningMetadata) -> bool {
-        if found.key == *key {
-            self.own = Some(found);
-            return false;
-        }
-        self.above = Some(found);
-        true
+            above => (None, above),
+        };
+        Ok(Self { head, own, above })
     }
 
     /// The key as a resource to write. A deleted or expired value counts as absent.

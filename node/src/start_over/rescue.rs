@@ -10,11 +10,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvs_config::Settings;
-use kvs_core::{Body, Kind, RecordId, Timestamp, UnixMillis, Value, Version};
+use kvs_core::store_merge::access::reveals;
+use kvs_core::{Body, Kind, Meta, RecordId, Timestamp, UnixMillis, Value, Version};
 use serde_json::json;
 use thiserror::Error;
 
-use crate::records;
+use crate::records::{self, MetaKeys};
 use crate::store::{Column, Store, StoreError};
 
 /// The export failed. The store is unchanged.
@@ -59,15 +60,21 @@ fn write_lines(
     let failed = |source| RescueError::Write { path: path.to_owned(), source };
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     let (mut file, mut count) = (BufWriter::new(file.map_err(failed)?), 0);
+    let metadata = MetaKeys::load(store)?;
     let mut rows = store.scan(Column::Data, &[], &[0xff]);
     while let Some((row_key, value)) = rows.next()? {
         let (_, version) = records::decode(row_key, value.to_vec())?;
         let Ok(record) = RecordId::decode(row_key) else { continue };
         let is_client_value = record.kind == Kind::Value && !record.key.is_system();
-        if is_client_value
-            && version.timestamp > replicated_up_to
-            && let Some(line) = line(record.key.as_str(), &version, now)
-        {
+        if !is_client_value || version.timestamp <= replicated_up_to {
+            continue;
+        }
+        // The cluster may lack the metadata that keeps others from reading the value.
+        let is_private = metadata.governing_in(store, &record.key)?.is_some_and(|(_, governing)| {
+            governing.timestamp > replicated_up_to
+                && matches!(&governing.body, Body::Meta(meta) if reveals(meta, &Meta::default()))
+        });
+        if let Some(line) = line(record.key.as_str(), &version, is_private, now) {
             writeln!(file, "{line}").map_err(failed)?;
             count += 1;
         }
@@ -77,8 +84,8 @@ fn write_lines(
     Ok(count)
 }
 
-/// `rescued` keeps an import from replacing what was written later.
-fn line(key: &str, version: &Version, now: UnixMillis) -> Option<String> {
+/// `rescued` keeps an import from replacing what was written later, and `private` from writing the value at all.
+fn line(key: &str, version: &Version, is_private: bool, now: UnixMillis) -> Option<String> {
     let mut line = json!({
         "key": key,
         "uuid": version.uuid.uuid(),
@@ -89,6 +96,9 @@ fn line(key: &str, version: &Version, now: UnixMillis) -> Option<String> {
         line["deleted"] = true.into();
         return Some(line.to_string());
     };
+    if is_private {
+        line["private"] = true.into();
+    }
     if let Some(at) = version.expires_at {
         line["expires"] = at.0.into();
     }

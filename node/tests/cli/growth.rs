@@ -3,7 +3,7 @@
 use crate::machine::{Machine, one_line, stderr, stdout, wait_until};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
-fn start(machine: &Machine, name: &str, settings: &str) -> String {
+pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
     machine.config_with_seeds(name, &[]);
     let file = format!("{name}.yaml");
     let config = std::fs::read_to_string(machine.path(&file)).unwrap();
@@ -116,4 +116,45 @@ fn a_node_without_authentication_is_not_opened_to_the_network_without_a_question
         machine.kvs(["cluster", "invite", "node1", "--address", "192.0.2.1"]).assert().code(2);
     one_line(&asked, ["anyone who reaches it", "--yes"]);
     assert_eq!(std::fs::read_to_string(machine.path("node1.yaml")).unwrap(), config);
+}
+
+#[test]
+fn an_invitation_brings_back_a_node_that_has_left_whether_it_runs_or_not() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    machine.run(["put", "a", "1"]);
+    let invitation = invite(&machine, "node1");
+    start(&machine, "node2", "");
+    join(&machine, &invitation, "node2").assert().success();
+    for is_stopped in [false, true] {
+        machine.run(["cluster", "leave", "--yes", "--local", "node2"]);
+        if is_stopped {
+            machine.run(["stop", "node2"]);
+        }
+        join(&machine, &invitation, "node2").assert().success();
+        if is_stopped {
+            machine.start_configured("node2");
+        }
+        let get = || machine.kvs(["get", "a", "--local", "node2"]).output().unwrap();
+        wait_until("node2 serves", || get().status.success());
+        assert_eq!(
+            machine.run(["cluster", "kept", "--local", "node2"]),
+            "this node keeps no earlier store\n"
+        );
+    }
+}
+
+#[test]
+fn a_node_without_room_for_its_store_joins_once_its_data_is_given_up() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    let invitation = invite(&machine, "node1");
+    start(&machine, "node2", "");
+    machine.run(["put", "own", "1", "--local", "node2"]);
+    machine.run(["stop", "node2"]);
+    machine.file("data-node2/kept", "");
+    join(&machine, &invitation, "node2").arg("--yes").assert().success();
+    assert!(stderr(&machine.kvs(["start", "node2"]).assert().code(1)).contains("--discard"));
+    machine.run(["reset-identity", "node2", "--discard", "--yes"]);
+    machine.start_configured("node2");
 }

@@ -10,6 +10,7 @@ mod daemon;
 mod growth;
 mod import;
 mod machine;
+mod merge;
 mod nearby;
 mod offline;
 mod programs;

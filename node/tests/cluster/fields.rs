@@ -187,6 +187,39 @@ async fn a_change_of_one_field_undoes_no_change_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_first_metadata_of_a_key_undoes_no_chmod_of_it_or_of_its_prefix() {
+    let mut pair = Pair::new().await;
+    let bob = pair.run(0, &[r#"POST /api/users {"name":"bob","scopes":["read"]}"#]).await;
+    let owned =
+        format!(r#"PATCH /kv/owned/_metadata {{"owner":{},"mode":"cdwr--wr---r"}}"#, bob["id"]);
+    let public = r#"PATCH /kv/public/_metadata {"mode":"cdwr--wr---r"}"#;
+    let keys = ["hr/sub/key", "public/sub/key", "owned/key", "hr/open/key"];
+    pair.run(0, &[&owned, public]).await;
+    for key in keys {
+        pair.run(0, &[&format!("PUT /kv/{key} 1")]).await;
+    }
+    let [bob, _] = pair.token(0, "bob").await;
+    pair.reunite().await;
+    for (at, prefixes, change) in [
+        (0, &["hr", "public", "owned/key"][..], r#"{"mode":"cdwr--------"}"#),
+        (1, &["hr/sub", "public/sub", "owned/key"], r#"{"ttl":"30d"}"#),
+        (1, &["hr/open"], r#"{"mode":"cdwr--wr---r"}"#),
+    ] {
+        pair.alone(at).await;
+        for prefix in prefixes {
+            pair.run(at, &[&format!("PATCH /kv/{prefix}/_metadata {change}")]).await;
+        }
+    }
+    pair.reunite().await;
+    for at in 0..2 {
+        for (key, status) in keys.into_iter().zip([404, 404, 404, 200]) {
+            assert_eq!(pair.status(at, &bob, &format!("GET /kv/{key}")).await, status, "{key}");
+        }
+        assert_eq!(pair.run(at, &["GET /kv/public/sub/_metadata"]).await["ttl"], "30d");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn concurrent_changes_of_one_field_are_listed_for_those_who_may_read_it() {
     let mut pair = Pair::new().await;
     let before = [

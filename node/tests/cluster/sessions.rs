@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 
 use crate::partitions::PartitionedSite;
 use crate::process::{Process, json, problem};
-use crate::site::{Home, Site, TestClock};
-use crate::wait::{all_connected, all_converged};
+use crate::site::{Home, Site, TestClock, kvs};
+use crate::wait::{self, all_connected, all_converged};
 
 /// A client of this node, with the session of another one.
 fn continue_at(node: &Process, client: &Client) -> Client {
@@ -334,6 +334,33 @@ async fn too_few_acknowledgements_fail_a_move_and_a_strict_request() {
     assert_eq!(problem(moved), Some((409, "incomplete".to_owned())));
     assert_eq!(first.text("old").await.as_deref(), Some("1"), "its copy is not safe");
     assert_eq!(strict.unwrap().status(), 409);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_import_succeeds_only_with_the_acknowledgements_that_the_first_one_lacked() {
+    let site = Site::new();
+    let [first, second] = site.cluster::<2>("session_wait: 300ms\n").map(|home| home.start());
+    all_connected(&[&first, &second]).await;
+    let patch = reqwest::Client::new().patch(format!("{}/kv/bill/_metadata", first.url()));
+    let patch = patch.header("content-type", "application/json").body(r#"{"acks":"all"}"#);
+    assert_eq!(patch.send().await.unwrap().status(), 200);
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("bill.ndjson");
+    std::fs::write(&file, r#"{"key":"bill/a","data":1}"#).unwrap();
+    let import = || {
+        kvs()
+            .env("HOME", home.path())
+            .arg("import")
+            .arg(&file)
+            .args(["--server", &first.url()])
+            .output()
+            .unwrap()
+            .status
+            .code()
+    };
+    assert_eq!(second.frozen(async { [import(), import()] }).await, [Some(1); 2]);
+    wait::until("the import succeeds", async || (import() == Some(0)).then_some(())).await;
+    assert_eq!(second.text("bill/a").await.as_deref(), Some("1"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -100,27 +100,30 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     assert_eq!((first.text("only/there").await, second.text("shop/db").await), (None, None));
 
     assert_eq!(attempt(&homes[1], ["cluster", "rejoin"]).status.code(), Some(2), "it asks first");
-    for home in &homes[1..] {
-        assert!(run(home, ["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
-    }
+    assert!(run(&homes[1], ["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
+    third.put("only/there", "\"there, last\"").await;
+    run(&homes[2], ["cluster", "rejoin", "--yes"]);
+    let early = attempt(&homes[1], ["cluster", "kept", "--merge"]);
+    assert!(String::from_utf8_lossy(&early.stderr).contains("later writes on node3"), "{early:?}");
     first.wait_for_status("one store", sees_apart(0)).await;
     let changes = "keep key both/earlier: it was written later here\nreplace key both/later\nadd key only/there\n";
     let summary = "1 to add, 1 to replace, 0 to delete, 1 kept, 0 unchanged\n";
     assert!(
-        run(&homes[1], ["cluster", "kept", "--merge", "--dry-run"])
+        run(&homes[2], ["cluster", "kept", "--merge", "--dry-run"])
             .ends_with(&format!("{changes}{summary}"))
     );
     assert_eq!(second.text("only/there").await, None);
-    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
-    assert!(run(&homes[2], ["cluster", "kept", "--merge"]).contains("0 added, 0 replaced"));
+    assert!(run(&homes[2], ["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
     for (key, text) in [
         ("shop/db", "1"),
-        ("only/there", "\"there\""),
+        ("only/there", "\"there, last\""),
         ("both/later", "\"there, later\""),
         ("both/earlier", "\"here\""),
     ] {
         first.wait_for_value(key, text).await;
     }
+    all_converged(&[&first, &second, &third]).await;
+    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains("0 to add, 0 to replace"));
     run(&homes[1], ["cluster", "kept", "--delete", "--yes"]);
     assert_eq!(second.status().await.unwrap().kept_stores, []);
 }
@@ -232,6 +235,42 @@ async fn a_forgotten_node_keeps_its_whole_store_and_its_rescue_file_replaces_not
     let third = home.start();
     third.wait_until_ready().await;
     assert_eq!(third.text("price").await.as_deref(), Some("\"older\""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rescue_file_does_not_publish_what_its_node_had_made_private() {
+    let site = Site::new();
+    let (homes, first) = forgotten_with_writes(&site).await;
+    first.stop().await;
+    let second = homes[1].start();
+    second.wait_until_writable("hr/salary").await;
+    run(&homes[1], ["chmod", "cdwr--------", "hr"]);
+    let first = homes[0].start();
+    let status =
+        second.wait_for_status("what it kept", |status| status.kept_stores.len() == 2).await;
+    first.wait_until_ready().await;
+    let import = attempt(&homes[0], ["import", &status.kept_stores[1].path]);
+    assert!(
+        String::from_utf8_lossy(&import.stderr).contains("hr/salary was private"),
+        "{import:?}"
+    );
+    assert_eq!((import.status.code(), first.text("hr/salary").await), (Some(1), None));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_waits_for_what_a_member_wrote_just_before_it_went_away() {
+    let site = Site::new();
+    let (homes, first) = forgotten_with_writes(&site).await;
+    let second = homes[1].start();
+    second.wait_for_status("what it kept", |status| !status.kept_stores.is_empty()).await;
+    all_converged(&[&first, &second]).await;
+    // Frozen, it still counts as reachable for a while.
+    let merge = first.frozen(async { attempt(&homes[1], ["cluster", "kept", "--merge"]) }).await;
+    assert_eq!(
+        (merge.status.code(), second.text("only there").await),
+        (Some(1), None),
+        "{merge:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

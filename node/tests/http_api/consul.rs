@@ -119,7 +119,7 @@ async fn keys_are_what_clients_mean() {
 }
 
 #[tokio::test]
-async fn a_key_that_was_written_with_a_double_slash_is_not_deleted_under_its_listed_name() {
+async fn a_key_that_was_written_with_a_double_slash_is_not_deleted_under_its_other_name() {
     let node = TestNode::start();
     for path in ["a//b", "a%2F/b?flags=7"] {
         node.put(&format!("/v1/kv/{path}"), "1").await.expect(200);
@@ -127,7 +127,12 @@ async fn a_key_that_was_written_with_a_double_slash_is_not_deleted_under_its_lis
         assert!(refused.text().contains("written with \"//\""), "{}", refused.text());
         assert_eq!(node.get("/v1/kv/a/b?raw").await.expect(200).text(), "1");
     }
-    for (written, deleted) in [("a//b", "a//b"), ("a//b", "a/?recurse"), ("a/b", "a/b")] {
+    node.put("/v1/kv/a/b", "2").await.expect(200);
+    node.call("DELETE /v1/kv/a//b", &[], "").await.expect(400);
+    assert_eq!(node.get("/v1/kv/a/b?raw").await.expect(200).text(), "2");
+    for (written, deleted) in
+        [("a//b", "a//b"), ("a//b", "a/?recurse"), ("a/b", "a/b"), ("a/b", "a//b")]
+    {
         node.put(&format!("/v1/kv/{written}"), "1").await.expect(200);
         node.call(&format!("DELETE /v1/kv/{deleted}"), &[], "").await.expect(200);
         node.get("/v1/kv/a/b").await.expect(404);

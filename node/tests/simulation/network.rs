@@ -287,6 +287,9 @@ impl World {
         if is_reachable {
             machine.unreachable_since.remove(&id);
             if machine.reachable.insert(id) {
+                if machine.seeds.contains(&other) {
+                    self.step(at, Input::Seed(id));
+                }
                 self.step(at, Input::Reachable(id));
             }
         }

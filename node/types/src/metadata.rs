@@ -31,6 +31,19 @@ impl Meta {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+
+    /// The mode that applies.
+    pub fn effective_mode(&self) -> Mode {
+        self.mode.unwrap_or(Mode::DEFAULT)
+    }
+
+    /// Takes the permissions away that `limit` does not grant.
+    pub fn limit_mode(&mut self, limit: Mode) {
+        let limited = self.effective_mode().and(limit);
+        if limited != self.effective_mode() {
+            self.mode = Some(limited);
+        }
+    }
 }
 
 /// Twelve permission bits, high to low: owner `cdwr`, group `cdwr`, others `cdwr`.
@@ -109,6 +122,12 @@ impl Mode {
     /// 0 to 4095.
     pub const fn bits(self) -> u16 {
         self.0
+    }
+
+    /// The permissions that both modes grant.
+    #[must_use]
+    pub const fn and(self, other: Self) -> Self {
+        Self(self.0 & other.0)
     }
 
     pub const fn allows(self, class: Class, permission: Permission) -> bool {

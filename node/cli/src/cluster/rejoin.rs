@@ -20,12 +20,12 @@ const PATIENCE: Duration = Duration::from_mins(1);
 /// A node that has left stays out until this command. It then copies the data of the cluster again.
 ///
 /// Two stores that were founded apart refuse each other. Run this on each node of the store that is to give way. The node
-/// keeps its store as a backup and joins the other one; `kvs cluster kept --merge` then adds its keys there.
+/// keeps its store as a backup and joins the other one. Once all have, `kvs cluster kept --merge` adds their keys there.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs cluster rejoin --local node3
-  kvs cluster rejoin && kvs cluster kept --merge --dry-run")]
+  kvs cluster rejoin --yes")]
 pub struct Rejoin {
     /// Do not ask for confirmation
     #[arg(long, short)]
@@ -65,16 +65,11 @@ pub async fn until_joined(
             Ok(status) if status.life == "serving" && status.peers.iter().any(is_joined) => {
                 return Ok(status);
             }
-            Ok(status)
-                if status.life == "serving"
-                    && let Some(others) = founded_apart(&status) =>
-            {
-                return Err(Failure::new(format!(
-                    "the node has a store of its own, which was founded apart from that of {others}; \
-                     `kvs cluster rejoin` keeps it as a backup, and joins"
-                )));
-            }
             Ok(ClusterStatus { waiting: Some(waiting), .. }) => format!("waiting for {waiting}"),
+            Ok(status) if status.life == "serving" => {
+                check_not_apart(&status)?;
+                own_phase(&status)
+            }
             Ok(status) => own_phase(&status),
             Err(error) if error.status() == Some(401) => {
                 return Err(Failure::new(
@@ -95,6 +90,14 @@ pub async fn until_joined(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+pub fn check_not_apart(status: &ClusterStatus) -> CommandResult {
+    let Some(others) = founded_apart(status) else { return Ok(()) };
+    Err(Failure::new(format!(
+        "the node has a store of its own, which was founded apart from that of {others}; `kvs cluster \
+         rejoin` keeps it as a backup, and joins"
+    )))
 }
 
 pub fn print_joined(status: &ClusterStatus) -> CommandResult {

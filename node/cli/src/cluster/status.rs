@@ -61,6 +61,12 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
         },
         tombstones(status, is_alone),
     ];
+    if status.format < status.newest_format {
+        lines.push(format!(
+            "the cluster writes format {}; once all nodes run this release, `kvs cluster upgrade` raises it to {}",
+            status.format, status.newest_format
+        ));
+    }
     if let Some(waiting) = &status.waiting {
         lines.push(format!("! {name} waits for {waiting}"));
     }

@@ -115,12 +115,17 @@ impl Sender {
         };
         let mut counts = self.counts;
         let authors = self.authors(&current);
-        let (mut writes, mut written) = (Vec::new(), Vec::new());
+        let (mut writes, mut written, mut unconfirmed) = (Vec::new(), Vec::new(), Vec::new());
         for ((queued, current), author) in batch.iter().zip(&current).zip(authors) {
             let is_older = author != Author::Import && is_older(&queued.record, current);
             let is_rescued = self.mode.is_rescue_file || queued.record.effect != Effect::Write;
             match change(&queued.record, current, self.mode.overwrite) {
-                Change::None => counts.unchanged += 1,
+                Change::None => {
+                    counts.unchanged += 1;
+                    unconfirmed.extend(
+                        (author == Author::Other).then(|| confirmation(&queued.record.key)),
+                    );
+                }
                 Change::Expired => counts.expired += 1,
                 Change::Write(_) if author == Author::Other => counts.kept += 1,
                 Change::Write(_) if self.mode.if_absent && current.status == 200 => {
@@ -149,6 +154,9 @@ impl Sender {
             }
             self.counts = counts;
             return Ok(());
+        }
+        if !unconfirmed.is_empty() {
+            self.client.batch(unconfirmed).await?;
         }
         let outcomes = if writes.is_empty() { Vec::new() } else { self.write(writes).await? };
         self.counts = counts;
@@ -240,6 +248,13 @@ async fn read(client: &Client, batch: &[QueuedRecord]) -> Result<Vec<BatchResult
         return Ok(Vec::new());
     }
     client.batch(batch.iter().map(|queued| BatchItem::get(&queued.record.key)).collect()).await
+}
+
+/// A write whose condition never holds, but which waits for the `acks` of the key. An interrupted import may have
+/// written the key without getting them.
+fn confirmation(key: &str) -> BatchItem {
+    let (value, if_match) = (Value::bytes("text/plain", ""), Some(format!("\"{}\"", Uuid::nil())));
+    BatchItem::Put { key: key.to_owned(), value, ttl: None, if_match, if_none_match: None }
 }
 
 /// Who wrote or deleted a key last.

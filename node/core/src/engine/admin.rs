@@ -5,7 +5,7 @@ use std::mem;
 use std::time::Duration;
 
 use super::{
-    Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, RETRY, RequestId, UpgradeError,
+    Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, Peer, RETRY, RequestId, UpgradeError,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -23,6 +23,7 @@ pub(super) struct LeaveState {
     notices: Option<LeaveNotices>,
     /// Whether another member knows that this node left.
     is_finished: bool,
+    is_of_earlier_run: bool,
 }
 
 /// Which members know that this node left.
@@ -37,7 +38,7 @@ impl LeaveState {
     /// For a store whose node has already left: other members may not know yet.
     pub(super) fn of_earlier_run() -> Self {
         let notices = Some(LeaveNotices::default());
-        Self { up_to: Timestamp::MIN, notices, is_finished: false }
+        Self { up_to: Timestamp::MIN, notices, is_finished: false, is_of_earlier_run: true }
     }
 }
 
@@ -95,7 +96,12 @@ impl Engine {
             let up_to = host.clock();
             // A sync session that starts from here on covers everything up to `up_to`.
             host.advance_clock(Timestamp::at(up_to.millis().after(IN_FLIGHT)).next())?;
-            self.leaving = Some(LeaveState { up_to, notices: None, is_finished: false });
+            self.leaving = Some(LeaveState {
+                up_to,
+                notices: None,
+                is_finished: false,
+                is_of_earlier_run: false,
+            });
             for peer in self.peers.values_mut() {
                 peer.needs_hello = true;
             }
@@ -159,6 +165,10 @@ impl Engine {
     }
 
     fn record_leave<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
+        let synced =
+            self.other_members().filter(|id| !self.must_sync_before_leaving(*id)).collect();
+        *self.tracker.handed_over_to() = synced;
+        host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         if let Some(me) = self.members.get(self.config.node) {
             host.write_member(&Member { state: MemberState::Left, ..me.clone() })?;
             self.reload_members(now, host)?;
@@ -172,10 +182,17 @@ impl Engine {
     }
 
     /// Pushes this node's record to every reachable member.
-    fn announce_leave<H: Host>(&mut self, now: Now, host: &H) -> Result<(), H::Error> {
+    fn announce_leave<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
         let due = self.members_to_notify(now);
         if due.is_empty() {
             return Ok(());
+        }
+        if self.leaving.as_ref().is_some_and(|leave| leave.is_of_earlier_run) {
+            // A member that does not know of the leave by now may be an image of its disk from before.
+            let unaware =
+                self.peers_in(|hello| !hello.membership.departed.contains(&self.config.node));
+            self.tracker.handed_over_to().retain(|id| !unaware.contains(id));
+            host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         }
         let (watermarks, batch) = (self.tracker.watermarks(host.clock()), self.own_record(host)?);
         for id in due {
@@ -198,9 +215,13 @@ impl Engine {
         if !notices.pending.is_empty() || notices.retry_at > now.uptime {
             return Vec::new();
         }
-        let reachable = |id: &NodeId| self.peers.get(id).is_some_and(|peer| peer.reachable);
+        // Its hello tells what a member knew before this notice.
+        let is_met =
+            |peer: &Peer| peer.reachable && (peer.hello.is_some() || peer.refusal.is_some());
         self.other_members()
-            .filter(|id| reachable(id) && !notices.acknowledged.contains(id))
+            .filter(|id| {
+                self.peers.get(id).is_some_and(is_met) && !notices.acknowledged.contains(id)
+            })
             .collect()
     }
 

@@ -14,8 +14,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::{
-    Config, Effect, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, Peer, Phase, RETRY, Report,
-    choose,
+    Config, Effect, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer, Phase,
+    RETRY, Report, choose,
 };
 use crate::format::Format;
 use crate::id::NodeId;
@@ -69,7 +69,7 @@ impl Engine {
             return Ok(());
         }
         self.next_page_at = now.uptime + RETRY;
-        if let Some(peer) = self.choose_admitting_member(random) {
+        if let Some(peer) = self.choose_admitting_member(now, random) {
             let hello = self.own_hello(now, host);
             let request_id = self.send_request(peer, PeerRequest::Join(Box::new(hello)));
             self.bootstrap_request = Some((peer, request_id));
@@ -86,12 +86,30 @@ impl Engine {
         Ok(())
     }
 
-    /// A member that serves. If there are several stores, one with writes of clients: the others give way to it.
-    fn choose_admitting_member(&self, random: u64) -> Option<NodeId> {
+    /// A member that serves. If there are several stores, one with writes of clients, since the others give way to it;
+    /// and among those that of a seed, since a person has named it.
+    fn choose_admitting_member(&self, now: Now, random: u64) -> Option<NodeId> {
+        let seeds = || self.peers.values().filter(|peer| peer.is_seed && peer.reachable);
+        if now.uptime < PEER_WAIT
+            && seeds().any(|seed| seed.hello.is_none() && seed.refusal.is_none())
+        {
+            return None;
+        }
+        let is_wanted = |hello: &Hello| !self.rejoining.avoided.contains(&hello.node);
+        let is_used = |hello: &Hello| is_wanted(hello) && !hello.header.is_unused;
+        let named: Vec<NodeId> = seeds()
+            .filter_map(|seed| seed.hello.as_ref())
+            .filter(|hello| {
+                hello.phase.has_data() && is_used(hello) && hello.membership.lists(hello.node)
+            })
+            .map(|hello| hello.node)
+            .collect();
         let admits = |hello: &Hello| {
-            hello.phase == Phase::Serving && !self.rejoining.avoided.contains(&hello.node)
+            hello.phase == Phase::Serving
+                && is_wanted(hello)
+                && (named.is_empty() || named.iter().any(|seed| hello.membership.lists(*seed)))
         };
-        choose(&self.peers_in(|hello| admits(hello) && !hello.header.is_unused), random)
+        choose(&self.peers_in(|hello| admits(hello) && is_used(hello)), random)
             .or_else(|| choose(&self.peers_in(admits), random))
     }
 

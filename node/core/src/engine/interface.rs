@@ -90,6 +90,8 @@ pub enum Input {
     /// A peer's protocol is older than [`KEEPING_PROTOCOL`](crate::wire::KEEPING_PROTOCOL). Precedes
     /// [`Input::Reachable`].
     EarlierRelease(NodeId),
+    /// The peer is at the address of a seed.
+    Seed(NodeId),
     /// The seeds that have not answered since the start. The nodes at all others were reported as reachable.
     SilentSeeds(Vec<String>),
     /// A request was answered or could not be sent.

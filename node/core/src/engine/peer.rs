@@ -25,6 +25,7 @@ pub(super) struct Peer {
     pub(super) of_other_store: Option<Hello>,
     /// It would give up its own store for a larger one that was founded apart.
     pub(super) is_of_earlier_release: bool,
+    pub(super) is_seed: bool,
     /// A handshake with it has succeeded.
     pub(super) was_accepted: bool,
     /// This node has changed its phase since the last hello.

@@ -20,6 +20,9 @@ pub struct StartOver {
     /// other nodes.
     pub replicated_up_to: Timestamp,
     pub rejoining: Rejoining,
+    /// The names of the members with which the same store went on. They have later writes.
+    #[serde(default)]
+    pub continued_by: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,13 +47,16 @@ pub struct Rejoining {
     pub knows_cluster: bool,
     /// The other members of the store that it was asked to give up. It does not join through them.
     pub avoided: Vec<NodeId>,
+    /// For a node that has left and still has its store: a person has asked it to join again.
+    #[serde(default)]
+    pub is_asked: bool,
 }
 
 impl StartOver {
     /// For a node that joins a cluster which is known to exist.
     pub const fn new(cause: Cause, replicated_up_to: Timestamp) -> Self {
-        let rejoining = Rejoining { knows_cluster: true, avoided: Vec::new() };
-        Self { cause, replicated_up_to, rejoining }
+        let rejoining = Rejoining { knows_cluster: true, avoided: Vec::new(), is_asked: false };
+        Self { cause, replicated_up_to, rejoining, continued_by: Vec::new() }
     }
 }
 
@@ -90,16 +96,18 @@ impl Engine {
         let is_lesser = self.members.summary().ranks_below(&hello.membership);
         if !hello.header.is_unused || is_lesser {
             let knows_cluster = !hello.header.is_unused;
-            let rejoining = Rejoining { knows_cluster, avoided: Vec::new() };
-            let replicated_up_to = Timestamp::MIN;
-            self.start_over(StartOver { cause: Cause::Unused, replicated_up_to, rejoining });
+            let rejoining = Rejoining { knows_cluster, ..Rejoining::default() };
+            self.start_over(StartOver {
+                rejoining,
+                ..StartOver::new(Cause::Unused, Timestamp::MIN)
+            });
         }
     }
 
     /// Gives up the store for one that was founded apart. A node that has left waits for any member instead.
     pub(super) fn rejoin(&mut self) {
         if self.has_left() {
-            self.is_rejoining = true;
+            self.rejoining.is_asked = true;
             return;
         }
         let mut others = self.peers.values().filter(|peer| peer.reachable);
@@ -108,22 +116,29 @@ impl Engine {
         let own = self.members.joined().map(|member| member.node);
         let is_only_here = |node: &NodeId| !hello.membership.lists(*node);
         start_over.rejoining.avoided = own.filter(is_only_here).collect();
+        let serving = self.peers_in(|hello| hello.phase.has_data());
+        let others = self.members.joined().filter(|member| serving.contains(&member.node));
+        start_over.continued_by = others.map(|member| member.name.clone()).collect();
         self.start_over(start_over);
     }
 
     /// Starts over once a member serves. Until then, this disk may be the last copy of the data.
     pub(super) fn rejoin_after_leaving(&mut self) {
-        if !self.is_rejoining || self.stopped {
+        if !self.rejoining.is_asked || self.stopped {
             return;
         }
         let serves = |hello: &Hello| hello.phase == Phase::Serving;
         if self.peers_in(serves).is_empty() {
             return;
         }
-        // Any other store lacks what this node handed over when it left.
-        let knows = |hello: &Hello| hello.membership.departed.contains(&self.config.node);
-        let is_own_cluster = !self.peers_in(|hello| serves(hello) && knows(hello)).is_empty();
-        let replicated_up_to = if is_own_cluster { Timestamp::MAX } else { Timestamp::MIN };
+        // Other members may lack what this node handed over, if those that took it have lost their disks since.
+        let has_all = |hello: &Hello| {
+            self.tracker.saved().handed_over_to.contains(&hello.node)
+                && hello.membership.departed.contains(&self.config.node)
+        };
+        let is_elsewhere =
+            !self.peers_in(|hello| hello.phase.has_data() && has_all(hello)).is_empty();
+        let replicated_up_to = if is_elsewhere { Timestamp::MAX } else { Timestamp::MIN };
         self.stop_for(StartOver::new(Cause::Rejoin, replicated_up_to));
     }
 }

@@ -46,6 +46,11 @@ impl FailureDetector {
         }
     }
 
+    /// What the seeds were last resolved to.
+    pub fn seed_addresses(&self) -> Vec<SocketAddr> {
+        self.seeds.all.iter().flat_map(|seed| &seed.addresses).copied().collect()
+    }
+
     /// The numbers of the seeds at which no node has answered. Of a name with several addresses, all must answer, but
     /// only those of one family: a node need not listen on both.
     pub fn silent_seeds(&self) -> Vec<usize> {
@@ -155,9 +160,12 @@ impl FailureDetector {
     pub(super) fn search(&mut self) {
         let wait = self.config.search_interval().mul_f64(self.rng.random_range(0.9..1.1));
         self.timers.set(self.now + wait, Timer::Search);
-        let down = self.swim.iter_membership_state().filter(|member| {
-            member.state() == foca::State::Down && member.id().node != self.me.node
-        });
+        // A node that this one has replaced may have had the same address.
+        let is_other = |id: &SwimIdentity| id.node != self.me.node && id.gossip != self.me.gossip;
+        let down = self
+            .swim
+            .iter_membership_state()
+            .filter(|member| member.state() == foca::State::Down && is_other(member.id()));
         let down = down.map(|member| *member.id()).sample(&mut self.rng, SEARCHED);
         for identity in down {
             self.announce(identity);

@@ -72,6 +72,12 @@ pub enum RecordError {
         escaped(.0)
     )]
     Rescued(String),
+    #[error(
+        "key {} was private on its node, and an import sets no modes; use `kvs cluster kept --merge`, or set the mode and \
+         remove `private` from the record",
+        escaped(.0)
+    )]
+    Private(String),
     #[error("key {}: {source}", escaped(.key))]
     Expiry { key: String, source: ExpiryError },
 }
@@ -120,6 +126,8 @@ struct Fields {
     /// Only with `rescued`.
     #[serde(default)]
     deleted: bool,
+    #[serde(default)]
+    private: bool,
 }
 
 /// Distinguishes `null`, which is a value, from a missing field.
@@ -141,7 +149,11 @@ impl Record {
             timestamp,
             rescued,
             deleted,
+            private,
         } = serde_json::from_str(json)?;
+        if private {
+            return Err(RecordError::Private(key));
+        }
         let version: Option<VersionId> = uuid.and_then(|uuid| uuid.as_str()?.parse().ok());
         let flags = version.map(flags::flags);
         let timestamp = timestamp.as_ref().and_then(Json::as_u64);

@@ -205,7 +205,12 @@ fn find_member(view: &ReplicationStatus, name: &str) -> Result<Member, NotForgot
         [] => Err(NotForgotten::Unknown(name.to_owned())),
         [one] => Ok((*one).clone()),
         several => {
-            let ids: Vec<String> = several.iter().map(|one| one.node.to_string()).collect();
+            let describe = |member: &&Member| {
+                let peer = view.peers.iter().find(|peer| peer.node == member.node);
+                let is_away = peer.is_some_and(|peer| !peer.reachable);
+                format!("{}{}", member.node, if is_away { " (unreachable)" } else { "" })
+            };
+            let ids: Vec<String> = several.iter().map(describe).collect();
             Err(NotForgotten::Ambiguous { name: name.to_owned(), ids: ids.join(", ") })
         }
     }

@@ -1,22 +1,21 @@
 //! `POST /cluster/merge`: takes over versions of another store. `kvs cluster merge` reads them from a backup.
 
-use std::sync::Arc;
+mod plan;
+
 use std::time::Duration;
 
 use kvs_client::{MergeAction, Merged, MergedRecord};
 use kvs_core::account::{AccountPath, may_change};
-use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, is_merged, merge_record};
-use kvs_core::{Kind, RecordId, ScopeSet, Timestamp, Version, VersionId};
+use kvs_core::store_merge::{MergeBatch, MergeStep};
+use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
 use utoipa::openapi::path::OperationBuilder;
-use uuid::Uuid;
 
+use self::plan::{Offered, Planner};
 use crate::http::dispatch::check_writable;
 use crate::http::openapi::describe::{Describe as _, bytes, switch};
 use crate::http::response::json;
 use crate::http::{Call, Denial, HandlerResult, Problem};
 use crate::node::Node;
-use crate::records;
-use crate::store::{Column, StoreError};
 use crate::writer::{Write, WriteError};
 
 /// How far this node may be behind the other members. A value that it lacks could be replaced by an older one.
@@ -25,7 +24,7 @@ const MAX_LAG: Duration = Duration::from_secs(30);
 pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     let is_dry_run = call.query.take_switch("dry_run")?;
     call.query.finish(&["dry_run"])?;
-    let (batch, versions) = decode(&call.body)?;
+    let (batch, offers) = decode(&call.body)?;
     if call.caller.authenticated().is_some() {
         // It writes any key, and creates any user.
         may_change(&call.caller.scopes(), &ScopeSet::EMPTY, &ScopeSet::everything())
@@ -33,12 +32,11 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     }
     check_writable(&call.node)?;
     if !is_dry_run {
-        check_lag(&call.node).await?;
+        check_lag(&call.node, batch.began).await?;
     }
-    let node = call.node.clone();
-    let planning =
-        tokio::task::spawn_blocking(move || plan(&node, batch.replicated_up_to, versions));
-    let steps = planning.await.map_err(|_panic| Problem::Stopping)??;
+    let purged_up_to = batch.replicated_up_to.min(call.node.purge_horizon());
+    let planner = Planner { purged_up_to, may_open: batch.may_open, is_dry_run };
+    let steps = call.view(move |view| planner.plan(view, offers)).await?;
     let mut merged = Merged::default();
     let (mut writes, mut written) = (Vec::new(), Vec::new());
     for (record, step) in steps {
@@ -52,6 +50,18 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
                     &record,
                     MergeAction::Keep,
                     Some(reason.to_string()),
+                ));
+                continue;
+            }
+            MergeStep::Withhold => {
+                let reason = match record.kind {
+                    Kind::Meta => "it would open keys of this store",
+                    Kind::Value => "more users could read it here",
+                };
+                merged.records.push(describe_record(
+                    &record,
+                    MergeAction::Withhold,
+                    Some(reason.to_owned()),
                 ));
                 continue;
             }
@@ -91,18 +101,16 @@ pub(in crate::http) fn describe(operation: OperationBuilder) -> OperationBuilder
         .refuses(&[409, 422, 503, 507])
 }
 
-fn decode(body: &[u8]) -> Result<(MergeBatch, Vec<(RecordId, Version)>), Problem> {
+fn decode(body: &[u8]) -> Result<(MergeBatch, Vec<Offered>), Problem> {
     let invalid =
         |error: &dyn std::error::Error| Problem::Content(format!("the body is invalid: {error}"));
-    let batch = MergeBatch::decode(body).map_err(|error| invalid(&error))?;
-    let encoded = batch.versions.unpack().map_err(|error| invalid(&error))?;
-    let versions = encoded.iter().map(|version| version.decode().map_err(|error| invalid(&error)));
-    let versions = versions.collect::<Result<_, _>>()?;
-    Ok((batch, versions))
+    let mut batch = MergeBatch::decode(body).map_err(|error| invalid(&error))?;
+    let offers = batch.offers.drain(..).map(Offered::decode).collect::<Result<_, _>>();
+    Ok((batch, offers.map_err(|error| invalid(&error))?))
 }
 
-/// Fails unless this node has lately compared its data with every other member.
-async fn check_lag(node: &Node) -> Result<(), Problem> {
+/// Fails unless this node has compared its data with every other member lately, and since the merge began.
+async fn check_lag(node: &Node, began: UnixMillis) -> Result<(), Problem> {
     if !node.is_synced() {
         return Err(Problem::Syncing);
     }
@@ -110,34 +118,16 @@ async fn check_lag(node: &Node) -> Result<(), Problem> {
     let status = cluster.engine.status().await.ok_or(Problem::Stopping)?;
     let is_recent = |id| {
         let peer = status.peers.iter().find(|peer| peer.node == id);
-        peer.is_some_and(|peer| peer.reachable && peer.sync_age.is_some_and(|age| age <= MAX_LAG))
+        peer.is_some_and(|peer| {
+            peer.reachable
+                && peer.sync_age.is_some_and(|age| age <= MAX_LAG)
+                && peer.synced_up_to.is_some_and(|synced| synced.millis() > began)
+        })
     };
     let mut others = status.members.joined().filter(|member| member.node != node.identity().node);
     let Some(behind) = others.find(|member| !is_recent(member.node)) else { return Ok(()) };
     cluster.sync_all().await;
-    Err(Problem::NotInSync(behind.name.clone()))
-}
-
-fn plan(
-    node: &Arc<Node>,
-    replicated_up_to: Timestamp,
-    versions: Vec<(RecordId, Version)>,
-) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
-    let (now, purged_up_to) = (node.now(), replicated_up_to.min(node.purge_horizon()));
-    let step = |(record, theirs): (RecordId, Version)| {
-        let row_key = record.encode();
-        let row = node.store().get(Column::Data, &row_key)?;
-        let ours =
-            row.map(|row| records::decode(&row_key, row)).transpose()?.map(|(_, version)| version);
-        let context = MergeContext { now, purged_up_to, new_id: VersionId::new(Uuid::new_v4()) };
-        let step = merge_record(&record, ours.as_ref(), &theirs, &context);
-        Ok((record, step))
-    };
-    versions
-        .into_iter()
-        .filter(|(record, version)| is_merged(record, version, true))
-        .map(step)
-        .collect()
+    Err(Problem::NotInSync(format!("{} ({})", behind.name, behind.node)))
 }
 
 fn describe_record(record: &RecordId, action: MergeAction, reason: Option<String>) -> MergedRecord {

@@ -19,8 +19,8 @@ pub enum ConsulError {
     #[error("Missing key name")]
     NoKey,
     #[error(
-        "The key {0:?} was written with \"//\" in its path, but keys have no empty segments; it is not deleted under \
-         this other name. Write it without \"//\" first, or delete it under the path that it was written with"
+        "The key {0:?} was written with \"//\" in its path, but keys have no empty segments, so both paths name one \
+         key; it is deleted only under the path that it was last written with"
     )]
     DoubleSlash(String),
     #[error("Invalid index")]

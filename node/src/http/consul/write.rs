@@ -6,7 +6,7 @@ use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slas
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejection};
+use kvs_core::{Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejection, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
@@ -74,9 +74,7 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
         Err(_) => return response::json(&true),
         Ok(key) => key,
     };
-    if !path.had_double_slash() {
-        check_spelling(&call, &key).await?;
-    }
+    check_spelling(&call, &key, path.had_double_slash()).await?;
     let condition = match cas {
         None => Condition::Always,
         Some(index) => match version_with(&call, &key, index).await? {
@@ -95,9 +93,16 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
 /// Refuses to delete `a/b` if it was written as `a//b`. Terraform's `consul_key_prefix` writes the names that it wants, and
 /// then deletes all others that a list returns: it would delete what it has just written. Refusing the write instead would
 /// break every client that only joins paths carelessly.
-async fn check_spelling(call: &Call, key: &Key) -> Result<(), Problem> {
-    let Some(version) = call.node.newest(&call.caller, key).await? else { return Ok(()) };
-    if has_double_slash(version.uuid) && version.absence(call.node.now()).is_none() {
+///
+/// Likewise refuses to delete `a//b` if it was written as `a/b` since: that is how `consul_keys` corrects the path.
+async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Result<(), Problem> {
+    let owned = key.clone();
+    let history = call.view(move |view| view.history(&owned, UnixMillis(0))).await?;
+    let values =
+        history.iter().take_while(|revision| revision.version.absence(call.node.now()).is_none());
+    let spellings: Vec<bool> =
+        values.map(|revision| has_double_slash(revision.version.uuid)).collect();
+    if spellings.first() == Some(&!with_double_slash) && spellings.contains(&true) {
         return Err(ConsulError::DoubleSlash(key.to_string()).into());
     }
     Ok(())

@@ -11,8 +11,8 @@
 
 use kvs_core::access::{Action, GoverningMetadata, Reason};
 use kvs_core::decide::{Condition, Expiry};
-use kvs_core::fields::Edited;
-use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, Mode, RecordId, UserId};
+use kvs_core::fields::{self, Edited, Field};
+use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, Version};
 
 use super::{Transfer, is_at_or_below, renamed};
 use crate::http::{Problem, key_access, kv, value};
@@ -114,7 +114,6 @@ impl Transfer<'_> {
         let (was, is, place) = (meta_of(source), meta_of(current), self.place(pair).await?);
         let is_carried = source.is_some_and(|source| is_at_or_below(&source.key, &self.from));
         let carried = if is_carried { was.clone() } else { Meta::default() };
-        let bits = mode_of(&was).bits() & place.mode.map_or(u16::MAX, Mode::bits);
         let kept_owner = self.kept_owner(pair, &was, &place, value);
         let mut wanted = Meta {
             owner: kept_owner.or(place.owner),
@@ -123,13 +122,15 @@ impl Transfer<'_> {
             } else {
                 place.group.or(was.group.filter(|group| self.may_assign(pair, *group)))
             },
-            mode: Mode::from_bits(bits.into()).ok(),
+            mode: Some(
+                place.mode.map_or(was.effective_mode(), |mode| mode.and(was.effective_mode())),
+            ),
             ttl: carried.ttl.or(place.ttl),
             acks: carried.acks.into_iter().chain(place.acks).max_by_key(|acks| acks.of(MOST_NODES)),
         };
         // Without any metadata, a key without an owner has no mode at all.
         let has_mode = source.is_none() || current.is_some();
-        if has_mode && wanted == (Meta { mode: Some(mode_of(&is)), ..is }) {
+        if has_mode && wanted == (Meta { mode: Some(is.effective_mode()), ..is }) {
             return Ok(None);
         }
         // What the key would only have inherited is left out if the caller may not set it.
@@ -188,7 +189,7 @@ impl Transfer<'_> {
         Ok(Meta {
             owner: not_copied(&chain, |meta| meta.owner).flatten(),
             group: not_copied(&chain, |meta| meta.group).flatten(),
-            mode: not_copied(&chain, mode_of),
+            mode: not_copied(&chain, Meta::effective_mode),
             ttl: not_copied(&chain, |meta| meta.ttl).flatten(),
             acks: not_copied(&chain, |meta| meta.acks).flatten(),
         })
@@ -231,11 +232,16 @@ impl Transfer<'_> {
         let record = RecordId::meta((*target).clone());
         let current = call.node.version(&record).await?;
         let (before, body) = (Body::Meta(own), Body::Meta(meta));
-        let edited = Edited::between(&record, &before, &body);
-        let condition = match current.filter(|version| version.absence(call.node.now()).is_none()) {
-            Some(version) if version.body == before => Condition::Is(vec![version.uuid]),
-            _ => Condition::Absent,
+        // The stored mode may grant more than the one that applies, if it is inherited.
+        let is_unchanged = |version: &Version| {
+            version.absence(call.node.now()).is_none()
+                && (version.body == before || fields::is_inherited(version, Field::Mode))
         };
+        let (condition, stored) =
+            current.filter(is_unchanged).map_or((Condition::Absent, Body::Tombstone), |version| {
+                (Condition::Is(vec![version.uuid]), version.body)
+            });
+        let edited = Edited::between(&record, &stored, &body);
         let author = self.first_writer(pair, governing(&pair.old).and_then(|old| old.first_writer));
         let uuid = value::new_version_id();
         let command = Command::Put { body, expiry: Expiry::Never, condition, uuid, author };
@@ -258,10 +264,6 @@ fn governing(context: &AclContext) -> Option<&GoverningMetadata> {
 
 fn meta_of(found: Option<&GoverningMetadata>) -> Meta {
     found.map(|found| found.meta.clone()).unwrap_or_default()
-}
-
-fn mode_of(meta: &Meta) -> Mode {
-    meta.mode.unwrap_or(Mode::DEFAULT)
 }
 
 /// A field of the nearest metadata that does not have it from its original.

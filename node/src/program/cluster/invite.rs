@@ -60,7 +60,8 @@ impl Invite {
         if is_standalone {
             node.save(&standalone_file(&node.settings)?, &path)?;
         }
-        if is_standalone || !changes.is_empty() {
+        // An earlier call may have changed the files, and ended before the restart.
+        if is_standalone || !changes.is_empty() || !serves_at(&client, address).await {
             restart(&client, address).await?;
         }
         if !node.settings.join_only {
@@ -135,9 +136,10 @@ async fn own_address(client: &Client) -> Result<Option<IpAddr>, Failure> {
 /// Restarts the node, and waits until it serves as a member at this address.
 async fn restart(client: &Client, address: IpAddr) -> CommandResult {
     client.restart().await?;
-    super::until_restarted(async || {
-        client.cluster().await.is_ok_and(|status| status.life == "serving")
-            && own_address(client).await.is_ok_and(|own| own == Some(address))
-    })
-    .await
+    super::until_restarted(async || serves_at(client, address).await).await
+}
+
+async fn serves_at(client: &Client, address: IpAddr) -> bool {
+    client.cluster().await.is_ok_and(|status| status.life == "serving")
+        && own_address(client).await.is_ok_and(|own| own == Some(address))
 }

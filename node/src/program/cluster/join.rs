@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use kvs_cli::cluster::rejoin::{print_joined, until_joined};
+use kvs_cli::cluster::rejoin::{check_not_apart, print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
-use kvs_client::{Client, ClusterFile};
+use kvs_client::{Client, ClusterFile, ClusterStatus};
 use kvs_config::{Seed, Settings};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
@@ -25,6 +25,7 @@ use crate::start_over::INVITATION;
 use crate::store::{RocksOptions, RocksStore};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_ATTEMPTS: usize = 10;
 
 /// Add the node of this machine to a cluster.
 ///
@@ -151,42 +152,61 @@ fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Fa
     if !RocksStore::is_in(&settings.data_dir) {
         return Ok(false);
     }
-    let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
-    let Some(identity) = local::identity(&store)? else { return Ok(false) };
-    if identity.cluster == Some(cluster) {
+    // A running node may replace files while they are read, which looks like damage.
+    let first = FoundStore::read(settings);
+    let found =
+        (1..READ_ATTEMPTS).fold(first, |found, _| found.or_else(|_| FoundStore::read(settings)))?;
+    if found.cluster == Some(cluster) {
         return Ok(true);
     }
-    let members = stored_members(&store)?;
-    if members.is_joined(identity.node) && members.joined().count() > 1 {
+    if found.has_other_members {
         return Err(Failure::new(
             "this node is a member of another cluster, which would wait for it: first run `kvs cluster \
              leave`, or `kvs member forget` for members that are gone",
         ));
     }
     terminal::confirm(
-        yes || local::cluster::is_unused(&store)?,
+        yes || found.is_unused,
         "This node has data of its own. It will keep that as a backup, and serve the data of the cluster \
          instead. Continue?",
     )?;
     Ok(false)
 }
 
+struct FoundStore {
+    cluster: Option<Uuid>,
+    has_other_members: bool,
+    is_unused: bool,
+}
+
+impl FoundStore {
+    fn read(settings: &Settings) -> Result<Self, Failure> {
+        let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
+        let (identity, members) = (local::identity(&store)?, stored_members(&store)?);
+        let is_member = identity.as_ref().is_some_and(|identity| members.is_joined(identity.node));
+        Ok(Self {
+            cluster: identity.and_then(|identity| identity.cluster),
+            has_other_members: is_member && members.joined().count() > 1,
+            is_unused: local::cluster::is_unused(&store)?,
+        })
+    }
+}
+
 async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {
+    let before = client.cluster().await.ok();
     let has_left =
-        client.cluster().await.ok().filter(|status| {
-            status.cluster == cluster && status.departure.as_deref() == Some("left")
-        });
+        before.as_ref().is_some_and(|status| status.departure.as_deref() == Some("left"));
+    let is_same_node =
+        |status: &ClusterStatus| before.as_ref().is_some_and(|before| before.node == status.node);
     client.restart().await?;
     let invitation = settings.data_dir.join(INVITATION);
-    if has_left.is_some() {
-        super::until_restarted(async || !invitation.exists() && client.rejoin().await.is_ok())
-            .await?;
+    let has_restarted = |status: &ClusterStatus| {
+        !invitation.exists() && status.cluster == cluster && !(has_left && is_same_node(status))
+    };
+    let status = until_joined(client, has_restarted).await?;
+    if is_same_node(&status) {
+        // The members that it serves with may all be of its own store.
+        check_not_apart(&status)?;
     }
-    let former = has_left.map(|status| status.node);
-    print_joined(
-        &until_joined(client, |status| {
-            !invitation.exists() && status.cluster == cluster && Some(status.node) != former
-        })
-        .await?,
-    )
+    print_joined(&status)
 }

@@ -10,8 +10,9 @@ use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
 use kvs_client::KeptStore;
 use kvs_system::config::Environment;
 
-use super::merge::merge;
+use super::merge::{Options, merge_kept};
 use crate::backup::BackupName;
+use crate::local;
 
 /// List, merge or delete the stores that a node kept when it started over.
 ///
@@ -23,15 +24,17 @@ Examples:
   kvs cluster kept --merge --dry-run     show what the cluster lacks of them
   kvs cluster kept --merge
   kvs cluster kept --delete")]
-#[expect(clippy::struct_excessive_bools, reason = "options of a command")]
+#[command(mut_args = |argument| {
+    let is_option = ["dry_run", "allow_wider_access"].contains(&argument.get_id().as_str());
+    if is_option { argument.requires("merge").conflicts_with("delete") } else { argument }
+})]
 pub(super) struct Kept {
     /// Merge them into the cluster, as `kvs cluster merge` does
     #[arg(long, conflicts_with = "delete")]
     merge: bool,
 
-    /// Print what merging would change, and write nothing
-    #[arg(long, short = 'n', requires = "merge")]
-    dry_run: bool,
+    #[command(flatten)]
+    options: Options,
 
     /// Delete them
     #[arg(long)]
@@ -89,7 +92,7 @@ impl Kept {
             kept.iter().partition(|kept| backup_name(kept).is_some());
         for backup in backups.iter().rev() {
             output::notice(&backup.path);
-            merge(&backup.path, self.dry_run, &self.remote, environment)?;
+            merge_kept(&backup.path, self.options, &self.remote, environment)?;
         }
         // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
         let has_backup = |file: &KeptStore| {
@@ -127,7 +130,11 @@ impl Kept {
                 output::line(format_args!("deleted {}", store.path))
             }?;
         }
-        Ok(())
+        let folder = kept
+            .iter()
+            .find(|kept| backup_name(kept).is_some())
+            .and_then(|kept| Path::new(&kept.path).parent());
+        Ok(folder.map_or(Ok(()), local::kept::delete_cluster_files)?)
     }
 }
 

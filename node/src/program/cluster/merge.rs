@@ -1,28 +1,26 @@
 //! `kvs cluster merge`.
 
+mod source;
+
+use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::Args;
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure, block_on, format, output, terminal};
+use kvs_cli::{CommandResult, Failure, block_on, format, output};
 use kvs_client::{Client, MergeAction, Merged, MergedRecord};
-use kvs_core::store_merge::{MergeBatch, is_merged};
-use kvs_core::wire::{EncodedVersion, VersionBatch};
-use kvs_core::{Kind, NodeId, RecordId, Timestamp, codec};
+use kvs_core::store_merge::{MergeBatch, Offer, is_merged};
+use kvs_core::wire::EncodedVersion;
+use kvs_core::{Kind, NodeId, RecordId, UnixMillis};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::is_rescue_file;
 use kvs_system::time::monotonic;
 use serde::Serialize;
-use tempfile::TempDir;
 
-use crate::backup::{self, Manifest, Progress};
-use crate::program::backup::BackupFile;
-use crate::replication::stored_members;
-use crate::store::{Column, Read as _, RocksOptions, RocksStore};
-use crate::{local, records};
+use self::source::Source;
+use crate::records;
+use crate::store::{Column, Read as _};
 
 /// Limits of a request, far below those of a node.
 const BATCH_BYTES: usize = 512 << 10;
@@ -37,6 +35,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// between nodes. An account that both stores created under one name stays as it is here. Each change is a new write, so
 /// the command can be interrupted and repeated. It requires all scopes, and that all members can be reached.
 ///
+/// It withholds modes that would open keys of the cluster, and keys that more users could read than in the backup. It then
+/// exits with 1.
+///
 /// The backup is unpacked into a temporary folder beside it, or else in TMPDIR.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -48,73 +49,89 @@ pub(super) struct Merge {
     #[arg(value_name = "FILE")]
     backup: String,
 
-    /// Print what would change, and write nothing
-    #[arg(long, short = 'n')]
-    dry_run: bool,
+    #[command(flatten)]
+    options: Options,
 
     #[command(flatten)]
     remote: Remote,
 }
 
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct Options {
+    /// Print what merging would change, and write nothing
+    #[arg(long, short = 'n')]
+    dry_run: bool,
+
+    /// Also merge what opens keys to more users than their own store does
+    #[arg(long)]
+    allow_wider_access: bool,
+}
+
 impl Merge {
     pub(super) fn run(self, environment: &Environment) -> CommandResult {
-        merge(&self.backup, self.dry_run, &self.remote, environment)
+        let backup = &self.backup;
+        if backup.rsplit('/').next().is_some_and(is_rescue_file) {
+            return Err(Failure::usage(format!(
+                "{backup} is a rescue file: `kvs import` merges it"
+            )));
+        }
+        merge(&Source::unpack(backup)?, self.options, &self.remote, environment)?.check()
     }
 }
 
-/// Lists what is kept and, in a dry run, what would change. Ends with a summary.
-pub(super) fn merge(
+/// Merges a store that a node kept, unless other nodes have a later state of it: what a merge writes is newer than
+/// everything in the next one.
+pub(super) fn merge_kept(
     backup: &str,
-    dry_run: bool,
+    options: Options,
     remote: &Remote,
     environment: &Environment,
 ) -> CommandResult {
-    if backup.rsplit('/').next().is_some_and(is_rescue_file) {
-        return Err(Failure::usage(format!("{backup} is a rescue file: `kvs import` merges it")));
-    }
     let source = Source::unpack(backup)?;
+    let later = source.continued_by()?.join(", ");
+    if later.is_empty() {
+        return merge(&source, options, remote, environment)?.check();
+    }
+    let summary = merge(&source, Options { dry_run: true, ..options }, remote, environment)?;
+    if summary.added + summary.replaced + summary.deleted + summary.withheld == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "nothing was merged, since this store went on with later writes on {later}: rejoin and merge there \
+         first; what is still missing then, `kvs cluster merge {backup}` adds"
+    )))
+}
+
+/// Lists what is kept or withheld and, in a dry run, what would change. Ends with a summary.
+fn merge(
+    source: &Source,
+    options: Options,
+    remote: &Remote,
+    environment: &Environment,
+) -> Result<Summary, Failure> {
+    let mut summary = Summary::default();
     block_on(async {
         let mut merging =
-            Merging::begin(remote.client(environment)?, &source, dry_run, remote.json).await?;
+            Merging::begin(remote.client(environment)?, source, options, remote.json).await?;
         // Modes and accounts come first, so that no key is ever open to more callers than it was.
         merging
-            .send_all(&source, |record| record.kind == Kind::Meta || record.key.is_system())
+            .send_all(source, |record| record.kind == Kind::Meta || record.key.is_system())
             .await?;
         merging
-            .send_all(&source, |record| record.kind == Kind::Value && !record.key.is_system())
+            .send_all(source, |record| record.kind == Kind::Value && !record.key.is_system())
             .await?;
-        if remote.json { output::json(&merging.summary) } else { output::line(merging.summary) }
-    })
-}
-
-/// The store of a backup.
-struct Source {
-    manifest: Manifest,
-    store: RocksStore,
-    _folder: TempDir,
-}
-
-impl Source {
-    fn unpack(path: &str) -> Result<Self, Failure> {
-        let BackupFile { storage, name, .. } = &BackupFile::open(path)?;
-        // A container may have no other folder that can be written.
-        let beside = Path::new(path)
-            .parent()
-            .and_then(|folder| TempDir::with_prefix_in(".merge-", folder).ok());
-        let folder = beside.map_or_else(|| TempDir::with_prefix("kvs-merge-"), Ok)?;
-        let (files, progress) = (RocksStore::directory(folder.path()), Progress::default());
-        std::fs::create_dir(&files)?;
-        let unpack = || backup::unpack(&**storage, name, Some(&files), &progress);
-        let manifest = terminal::show_progress(|| progress.get(), unpack)?;
-        let store = RocksStore::open(folder.path(), &RocksOptions::SMALL)?;
-        Ok(Self { manifest, store, _folder: folder })
-    }
+        summary = merging.summary;
+        if remote.json { output::json(&summary) } else { output::line(&summary) }
+    })?;
+    Ok(summary)
 }
 
 struct Merging {
     client: Client,
-    replicated_up_to: Timestamp,
+    /// What all requests have in common.
+    empty_batch: MergeBatch,
     has_same_cluster_file: bool,
+    account_names: BTreeMap<String, String>,
     prints_json: bool,
     summary: Summary,
 }
@@ -123,25 +140,29 @@ impl Merging {
     async fn begin(
         client: Client,
         source: &Source,
-        dry_run: bool,
+        options: Options,
         prints_json: bool,
     ) -> Result<Self, Failure> {
         let status = match client.cluster().await {
             Err(standalone) if standalone.status() == Some(404) => None,
             status => Some(status?),
         };
-        let members = status.iter().flat_map(|status| {
-            let joined =
-                status.peers.iter().filter(|peer| peer.standing.as_deref() == Some("joined"));
-            joined.map(|peer| peer.id).chain([status.node]).map(NodeId::new)
-        });
-        let (known, node) = (stored_members(&source.store)?, NodeId::new(source.manifest.node));
-        let replicated_up_to =
-            local::cluster::read(&source.store)?.watermarks.replicated_to(&known, node, members);
+        let peers = status.iter().flat_map(|status| &status.peers);
+        let joined =
+            peers.filter(|peer| peer.standing.as_deref() == Some("joined")).map(|peer| peer.id);
+        let members: Vec<NodeId> =
+            joined.chain(client.health().await?.node_id).map(NodeId::new).collect();
+        let empty_batch = MergeBatch {
+            replicated_up_to: source.replicated_to(&members)?,
+            began: UnixMillis(status.as_ref().map_or(0, |status| status.now)),
+            may_open: options.allow_wider_access,
+            offers: Vec::new(),
+        };
         let has_same_cluster_file =
             status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
-        let summary = Summary { dry_run, ..Summary::default() };
-        Ok(Self { client, replicated_up_to, has_same_cluster_file, prints_json, summary })
+        let account_names = source.account_names()?;
+        let summary = Summary { dry_run: options.dry_run, ..Summary::default() };
+        Ok(Self { client, empty_batch, has_same_cluster_file, account_names, prints_json, summary })
     }
 
     async fn send_all(
@@ -157,27 +178,25 @@ impl Merging {
                 continue;
             }
             let (_, version) = records::decode(row_key, row.to_vec())?;
-            let encoded = codec::version_in_row_value(row);
-            let Some(encoded) =
-                encoded.filter(|_| is_merged(&record, &version, self.has_same_cluster_file))
-            else {
+            if !is_merged(&record, &version, self.has_same_cluster_file) {
                 continue;
-            };
-            let encoded =
-                EncodedVersion { record: Bytes::copy_from_slice(row_key), version: encoded.into() };
-            if bytes + encoded.size() > BATCH_BYTES || batch.len() == BATCH_RECORDS {
-                self.send(&std::mem::take(&mut batch)).await?;
+            }
+            let offer = source.offer(&record, &version)?;
+            let size = offer.current.size()
+                + offer.governing.as_ref().map_or(0, EncodedVersion::size)
+                + size_of_val(offer.earlier.as_slice());
+            if bytes + size > BATCH_BYTES || batch.len() == BATCH_RECORDS {
+                self.send(std::mem::take(&mut batch)).await?;
                 bytes = 0;
             }
-            bytes += encoded.size();
-            batch.push(encoded);
+            bytes += size;
+            batch.push(offer);
         }
-        self.send(&batch).await
+        self.send(batch).await
     }
 
-    async fn send(&mut self, versions: &[EncodedVersion]) -> CommandResult {
-        let (replicated_up_to, versions) = (self.replicated_up_to, VersionBatch::pack(versions));
-        let body = MergeBatch { replicated_up_to, versions }.encode();
+    async fn send(&mut self, offers: Vec<Offer>) -> CommandResult {
+        let body = MergeBatch { offers, ..self.empty_batch.clone() }.encode();
         let deadline = monotonic() + SYNC_TIMEOUT;
         let Merged { unchanged, records } = loop {
             match self.client.merge(body.clone(), self.summary.dry_run).await {
@@ -188,24 +207,29 @@ impl Merging {
             }
         };
         self.summary.unchanged += unchanged;
-        records.iter().try_for_each(|record| self.report(record))
+        records.into_iter().try_for_each(|record| self.report(record))
     }
 
-    fn report(&mut self, record: &MergedRecord) -> CommandResult {
-        let MergedRecord { kind, name, action, reason } = record;
-        let Summary { added, replaced, deleted, kept, dry_run, .. } = &mut self.summary;
+    fn report(&mut self, mut record: MergedRecord) -> CommandResult {
+        if record.kind == "membership" {
+            let named = |id| self.account_names.get(id).map_or(id, String::as_str);
+            record.name = record.name.split('/').map(named).collect::<Vec<_>>().join("/");
+        }
+        let MergedRecord { kind, name, action, reason } = &record;
+        let Summary { added, replaced, deleted, kept, withheld, dry_run, .. } = &mut self.summary;
         let (count, verb) = match action {
             MergeAction::Add => (added, "add"),
             MergeAction::Replace => (replaced, "replace"),
             MergeAction::Delete => (deleted, "delete"),
             MergeAction::Keep => (kept, "keep"),
+            MergeAction::Withhold => (withheld, "withhold"),
         };
         *count += 1;
-        if !*dry_run && *action != MergeAction::Keep {
+        if !*dry_run && reason.is_none() {
             return Ok(());
         }
         if self.prints_json {
-            return output::json(record);
+            return output::json(&record);
         }
         let reason = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         output::line(format_args!("{verb} {kind} {}{reason}", format::key(name)))
@@ -219,17 +243,33 @@ struct Summary {
     replaced: u64,
     deleted: u64,
     kept: u64,
+    withheld: u64,
     unchanged: u64,
     dry_run: bool,
 }
 
+impl Summary {
+    fn check(&self) -> CommandResult {
+        if self.withheld == 0 {
+            return Ok(());
+        }
+        Err(Failure::new(
+            "some records are withheld, so keep the backup; correct the modes with `kvs chmod` and repeat \
+             the command, or add --allow-wider-access",
+        ))
+    }
+}
+
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { added, replaced, deleted, kept, unchanged, dry_run } = self;
+        let Self { added, replaced, deleted, kept, withheld, unchanged, dry_run } = self;
         if *dry_run {
             write!(f, "{added} to add, {replaced} to replace, {deleted} to delete")?;
         } else {
             write!(f, "{added} added, {replaced} replaced, {deleted} deleted")?;
+        }
+        if *withheld > 0 {
+            write!(f, ", {withheld} withheld")?;
         }
         write!(f, ", {kept} kept, {unchanged} unchanged")
     }

@@ -131,9 +131,12 @@ fn a_node_that_left_keeps_its_store_until_it_is_asked_to_join_and_a_member_serve
     let left = Member { state: MemberState::Left, ..joined(1) };
     let own: MemberRecords = [left, joined(2)].into_iter().collect();
     let other: MemberRecords = [joined(2)].into_iter().collect();
-    for (cluster, replicated_up_to) in [(&own, Timestamp::MAX), (&other, Timestamp::MIN)] {
+    for (cluster, receiver, replicated_up_to) in
+        [(&own, 2, Timestamp::MAX), (&own, 3, Timestamp::MIN), (&other, 2, Timestamp::MIN)]
+    {
         let mut host = Empty { members: own.clone(), ..Empty::default() };
         let mut engine = engine(&host, true, true);
+        engine.tracker.handed_over_to().insert(node(receiver));
         let hello = |phase| Hello { membership: cluster.summary(), ..hello_of(2, phase, at(99)) };
         assert_eq!(start_over(greet(&mut engine, &mut host, hello(Phase::Serving), at(99))), None);
         assert_eq!(start_over(greet(&mut engine, &mut host, hello(Phase::Syncing), at(99))), None);
@@ -141,5 +144,51 @@ fn a_node_that_left_keeps_its_store_until_it_is_asked_to_join_and_a_member_serve
         assert_eq!(engine.phase(), Phase::Syncing);
         let effects = greet(&mut engine, &mut host, hello(Phase::Serving), at(99));
         assert_eq!(start_over(effects), Some(StartOver::new(Cause::Rejoin, replicated_up_to)));
+    }
+}
+
+#[test]
+fn a_node_that_left_keeps_its_store_if_the_member_that_took_it_is_an_older_image() {
+    let members = |state| -> MemberRecords {
+        [Member { state, ..joined(1) }, joined(2)].into_iter().collect()
+    };
+    let mut host = Empty { members: members(MemberState::Left), ..Empty::default() };
+    let mut engine = engine(&host, true, true);
+    engine.tracker.handed_over_to().insert(node(2));
+    // It learns of the leave only from this node.
+    for state in [MemberState::Joined, MemberState::Left] {
+        let hello =
+            Hello { membership: members(state).summary(), ..hello_of(2, Phase::Serving, at(9)) };
+        greet(&mut engine, &mut host, hello, at(9));
+    }
+    let effects = engine.step(Input::Rejoin, at(9), 0, &mut host);
+    assert_eq!(start_over(effects), Some(StartOver::new(Cause::Rejoin, Timestamp::MIN)));
+}
+
+#[test]
+fn an_empty_node_that_meets_two_stores_joins_that_of_its_seed() {
+    for random in 0..4 {
+        let mut host = Empty::default();
+        let mut engine = engine(&host, true, false);
+        engine.step(Input::Seed(node(3)), at(0), 0, &mut host);
+        engine.step(Input::Reachable(node(3)), at(0), 0, &mut host);
+        // The other store answers first.
+        let mut asked = Vec::new();
+        for id in [2, 3] {
+            let now = at(2 * u64::from(id));
+            let membership = [joined(id)].into_iter().collect::<MemberRecords>().summary();
+            let request = PeerRequest::Hello(Box::new(Hello {
+                membership,
+                ..hello_of(id, Phase::Serving, now)
+            }));
+            for effect in
+                engine.step(Input::Request { peer: node(id), request }, now, random, &mut host)
+            {
+                if let Effect::SendRequest { peer, request: PeerRequest::Join(_), .. } = effect {
+                    asked.push(peer);
+                }
+            }
+        }
+        assert_eq!(asked, [node(3)]);
     }
 }

@@ -1,0 +1,123 @@
+use uuid::Uuid;
+
+use super::*;
+use crate::id::NodeId;
+use crate::key::Key;
+use crate::value::{ContentType, Value};
+use crate::version::Origin;
+use crate::version_vector::VersionVector;
+
+fn version(millis: u64, body: Body) -> Version {
+    Version {
+        timestamp: Timestamp::at(UnixMillis(millis)),
+        origin: Origin { node: NodeId::from_bytes([1; 16]), first_started: UnixMillis(1) },
+        uuid: VersionId::new(Uuid::new_v4()),
+        created_at: UnixMillis(millis),
+        owner: None,
+        expires_at: None,
+        replaced: VersionVector::default(),
+        fields: None,
+        body,
+    }
+}
+
+fn value(millis: u64, json: &'static str) -> Version {
+    version(millis, Body::Value(Value::plain(ContentType::JSON, json.into())))
+}
+
+fn context() -> MergeContext {
+    let (now, purged_up_to) = (UnixMillis(100), Timestamp::at(UnixMillis(10)));
+    MergeContext {
+        now,
+        purged_up_to,
+        is_replaced_there: false,
+        new_id: VersionId::new(Uuid::nil()),
+    }
+}
+
+fn step(record: &RecordId, ours: Option<&Version>, theirs: &Version) -> MergeStep {
+    merge_record(record, ours, theirs, &context())
+}
+
+#[test]
+fn the_later_write_of_a_value_wins_and_a_purged_delete_stays() {
+    let deleted = |millis| version(millis, Body::Tombstone);
+    let expired = Version { expires_at: Some(UnixMillis(50)), ..value(40, "2") };
+    for (ours, theirs, expected) in [
+        (None, value(20, "1"), "Add"),
+        (None, value(10, "1"), "Keep(Deleted)"),
+        (None, deleted(20), "Unchanged"),
+        (None, expired, "Unchanged"),
+        (Some(value(20, "1")), value(30, "2"), "Replace"),
+        (Some(value(30, "1")), value(20, "2"), "Keep(Newer)"),
+        (Some(value(20, "1")), value(30, "1"), "Unchanged"),
+        (Some(value(20, "1")), deleted(30), "Delete"),
+        (Some(value(30, "1")), deleted(20), "Keep(Newer)"),
+        (Some(deleted(30)), value(20, "1"), "Keep(Deleted)"),
+        (Some(deleted(20)), value(30, "1"), "Add"),
+    ] {
+        let found = step(&RecordId::value(Key::client("a").unwrap()), ours.as_ref(), &theirs);
+        assert!(format!("{found:?}").starts_with(expected), "{ours:?} and {theirs:?}: {found:?}");
+    }
+}
+
+#[test]
+fn later_metadata_of_an_earlier_format_takes_no_mode_away() {
+    let private = Meta { mode: Some("cdwr--------".parse().unwrap()), ..Meta::default() };
+    let expiring = Meta { ttl: Some(std::time::Duration::from_secs(9)), ..Meta::default() };
+    let both = Body::Meta(Meta { ttl: expiring.ttl, ..private.clone() });
+    let (ours, theirs) = (version(20, Body::Meta(private)), version(30, Body::Meta(expiring)));
+    let found = step(&RecordId::meta(Key::client("hr").unwrap()), Some(&ours), &theirs);
+    let MergeStep::Replace(Command::Edit(edited, command)) = found else { panic!("{found:?}") };
+    assert_eq!(edited.written, [Field::Ttl]);
+    assert!(matches!(*command, Command::Put { body, .. } if body == both));
+}
+
+#[test]
+fn an_account_of_the_same_name_is_neither_replaced_nor_deleted() {
+    let record = RecordId::value(AccountPath::User("ann".parse().unwrap()).key().unwrap());
+    for theirs in [value(30, r#"{"id":2}"#), version(30, Body::Tombstone)] {
+        let found = step(&record, Some(&value(20, r#"{"id":1}"#)), &theirs);
+        assert_eq!(found, MergeStep::Keep(Kept::OtherAccount));
+    }
+}
+
+#[test]
+fn a_version_that_an_earlier_merge_wrote_anew_loses_against_its_successors() {
+    let record = RecordId::value(Key::client("a").unwrap());
+    let context = MergeContext { is_replaced_there: true, ..context() };
+    let (one, two, deleted) =
+        (value(90, "1"), value(20, "2"), |millis| version(millis, Body::Tombstone));
+    for (ours, theirs) in [(&one, &two), (&one, &deleted(20)), (&deleted(90), &two)] {
+        assert_eq!(
+            merge_record(&record, Some(ours), theirs, &context).body().as_ref(),
+            Some(&theirs.body)
+        );
+    }
+}
+
+#[test]
+fn a_user_who_came_with_an_earlier_merge_is_disabled_by_a_later_one_but_never_enabled() {
+    let record = RecordId::value(AccountPath::User("ann".parse().unwrap()).key().unwrap());
+    let (enabled, disabled) = (
+        r#"{"disabled":false,"id":1,"scopes":[]}"#,
+        r#"{"disabled":true,"id":1,"scopes":["read"]}"#,
+    );
+    let body = step(&record, Some(&value(90, enabled)), &value(20, disabled)).body().unwrap();
+    assert_eq!(fields::value(&body, Field::Disabled), true);
+    assert_eq!(fields::value(&body, Field::Scopes), serde_json::json!([]));
+    assert_eq!(
+        step(&record, Some(&value(20, disabled)), &value(90, enabled)),
+        MergeStep::Keep(Kept::MergedBefore)
+    );
+}
+
+#[test]
+fn later_metadata_of_an_earlier_format_makes_a_prefix_private() {
+    let with_mode =
+        |mode: &str| Body::Meta(Meta { mode: Some(mode.parse().unwrap()), ..Meta::default() });
+    let (ours, theirs) =
+        (version(20, with_mode("cdwr--wr---r")), version(30, with_mode("cdwr--------")));
+    let record = RecordId::meta(Key::client("hr").unwrap());
+    assert_eq!(step(&record, Some(&ours), &theirs).body(), Some(theirs.body));
+}

@@ -1,0 +1,92 @@
+//! Reads what this store has, so that `kvs_core::store_merge` can decide about each record of the other one.
+
+use kvs_core::store_merge::access::{opens, reveals};
+use kvs_core::store_merge::{MergeContext, MergeStep, Offer, is_merged, merge_record};
+use kvs_core::wire::VersionError;
+use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, Version, VersionId};
+
+use crate::http::value::new_version_id;
+use crate::records::View;
+use crate::store::StoreError;
+
+/// A decoded [`Offer`].
+pub(super) struct Offered {
+    record: RecordId,
+    version: Version,
+    earlier: Vec<VersionId>,
+    governing: Option<(RecordId, Version)>,
+}
+
+impl Offered {
+    pub(super) fn decode(offer: Offer) -> Result<Self, VersionError> {
+        let (record, version) = offer.current.decode()?;
+        let governing = offer.governing.map(|governing| governing.decode()).transpose()?;
+        Ok(Self { record, version, earlier: offer.earlier, governing })
+    }
+}
+
+pub(super) struct Planner {
+    pub(super) purged_up_to: Timestamp,
+    pub(super) may_open: bool,
+    pub(super) is_dry_run: bool,
+}
+
+impl Planner {
+    pub(super) fn plan(
+        &self,
+        view: &View<'_>,
+        offers: Vec<Offered>,
+    ) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
+        let merged =
+            offers.into_iter().filter(|offered| is_merged(&offered.record, &offered.version, true));
+        merged.map(|offered| Ok((offered.record.clone(), self.step(view, &offered)?))).collect()
+    }
+
+    fn step(&self, view: &View<'_>, offered: &Offered) -> Result<MergeStep, StoreError> {
+        let Offered { record, version, earlier, .. } = offered;
+        let ours = view.row(record)?.map(|(_, version)| version);
+        let context = MergeContext {
+            now: view.now,
+            purged_up_to: self.purged_up_to,
+            is_replaced_there: ours.as_ref().is_some_and(|ours| earlier.contains(&ours.uuid)),
+            new_id: new_version_id(),
+        };
+        let step = merge_record(record, ours.as_ref(), version, &context);
+        let is_opening = match (step.body(), record.kind) {
+            _ if self.may_open || record.key.is_system() => false,
+            (Some(body), Kind::Meta) => opens_own_keys(view, &record.key, body)?,
+            (Some(Body::Value(_)), Kind::Value) => self.is_revealed(view, offered)?,
+            _ => false,
+        };
+        Ok(if is_opening { MergeStep::Withhold } else { step })
+    }
+
+    /// Whether users could read a value here who cannot in its own store.
+    fn is_revealed(&self, view: &View<'_>, offered: &Offered) -> Result<bool, StoreError> {
+        let Some((record, version)) = offered.governing.clone() else { return Ok(false) };
+        let Body::Meta(there) = version.body.clone() else { return Ok(false) };
+        let (governor, mut here) = view.governing_metadata(&offered.record.key)?.unzip();
+        // A real merge has written the metadata by now. Both keys are ancestors of the value, so the longer one is nearer.
+        if self.is_dry_run
+            && governor.is_none_or(|key| key.as_str().len() <= record.key.as_str().len())
+        {
+            let metadata = Offered { record, version, earlier: Vec::new(), governing: None };
+            if let Some(Body::Meta(merged)) = self.step(view, &metadata)?.body() {
+                here = Some(merged);
+            }
+        }
+        Ok(reveals(&there, &here.unwrap_or_default()))
+    }
+}
+
+/// Whether this store has values at or below `key` that `metadata` there would open.
+fn opens_own_keys(view: &View<'_>, key: &Key, metadata: Body) -> Result<bool, StoreError> {
+    let governing = |key: Option<Key>| -> Result<Meta, StoreError> {
+        let found = key.map(|key| view.governing_metadata(&key)).transpose()?.flatten();
+        Ok(found.map(|(_, meta)| meta).unwrap_or_default())
+    };
+    let after =
+        if let Body::Meta(meta) = metadata { meta } else { governing(key.ancestors().next())? };
+    Ok(opens(&governing(Some(key.clone()))?, &after)
+        && (view.current(key)?.is_ok() || view.has_values_below(key)?))
+}
