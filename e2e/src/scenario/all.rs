@@ -156,6 +156,13 @@ pub(super) static ALL: &[Scenario] = &[
         Requirement::NeedsPlugin(|testbed, namespace| Box::pin(disaster::disk(testbed, namespace))),
     ),
     scenario(
+        "retired",
+        "3→1, keys changed and deleted, and 1→3 while the only member is down: the nodes that left serve nothing, and \
+         join once the member is back; no acknowledged write lost",
+        false,
+        Requirement::Runs(|testbed, namespace| Box::pin(lost::retired(testbed, namespace))),
+    ),
+    scenario(
         "data-lost",
         "3→1, and the only disk lost: reported, and no node serves before `kubectl kvs start-empty`; a KvsConfigMap's \
          Secret keeps its values; `kvs import` works in a pod; 1→3: the retired disks keep their stores, which are \

@@ -1,23 +1,84 @@
-//! The only disk is lost, while the disks of nodes that left still have the old data.
+//! After a scale-down, the only member is down or its disk is lost, while the disks of nodes that left still have the
+//! old data.
 
 use std::path::Path;
 use std::time::Duration;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod, Secret};
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kvs_operator_core::crd::MemberState;
 use serde_json::json;
 
-use super::{Outcome, config_map};
+use super::{Outcome, config_map, drain};
 use crate::failure::{Failure, expect};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 use crate::{kubernetes, machine};
 
 const WITHIN: Duration = Duration::from_mins(3);
+/// Time in which nodes that have left must not begin to serve.
+const ALONE: Duration = Duration::from_secs(40);
 /// The `KvsConfigMap` and its Secret.
 const COPY: &str = "copy";
 
+/// Scales up while the only member is down.
+pub(super) async fn retired(testbed: &Testbed, namespace: &str) -> Outcome {
+    let (cluster, agent) =
+        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
+    cluster.make(json!({})).await?;
+    cluster.wait_until_settled(3, WITHIN).await?;
+    for key in ["changed", "deleted"] {
+        cluster.kvs(&["put", key, "1"]).await?;
+    }
+    cluster.change_spec(json!({ "replicas": 1 })).await?;
+    cluster.wait_until_settled(1, WITHIN).await?;
+    cluster.kvs(&["put", "changed", "2"]).await?;
+    cluster.kvs(&["delete", "deleted"]).await?;
+
+    let pod = cluster.of::<Pod>().get("db-0").await?;
+    let machine = drain::machine_of(&pod).unwrap_or_default();
+    drain::cordon(testbed, &machine, true).await?;
+    let without = scale_up_without(&cluster, &agent, &pod).await;
+    drain::cordon(testbed, &machine, false).await?;
+    without?;
+    let took = cluster.wait_until_settled(3, WITHIN).await?;
+    cluster.wait_for_condition("Degraded", "False", "", WITHIN).await?;
+    all_nodes_have(&cluster, &agent, "changed", "2").await?;
+    for node in cluster.addresses().await? {
+        let read = agent.ask("GET", &format!("{node}/kv/deleted"), None, None).await?;
+        expect(read.status == 404, || format!("the deleted key is on {node}: {read:?}"))?;
+    }
+    Ok(format!(
+        "no pod was created while the member was down; pods that were started by hand refused reads and writes; \
+         settled {took:.0?} after the member's return, with its change and its delete on every node"
+    ))
+}
+
+/// Checks that the nodes that have left do not serve, even if their pods are started without the operator.
+async fn scale_up_without(cluster: &Cluster, agent: &Agent, member: &Pod) -> Result<(), Failure> {
+    cluster.delete_pod(member).await?;
+    drain::waits(cluster, member).await?;
+    cluster.change_spec(json!({ "replicas": 3 })).await?;
+    cluster
+        .wait_for_condition("Progressing", "True", "create pod 1: node 1 has left", WITHIN)
+        .await?;
+    let three = Patch::Merge(json!({ "spec": { "replicas": 3 } }));
+    cluster.of::<StatefulSet>().patch("db", &PatchParams::default(), &three).await?;
+    cluster.wait_for_condition("Progressing", "True", "make node 1 join again", WITHIN).await?;
+    // This outlasts the time after which a node serves although it reaches no other one.
+    tokio::time::sleep(ALONE).await;
+    for node in cluster.addresses().await? {
+        for (method, body) in [("GET", None), ("PUT", Some("3"))] {
+            let answer = agent.ask(method, &format!("{node}/kv/changed"), body, None).await?;
+            expect(answer.status == 503, || format!("{method} on {node}: {answer:?}"))?;
+        }
+    }
+    let serves = cluster.pods().await?.iter().any(kubernetes::is_ready);
+    expect(!serves, || "a node that has left is ready".into())
+}
+
+/// Loses the only disk.
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);

@@ -90,7 +90,8 @@ pub(super) async fn start_empty(
 
 /// An empty node of a cluster that has lost its data. The first one never is a node that has left.
 fn empty_node(status: &KvsClusterStatus) -> Result<&str, &'static str> {
-    if !status.conditions.iter().any(|one| one.reason == BlockedReason::DataLost.name()) {
+    let lost = BlockedReason::DataLost(Vec::new());
+    if !status.conditions.iter().any(|one| one.reason == lost.name()) {
         return Err("does not report DataLost, so nothing is changed");
     }
     let mut answering = status.members.iter().filter(|one| one.state != MemberState::Unknown);

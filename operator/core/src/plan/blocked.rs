@@ -11,8 +11,8 @@ pub enum BlockedReason {
     /// There are disks, but not the Secret that they belong to.
     ClusterFileLost,
     ClusterFileUnusable(String),
-    /// The cluster had data, and no disk has it any more.
-    DataLost,
+    /// The cluster had data, and no member has it any more. With the disks of nodes that left before.
+    DataLost(Vec<Ordinal>),
     /// Empty nodes wait for a disk that may have data.
     DiskUnexamined(Ordinal),
     /// The node on this disk has left, and there is no member for it to join.
@@ -75,7 +75,7 @@ impl BlockedReason {
         match self {
             Self::ClusterFileLost => "IdentityLost",
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
-            Self::DataLost => "DataLost",
+            Self::DataLost(_) => "DataLost",
             Self::DiskUnexamined(_) => "DiskUnexamined",
             Self::NoMemberServes(_) => "NoMemberServes",
             Self::OldImage(_) => "OldImage",
@@ -116,7 +116,7 @@ impl BlockedReason {
             self,
             Self::ClusterFileLost
                 | Self::ClusterFileUnusable(_)
-                | Self::DataLost
+                | Self::DataLost(_)
                 | Self::OldImage(_)
                 | Self::ForeignDisk(_)
                 | Self::InvalidConfig(_)
@@ -145,11 +145,7 @@ impl fmt::Display for BlockedReason {
             Self::ClusterFileUnusable(why) => {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }
-            Self::DataLost => f.write_str(
-                "all keys, users and tokens are gone, because the disks of all members were lost or emptied: bring a \
-                 disk back; or delete the KvsCluster and its claims, and create it with spec.bootstrap.fromBackup; or \
-                 accept the loss with `kubectl kvs start-empty`",
-            ),
+            Self::DataLost(retired) => data_lost(f, retired),
             Self::DiskUnexamined(at) => write!(
                 f,
                 "disk {at} may have data, and its node does not answer: get pod {at} running or, if the disk is not \
@@ -244,4 +240,21 @@ impl fmt::Display for BlockedReason {
             Self::NoNodeReachable => f.write_str("no node answers on its peer port"),
         }
     }
+}
+
+fn data_lost(f: &mut fmt::Formatter<'_>, retired: &[Ordinal]) -> fmt::Result {
+    f.write_str(
+        "all keys, users and tokens are gone, because the disks of all members were lost or emptied: bring a disk \
+         back; or delete the KvsCluster and its claims, and create it with spec.bootstrap.fromBackup; or accept the \
+         loss with `kubectl kvs start-empty`",
+    )?;
+    if retired.is_empty() {
+        return Ok(());
+    }
+    let disks: Vec<String> = retired.iter().map(|at| format!("disk {at}")).collect();
+    write!(
+        f,
+        "; older data is on {} from before a scale-down: to merge it, keep the claims, start empty and scale up",
+        disks.join(" and ")
+    )
 }

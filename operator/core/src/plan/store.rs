@@ -47,6 +47,13 @@ fn possible_data(view: &ClusterView<'_>) -> Option<Ordinal> {
     (0..replicas::required_pods(view)).find(may_have)
 }
 
+/// The disks of nodes that have left.
+fn retired_disks(view: &ClusterView<'_>) -> Vec<Ordinal> {
+    let claims = view.observed.claims.iter();
+    let retired = claims.filter(|(_, claim)| claim.decommissioned && claim.node.is_some());
+    retired.map(|(ordinal, _)| *ordinal).collect()
+}
+
 fn empty_nodes<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = (Ordinal, &'a ObservedMember)> {
     let members = view.observed.members.iter().map(|(ordinal, member)| (*ordinal, member));
     members.filter(|(_, member)| !member.is_member() && member.departure.is_none())
@@ -61,7 +68,7 @@ pub(super) fn await_data(view: &ClusterView<'_>) -> StageResult {
     let reason = match (state(view), possible_data(view)) {
         (StoreState::New, _) => return StageResult::Done,
         _ if has_members(view) => return StageResult::Done,
-        (StoreState::Initialized, None) => BlockedReason::DataLost,
+        (StoreState::Initialized, None) => BlockedReason::DataLost(retired_disks(view)),
         (_, Some(ordinal)) if empty_nodes(view).next().is_some() => {
             BlockedReason::DiskUnexamined(ordinal)
         }

@@ -234,8 +234,8 @@ fn storage(input: &StatusInput<'_>) -> ConditionDraft {
         ClusterFileState::Unusable(why) => return draft(kind, false, "IdentityUnusable", why),
         ClusterFileState::Absent | ClusterFileState::Present => {}
     }
-    let lost = BlockedReason::DataLost;
-    if input.plan.blocked.iter().any(|wait| wait.reason == lost) {
+    let mut reasons = input.plan.blocked.iter().map(|wait| &wait.reason);
+    if let Some(lost) = reasons.find(|reason| matches!(reason, BlockedReason::DataLost(_))) {
         return draft(kind, false, lost.name(), lost.to_string());
     }
     // Claims beyond the desired replicas need no disk.

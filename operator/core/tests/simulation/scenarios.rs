@@ -88,6 +88,8 @@ fn retired_disks_do_not_replace_a_newer_store() {
         scale(world, 1);
         losses::delete(world, 0);
         stays_lost(world)?;
+        // The advice to restore a backup would delete them.
+        is_degraded(world, "DataLost", "older data is on disk 1 and disk 2")?;
         follow_advice(world);
         pass_time(world);
         scale(world, 3);
