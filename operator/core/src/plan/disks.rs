@@ -173,7 +173,7 @@ pub(super) fn replace_disk(view: &ClusterView<'_>) -> StageResult {
     if let Some(node) = view.known_member_at(ordinal) {
         return leave::forget_node(view, node, OperationKind::Replace);
     }
-    let others = (0..view.pods).filter(|other| *other != ordinal);
+    let others = witnesses(view, ordinal);
     if !view.is_removed_for_all(ordinal, &others) {
         let no_data = view.known_members.is_empty() && !view.observed.members.is_empty();
         return wait(if no_data {
@@ -183,6 +183,12 @@ pub(super) fn replace_disk(view: &ClusterView<'_>) -> StageResult {
         });
     }
     delete_claim_and_pod(view, ordinal, claim)
+}
+
+/// The ordinals that must confirm the removal of a node. A node that has left cannot, and its pod may in turn wait
+/// for the new disk.
+fn witnesses(view: &ClusterView<'_>, ordinal: Ordinal) -> impl Iterator<Item = Ordinal> + Clone {
+    (0..view.pods).filter(move |other| *other != ordinal && !view.has_left(*other))
 }
 
 /// Deletes the claim, which waits for its pod, and then the pod. Both are recreated.
@@ -216,7 +222,7 @@ fn delete_claim(ordinal: Ordinal, claim: &ObservedClaim) -> Step {
 /// exist nowhere else.
 pub(super) fn is_deleted_in_use(view: &ClusterView<'_>, ordinal: Ordinal) -> bool {
     let is_deleted = |claim: &ObservedClaim| claim.deleting && !claim.decommissioned;
-    let others = (0..view.pods).filter(|other| *other != ordinal);
+    let others = witnesses(view, ordinal);
     view.observed.claims.get(&ordinal).is_some_and(is_deleted)
         && view.observed.pods.get(&ordinal).is_some_and(|pod| !pod.terminating)
         && (view.is_unknown_to_members(ordinal) || !view.is_removed_for_all(ordinal, &others))

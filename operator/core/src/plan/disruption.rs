@@ -48,7 +48,7 @@ impl ClusterView<'_> {
         self.observed.is_ready(ordinal) && member.is_some_and(ObservedMember::is_serving)
     }
 
-    fn has_left(&self, ordinal: Ordinal) -> bool {
+    pub(super) fn has_left(&self, ordinal: Ordinal) -> bool {
         let member = self.observed.members.get(&ordinal);
         member.is_some_and(|member| member.departure == Some(Departure::Left))
     }
