@@ -35,7 +35,7 @@ jobs:
         with: { install_only: true, version: v0.32.0 }
       - name: scenarios
         run: |
-          sed -i 's#^- role: control-plane#&\n  image: kindest/node:${{ matrix.kubernetes }}#; s#^- {role: worker,#& image: "kindest/node:${{ matrix.kubernetes }}",#' e2e/kind.yaml
+          sed -i 's#^- role: control-plane#&\n  image: kindest/node:${{ matrix.kubernetes }}#; s#^- {role: worker,#& image: "kindest/node:${{ matrix.kubernetes }}",#' e2e/kubernetes/kind.yaml
           scripts/setup image
           make e2e
       - if: always()

@@ -18,7 +18,7 @@ jobs:
       - name: the tag is the version
         run: test "$GITHUB_REF_NAME" = "v$(source scripts/lib.bash && version)"
       - run: make release
-      - run: sudo --preserve-env=HOME,PATH scripts/package-test
+      - run: sudo --preserve-env=HOME,PATH e2e/interop/package
       - uses: actions/upload-artifact@v4
         with: { name: "${{ matrix.runner }}", path: dist/release }
   publish:

@@ -27,11 +27,11 @@ pub use self::peers::PeerLogMetrics;
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::Clock;
 
-use crate::audit_log::archive::ArchiveError;
-use crate::audit_log::{AuditEvent, PublicKey, json, layout};
-use crate::local::Identity;
-use crate::store::{Batch, Column, Flush, Store, StoreError};
-use crate::writer::{SubmitError, Writer};
+use crate::storage::audit_log::archive::ArchiveError;
+use crate::storage::audit_log::{AuditEvent, PublicKey, json, layout};
+use crate::storage::local::Identity;
+use crate::storage::store::{Batch, Column, Flush, Store, StoreError};
+use crate::storage::writer::{SubmitError, Writer};
 
 /// Interval between signed heads while there are new entries. A node could only rewrite unnoticed what it wrote since
 /// its peers last asked.

@@ -1,11 +1,14 @@
-//! Authentication: verifies tokens against users, groups and keys in memory. [`accounts`](crate::accounts) changes
+//! Authentication: verifies tokens against users, groups and keys in memory. [`accounts`](crate::node::accounts) changes
 //! them.
 //!
 //! The writer updates the view in memory before it acknowledges a write. So this node refuses a token as soon as the
 //! request that revokes it is answered, and other nodes as soon as they receive the revocation.
 
 mod external;
+pub mod identities;
+mod jwt;
 mod keys;
+pub mod rate_limiter;
 #[cfg(test)]
 mod tests;
 
@@ -22,10 +25,10 @@ use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
 pub(crate) use self::keys::ClusterKeys;
-use crate::caller::AuthenticatedUser;
-use crate::jwt::{PublicKey, Unverified};
-use crate::store::{Column, Read, StoreError, rows};
-use crate::writer::{CommitObserver, Outcome};
+use crate::auth::jwt::{PublicKey, Unverified};
+use crate::storage::caller::AuthenticatedUser;
+use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::storage::writer::{CommitObserver, Outcome};
 
 /// The claim `iss` of the tokens that KVS issues.
 pub const ISSUER: &str = "kvs";
@@ -364,7 +367,7 @@ fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Version)>, Stor
             rows::damaged(Column::Data, row, kvs_core::codec::DecodeError::Field("the key"))
         })?;
         let Some(path) = AccountPath::parse(&record.key) else { continue };
-        let (_, version) = crate::records::decode(row, value.to_vec())?;
+        let (_, version) = crate::storage::records::decode(row, value.to_vec())?;
         let is_absent = version.absence(now).is_some();
         if !is_absent || matches!(path, AccountPath::Revocation(_)) {
             records.push((record.key, version));

@@ -15,6 +15,7 @@ mod create;
 mod manifest;
 mod name;
 mod restore;
+pub mod start_over;
 pub mod storage;
 #[cfg(test)]
 mod tests;
@@ -40,7 +41,7 @@ pub use restore::{RestoreError, RestoreOptions, Restored, prepare_for_node, rest
 use storage::{BackupStorage, BackupStorageError};
 
 use crate::database::Database;
-use crate::store::RocksStore;
+use crate::storage::store::RocksStore;
 
 /// Interval between checks of the schedule.
 const CHECK_EVERY: Duration = Duration::from_millis(250);

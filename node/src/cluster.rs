@@ -7,6 +7,7 @@ mod cluster_file;
 mod discovery;
 mod error;
 mod peer_api;
+pub mod replication;
 mod start;
 mod status;
 
@@ -33,8 +34,8 @@ use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{Credentials, PeerHandler, PeerMetrics, Trust};
 use kvs_system::config;
 
+use crate::cluster::replication::{Acks, EngineHandle, ReplicationMetrics, Spread};
 use crate::database::Database;
-use crate::replication::{Acks, EngineHandle, ReplicationMetrics, Spread};
 
 /// How long a node that stops tries to announce it.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);

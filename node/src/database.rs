@@ -1,6 +1,7 @@
 //! The database of one node: its store and writer, what is kept in memory of them, and background tasks. Everything
 //! that reads or writes data goes through it.
 
+pub mod admin;
 mod open;
 mod read;
 mod tasks;
@@ -20,14 +21,14 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admin::{AdminState, Departure, ReadOnlyByConfiguration};
 use crate::audit::Audit;
 use crate::auth::Authenticator;
-use crate::digest::Digest;
-use crate::local::{self, Identity, LogEpochs};
-use crate::records::MetaKeys;
-use crate::store::{Flush, Store};
-use crate::writer::{RecentWrites, SubmitError, Write, WriteResult, Writer};
+use crate::database::admin::{AdminState, Departure, ReadOnlyByConfiguration};
+use crate::storage::digest::Digest;
+use crate::storage::local::{self, Identity, LogEpochs};
+use crate::storage::records::MetaKeys;
+use crate::storage::store::{Flush, Store};
+use crate::storage::writer::{RecentWrites, SubmitError, Write, WriteResult, Writer};
 
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::read::ReadError;

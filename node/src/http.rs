@@ -41,6 +41,7 @@ mod rate_limit;
 mod response;
 mod route;
 mod routes;
+pub mod server;
 mod session;
 mod sign_in;
 mod sse;

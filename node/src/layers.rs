@@ -1,16 +1,13 @@
 //! Holds the modules to their order: each one uses only those before it.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// All modules, each behind those that it may use.
-const ORDER: &str = "
-    jwt store audit_log digest local admin caller writer records auth audit database
-    replication cluster
-    backup start_over identities rate_limiter node sessions accounts running
-    http server
-    mount_check planted_conflict restamp program
-";
+/// The modules of the crate, each behind those that it may use.
+const CRATE: &str = "storage auth audit database cluster backup node http commands";
+/// The same for the modules of `storage`.
+const STORAGE: &str =
+    "store audit_log digest local caller writer records mount_check planted_conflict restamp";
 
 /// Code without its comments and unit tests, which may use anything.
 fn code(text: &str) -> String {
@@ -18,11 +15,11 @@ fn code(text: &str) -> String {
     text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
-/// The top-level modules that `code` names after `crate::`.
-fn used(code: &str) -> Vec<String> {
+/// The modules that `code` names directly after `parent`, such as `crate::`.
+fn used(code: &str, parent: &str) -> Vec<String> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
     let mut found = Vec::new();
-    for rest in code.split("crate::").skip(1) {
+    for rest in code.split(parent).skip(1) {
         let Some(group) = rest.strip_prefix('{') else {
             found.push(name(rest));
             continue;
@@ -45,47 +42,47 @@ fn used(code: &str) -> Vec<String> {
     found
 }
 
-/// `depth` is the number of `super::` that lead from `path` to the crate.
-fn check(path: &Path, depth: usize, at: usize, modules: &[&str], wrong: &mut Vec<String>) {
-    if path.is_dir() {
-        for entry in fs::read_dir(path).unwrap() {
-            check(&entry.unwrap().path(), depth + 1, at, modules, wrong);
+/// The files of a module that are not tests, each with the number of `super::` that lead out of the module.
+fn files(path: &Path, depth: usize) -> Vec<(PathBuf, usize)> {
+    if path.file_stem().is_some_and(|name| name == "tests") || !path.exists() {
+        Vec::new()
+    } else if path.is_dir() {
+        let entries = fs::read_dir(path).unwrap();
+        entries.flat_map(|entry| files(&entry.unwrap().path(), depth + 1)).collect()
+    } else {
+        vec![(path.to_owned(), depth)]
+    }
+}
+
+/// Checks the modules in `folder`, which the file `declaration` declares and whose paths begin with `parent`.
+fn assert_order(order: &str, folder: &str, declaration: &str, parent: &str) {
+    let modules: Vec<_> = order.split_whitespace().collect();
+    let declared = declaration.lines().filter(|line| line.starts_with("pub mod "));
+    assert_eq!(declared.count(), modules.len(), "every module has its place in the order");
+
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let mut wrong = Vec::new();
+    for (at, module) in modules.iter().enumerate() {
+        let paths = [folder.join(format!("{module}.rs")), folder.join(module)];
+        for (path, depth) in paths.iter().flat_map(|path| files(path, 1)) {
+            let text = fs::read_to_string(&path).unwrap().replace(&"super::".repeat(depth), parent);
+            let names = used(&code(&text), parent).into_iter();
+            let later = names.filter(|name| modules[at + 1..].contains(&name.as_str()));
+            wrong.extend(later.map(|name| format!("{} uses {name}", path.display())));
         }
-        return;
     }
-    let is_test =
-        path.components().any(|part| part.as_os_str() == "tests" || part.as_os_str() == "tests.rs");
-    if is_test {
-        return;
-    }
-    let text = fs::read_to_string(path).unwrap().replace(&"super::".repeat(depth), "crate::");
-    for name in used(&code(&text)) {
-        if modules.iter().position(|module| *module == name).is_some_and(|used| used > at) {
-            wrong.push(format!("{} uses {name}", path.display()));
-        }
-    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
 fn no_module_uses_a_later_one() {
-    let (modules, mut wrong) = (ORDER.split_whitespace().collect::<Vec<_>>(), Vec::new());
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    for (at, module) in modules.iter().enumerate() {
-        for path in [source.join(format!("{module}.rs")), source.join(module)] {
-            if path.exists() {
-                check(&path, 1, at, &modules, &mut wrong);
-            }
-        }
-    }
-    let declared =
-        include_str!("lib.rs").lines().filter(|line| line.ends_with(';') && line.contains("mod "));
-    assert_eq!(declared.count(), modules.len() + 1, "ORDER has all modules but this one");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert_order(CRATE, "src", include_str!("lib.rs"), "crate::");
+    assert_order(STORAGE, "src/storage", include_str!("storage.rs"), "crate::storage::");
 }
 
 #[test]
 fn what_a_file_uses_is_found() {
     let text =
         "use crate::a::{b, c};\n// crate::d\nuse crate::{e::{f, g}, h};\nlet _ = crate::i::j();";
-    assert_eq!(used(&code(text)), ["a", "e", "h", "i"]);
+    assert_eq!(used(&code(text), "crate::"), ["a", "e", "h", "i"]);
 }

@@ -1,40 +1,28 @@
 //! A KVS node: its store, its HTTP API and the program `kvs`.
 //!
-//! The modules are layers, lowest first: one node's database, its cluster, a node with all that it
-//! offers, the HTTP API, the commands. `layers.rs` has their exact order, and a test that holds them to it.
+//! The modules are layers, and each uses only those above it in this table. A test in `layers.rs` checks that.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | [`storage`] | keeps rows in RocksDB, writes versions on one thread, and reads records |
+//! | [`auth`] | finds out who a caller is, and limits its requests |
+//! | [`audit`] | keeps the tamper-evident log |
+//! | [`database`] | combines these three into the database of one node |
+//! | [`cluster`] | replicates that database to other nodes |
+//! | [`backup`] | creates and restores backups, and keeps the store of a node that starts over |
+//! | [`node`] | starts and stops all parts, and administers accounts |
+//! | [`http`] | serves the API and the console |
+//! | [`commands`] | runs the commands of `kvs` |
 
-pub mod admin;
 pub mod audit;
-pub mod audit_log;
 pub mod auth;
-pub mod caller;
-pub mod database;
-pub mod digest;
-mod jwt;
-pub mod local;
-pub mod records;
-pub mod store;
-pub mod writer;
-
-pub mod cluster;
-pub mod replication;
-
-pub mod accounts;
 pub mod backup;
-pub mod identities;
-pub mod node;
-pub mod rate_limiter;
-pub mod running;
-pub mod sessions;
-pub mod start_over;
-
+pub mod cluster;
+pub mod commands;
+pub mod database;
 pub mod http;
-pub mod server;
-
-pub mod mount_check;
-pub mod planted_conflict;
-pub mod program;
-pub mod restamp;
+pub mod node;
+pub mod storage;
 
 #[cfg(test)]
 mod layers;

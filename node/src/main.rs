@@ -11,5 +11,5 @@ fn main() -> ExitCode {
     // The one provider of cryptography, for every library that asks for the process's own. It is
     // there already only if this was done before.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    kvs_node::program::main(std::env::args_os())
+    kvs_node::commands::main(std::env::args_os())
 }

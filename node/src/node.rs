@@ -1,5 +1,9 @@
 //! A node with all its parts: database, cluster, backups, external identities and rate limits. The HTTP
-//! API uses it; [`Running`](crate::running::Running) starts and stops it.
+//! API uses it; [`Running`](crate::node::running::Running) starts and stops it.
+
+pub mod accounts;
+pub mod running;
+pub mod sessions;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -11,11 +15,11 @@ use kvs_core::engine::{ClockAhead, Now, Phase};
 use kvs_network::peer::PeerHandler;
 use thiserror::Error;
 
+use crate::auth::identities::Identities;
+use crate::auth::rate_limiter::RateLimiter;
 use crate::backup::{BackupName, Backups, BeginError};
 use crate::cluster::{Cluster, ClusterSlot};
 use crate::database::Database;
-use crate::identities::Identities;
-use crate::rate_limiter::RateLimiter;
 
 /// Interval for checking whether an empty node has received the cluster file.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! The actions of `kvs cluster`, which `node/src/program/cluster.rs` lists.
+//! The actions of `kvs cluster`, which `node/src/commands/cluster.rs` lists.
 
 pub mod file;
 pub mod rejoin;

@@ -1,6 +1,6 @@
 //! The commands of `kvs` that need no store: they call a running node, or start and stop its process.
 //!
-//! `node/src/program.rs` lists all commands, and has those that run a node or open its files.
+//! `node/src/commands.rs` lists all commands, and has those that run a node or open its files.
 
 pub mod failure;
 pub mod format;

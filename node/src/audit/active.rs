@@ -14,12 +14,12 @@ use uuid::Uuid;
 use super::AuditError;
 use super::limits::{DenialLimit, LoginFailures, TokenUses};
 use super::peers::SilentPeers;
-use crate::audit_log::archive::{ArchiveError, AuditArchives, Part};
-use crate::audit_log::layout::{self, ResumePoint};
-use crate::audit_log::{NodeKey, ObservedLog, is_broken, last_head, observed_logs};
-use crate::local::Identity;
-use crate::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
-use crate::writer::{SubmitError, Writer};
+use crate::storage::audit_log::archive::{ArchiveError, AuditArchives, Part};
+use crate::storage::audit_log::layout::{self, ResumePoint};
+use crate::storage::audit_log::{NodeKey, ObservedLog, is_broken, last_head, observed_logs};
+use crate::storage::local::Identity;
+use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
+use crate::storage::writer::{SubmitError, Writer};
 
 /// Attempts to archive that are skipped after a failed one. There is one attempt a second, and each reads and writes a
 /// whole archive.

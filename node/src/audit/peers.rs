@@ -1,4 +1,4 @@
-//! What a node knows about the logs of its peers, see [`audit_log`](crate::audit_log).
+//! What a node knows about the logs of its peers, see [`audit_log`](crate::storage::audit_log).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,10 @@ use kvs_core::{NodeId, UnixMillis};
 
 use super::active::lock;
 use super::{Audit, AuditError};
-use crate::audit_log::{
+use crate::storage::audit_log::{
     HeadRequest, HeadResponse, LogReader, ObservedLog, ProofError, json, layout,
 };
-use crate::store::Flush;
+use crate::storage::store::Flush;
 
 /// Failed requests in a row after which a peer that is otherwise reachable counts as silent. One or two can fail
 /// because a connection breaks or the peer restarts.

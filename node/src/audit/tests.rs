@@ -19,16 +19,18 @@ use uuid::Uuid;
 
 use super::verify::{self, Report, VerifyError, VerifyOptions};
 use super::*;
-use crate::audit_log::{
+use crate::node::Node;
+use crate::node::running::Running;
+use crate::storage::audit_log::{
     Appender, EntryContent, LogReader, NodeKey, ProofError, ResumePoint, Sizes, is_signed,
     last_head,
 };
-use crate::caller::Caller;
-use crate::local;
-use crate::node::Node;
-use crate::running::Running;
-use crate::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
-use crate::writer::Write;
+use crate::storage::caller::Caller;
+use crate::storage::local;
+use crate::storage::store::{
+    Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
+};
+use crate::storage::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;
 const SEGMENT: u32 = 256;
@@ -266,7 +268,7 @@ async fn a_node_with_a_full_disk_can_get_a_new_identity() {
 
 #[tokio::test]
 async fn an_entry_whose_group_failed_is_not_in_the_log() {
-    let store = crate::store::MemoryStore::default();
+    let store = crate::storage::store::MemoryStore::default();
     let mut appender = Appender::open(&store).unwrap();
     let (event, subject) = (Event::Started, Subject::Node);
     let content = EntryContent { event, subject, key: None, outcome: Outcome::Done };

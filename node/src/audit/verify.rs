@@ -8,11 +8,13 @@ use kvs_core::NodeId;
 use kvs_core::audit::{Hash, SignedTreeHead, TreeHead, VerifiedLog, Verifier};
 
 pub use self::error::VerifyError;
-use crate::audit_log::archive::{Archive, AuditArchives, Header, SignedHeadWithKey};
-use crate::audit_log::layout::{self, ResumePoint, TILE_LEVEL};
-use crate::audit_log::{PublicKey, broken_head, is_signed, last_head, leaf_of, observed_logs};
-use crate::local;
-use crate::store::{Column, Read as _, RocksOptions, RocksStore};
+use crate::storage::audit_log::archive::{Archive, AuditArchives, Header, SignedHeadWithKey};
+use crate::storage::audit_log::layout::{self, ResumePoint, TILE_LEVEL};
+use crate::storage::audit_log::{
+    PublicKey, broken_head, is_signed, last_head, leaf_of, observed_logs,
+};
+use crate::storage::local;
+use crate::storage::store::{Column, Read as _, RocksOptions, RocksStore};
 
 /// Describes an intact log.
 #[derive(Clone, Debug, PartialEq, Eq)]

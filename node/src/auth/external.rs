@@ -9,7 +9,7 @@ use kvs_core::{TokenId, UnixMillis};
 use uuid::Uuid;
 
 use super::{AuthError, Authenticator, CachedToken};
-use crate::caller::{AuthenticatedUser, ExternalIdentity};
+use crate::storage::caller::{AuthenticatedUser, ExternalIdentity};
 
 impl Authenticator {
     /// Returns the user that verified credentials belong to. The result is cached under `hash` up to `until`.

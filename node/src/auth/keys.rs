@@ -10,7 +10,7 @@ use kvs_core::account::{KeyId, SigningKey};
 use kvs_core::token::Claims;
 use uuid::Uuid;
 
-use crate::jwt;
+use crate::auth::jwt;
 
 /// The length of a sealed private key in bytes.
 const SEALED_LEN: usize = NONCE_LEN + 32 + MAX_TAG_LEN;

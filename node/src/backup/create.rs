@@ -12,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 use super::archive::{self, Packed, Progress};
 use super::storage::{BackupStorage, BackupStorageError, Folder};
 use super::{BackupName, Manifest, catalog, manifest};
-use crate::digest;
-use crate::local;
-use crate::store::{Column, OpenError, RocksOptions, RocksStore, StoreError};
+use crate::storage::digest;
+use crate::storage::local;
+use crate::storage::store::{Column, OpenError, RocksOptions, RocksStore, StoreError};
 
 /// A folder in the data directory for the copy of the store while it is packed.
 const COPY: &str = "backup.tmp";

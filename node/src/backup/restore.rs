@@ -18,12 +18,12 @@ use super::catalog::{self, CatalogError};
 use super::create::remove;
 use super::storage::BackupStorage;
 use super::{BackupName, Manifest};
-use crate::audit_log::archive::AuditArchives;
-use crate::audit_log::{self, RetireError};
-use crate::digest;
-use crate::local::{self, Identity};
-use crate::store::{Flush, OpenError, RocksOptions, RocksStore, StoreError, free_space};
-use crate::writer::{Applier, RevisionLimits, Write};
+use crate::storage::audit_log::archive::AuditArchives;
+use crate::storage::audit_log::{self, RetireError};
+use crate::storage::digest;
+use crate::storage::local::{self, Identity};
+use crate::storage::store::{Flush, OpenError, RocksOptions, RocksStore, StoreError, free_space};
+use crate::storage::writer::{Applier, RevisionLimits, Write};
 
 /// A folder in the data directory that exists during a restore. No node starts while it has files.
 pub(super) const RESTORING: &str = "restoring";

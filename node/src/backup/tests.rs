@@ -20,8 +20,8 @@ use uuid::Uuid;
 use super::storage::Folder;
 use super::*;
 use crate::node::Node;
-use crate::running::Running;
-use crate::writer::Write;
+use crate::node::running::Running;
+use crate::storage::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;
 const DEADLINE: Duration = Duration::from_mins(1);

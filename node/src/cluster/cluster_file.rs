@@ -17,8 +17,8 @@ use tokio::net::lookup_host;
 
 use super::ClusterError;
 use crate::database::Database;
-use crate::local::{self, Identity};
-use crate::store::{Column, Store};
+use crate::storage::local::{self, Identity};
+use crate::storage::store::{Column, Store};
 
 /// Interval of requests for the file.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);

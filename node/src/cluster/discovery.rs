@@ -12,10 +12,10 @@ use kvs_core::wire::KEEPING_PROTOCOL;
 use kvs_network::failure_detector::FailureDetector;
 use tokio::sync::broadcast::error::RecvError;
 
+use crate::cluster::replication::EngineHandle;
 use crate::database::Database;
-use crate::local;
-use crate::local::cluster::PeerAddresses;
-use crate::replication::EngineHandle;
+use crate::storage::local;
+use crate::storage::local::cluster::PeerAddresses;
 
 /// Interval for repeating what the failure detector and the engine report to each other, in case an event was missed.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);

@@ -10,8 +10,8 @@ use kvs_system::listener::BindError;
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::store::StoreError;
-use crate::writer::SubmitError;
+use crate::storage::store::StoreError;
+use crate::storage::writer::SubmitError;
 
 /// A node cannot start as a member of a cluster.
 #[derive(Debug, Error)]

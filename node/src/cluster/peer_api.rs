@@ -14,9 +14,9 @@ use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole
 use tokio::sync::watch;
 
 use super::ClusterSlot;
-use crate::audit_log::{self, ProofError};
+use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, acks, log_stream};
 use crate::database::Database;
-use crate::replication::{EngineHandle, NodeHost, ReplicationMetrics, acks, log_stream};
+use crate::storage::audit_log::{self, ProofError};
 
 #[derive(Debug)]
 pub(super) struct PeerApi {

@@ -20,10 +20,12 @@ use super::cluster_file::{self, Source};
 use super::discovery::Discovery;
 use super::peer_api::PeerApi;
 use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring};
+use crate::cluster::replication::{
+    Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
+};
 use crate::database::Database;
-use crate::local::{self, Identity};
-use crate::replication::{Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver};
-use crate::store::{Column, Store, StoreError};
+use crate::storage::local::{self, Identity};
+use crate::storage::store::{Column, Store, StoreError};
 
 /// In so many gossip intervals, each member contacts the address of a node that is down.
 const SEARCH_INTERVALS: u32 = 6;

@@ -11,10 +11,10 @@ use kvs_core::watermarks;
 use kvs_core::{NodeId, Timestamp};
 
 use super::Cluster;
+use crate::cluster::replication::ReplicationMetrics;
 use crate::database::{Database, ReadError};
-use crate::local::kept;
-use crate::replication::ReplicationMetrics;
-use crate::store::{Column, Store, StoreError, rows};
+use crate::storage::local::kept;
+use crate::storage::store::{Column, Store, StoreError, rows};
 
 /// The most tombstones and expired values that are counted, so that a request stays fast.
 const MAX_COUNTED: u64 = 10_000;

@@ -14,15 +14,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{Database, tasks};
-use crate::admin::AdminState;
 use crate::audit::Audit;
-use crate::audit_log::Appender;
 use crate::auth::Authenticator;
-use crate::digest::{self, Digest};
-use crate::local::{self, Identity, LocalState};
-use crate::records::MetaKeys;
-use crate::store::{OpenError, Store, StoreError};
-use crate::writer::{
+use crate::database::admin::AdminState;
+use crate::storage::audit_log::Appender;
+use crate::storage::digest::{self, Digest};
+use crate::storage::local::{self, Identity, LocalState};
+use crate::storage::records::MetaKeys;
+use crate::storage::store::{OpenError, Store, StoreError};
+use crate::storage::writer::{
     self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
 };
 

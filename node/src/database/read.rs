@@ -15,10 +15,10 @@ use thiserror::Error;
 use tokio::task::JoinError;
 
 use super::Database;
-use crate::caller::Caller;
-use crate::local;
-use crate::records::{AclContext, LocalPosition, View};
-use crate::store::{Cached, Column, StoreError, rows};
+use crate::storage::caller::Caller;
+use crate::storage::local;
+use crate::storage::records::{AclContext, LocalPosition, View};
+use crate::storage::store::{Cached, Column, StoreError, rows};
 
 #[derive(Debug, Error)]
 pub enum ReadError {

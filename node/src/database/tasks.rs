@@ -9,7 +9,7 @@ use kvs_system::time::monotonic;
 use tokio::time::MissedTickBehavior;
 
 use super::Database;
-use crate::writer::{ScrubPosition, Scrubbed, SubmitError};
+use crate::storage::writer::{ScrubPosition, Scrubbed, SubmitError};
 
 /// The shortest and the longest pause between scrubs, each of 16 leaves and 64 rows.
 const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));

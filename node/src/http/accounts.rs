@@ -13,8 +13,8 @@ use utoipa::openapi::path::OperationBuilder;
 use super::openapi::describe::{Describe as _, count, text};
 use super::query::Query;
 use super::{Call, Problem};
-use crate::accounts::{AccountAdmin, AccountError};
-use crate::records::{BadCursor, Cursor};
+use crate::node::accounts::{AccountAdmin, AccountError};
+use crate::storage::records::{BadCursor, Cursor};
 
 /// Items on a page: by default, and at most.
 const DEFAULT_ITEMS: usize = 100;

@@ -11,8 +11,8 @@ use super::consul::Watches;
 use super::metrics::Metrics;
 use super::streams::Streams;
 use super::unread_body::Lingering;
-use crate::caller::Certificate;
 use crate::node::Node;
+use crate::storage::caller::Certificate;
 
 /// What all requests to a node share.
 #[derive(Debug)]

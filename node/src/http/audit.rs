@@ -11,10 +11,10 @@ use super::openapi::describe::{Describe as _, count, switch, text};
 use super::query::Query;
 use super::response::json;
 use super::{Call, HandlerResult, Problem};
-use crate::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
-use crate::local;
 use crate::node::Node;
-use crate::store::{Read, StoreError};
+use crate::storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
+use crate::storage::local;
+use crate::storage::store::{Read, StoreError};
 
 /// Entries on a page: by default, and at most.
 const DEFAULT_LIMIT: usize = 100;

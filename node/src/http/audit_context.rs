@@ -11,9 +11,9 @@ use super::client_address::ClientAddress;
 use super::denial::{self, DeniedRequest};
 use super::route::RequestPath;
 use super::{Access, HandlerResult, Problem, Route};
-use crate::audit_log::AuditEvent;
-use crate::caller::Caller;
 use crate::node::Node;
+use crate::storage::audit_log::AuditEvent;
+use crate::storage::caller::Caller;
 
 /// A request as the audit log sees it, filled in while the request is handled.
 #[derive(Debug)]

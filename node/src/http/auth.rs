@@ -11,10 +11,10 @@ use kvs_core::{Key, Right};
 
 use super::client_address::{ClientAddress, Transport};
 use super::{Access, Denial, Endpoint, Problem, Route, csrf, rate_limit};
+use crate::auth::identities::Authenticated;
 use crate::auth::{self, AuthError};
-use crate::caller::{AuthenticatedUser, Caller, Certificate};
-use crate::identities::Authenticated;
 use crate::node::Node;
+use crate::storage::caller::{AuthenticatedUser, Caller, Certificate};
 
 /// What identifies the sender of a request.
 #[derive(Clone, Copy, Debug)]

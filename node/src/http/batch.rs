@@ -16,7 +16,7 @@ use super::acks::{self, Acks};
 use super::key_access::{self, WriteNeeds};
 use super::openapi::describe::Describe as _;
 use super::{Call, HandlerResult, Problem, dispatch, json_body, kv, rate_limit, value};
-use crate::writer::{Write, WriteError, WriteResult};
+use crate::storage::writer::{Write, WriteError, WriteResult};
 use parse::{Change, Operation};
 
 /// `POST /kv/_batch`.

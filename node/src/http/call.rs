@@ -16,11 +16,11 @@ use super::denial::{self, DeniedRequest};
 use super::query::Query;
 use super::session::RequestSession;
 use super::{Problem, auth};
-use crate::caller::Caller;
 use crate::database::ReadError;
 use crate::node::Node;
-use crate::records::View;
-use crate::store::StoreError;
+use crate::storage::caller::Caller;
+use crate::storage::records::View;
+use crate::storage::store::StoreError;
 
 /// The result of a handler.
 pub type HandlerResult = Result<Response<Body>, Problem>;

@@ -13,7 +13,9 @@ use super::query::Query;
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, Problem, sse};
 use crate::node::Node;
-use crate::records::{Change, ChangesCursor, Cursor, Operation, Page, TimePosition, TimeRange};
+use crate::storage::records::{
+    Change, ChangesCursor, Cursor, Operation, Page, TimePosition, TimeRange,
+};
 
 /// Lists changes, or streams them if the client accepts server-sent events.
 pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {

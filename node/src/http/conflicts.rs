@@ -16,8 +16,8 @@ use super::listing::{DEFAULT_ITEMS, MAX_ITEMS};
 use super::openapi::describe::{Describe as _, count, text};
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, history};
-use crate::records::{ConflictPosition, Cursor as _, View};
-use crate::store::StoreError;
+use crate::storage::records::{ConflictPosition, Cursor as _, View};
+use crate::storage::store::StoreError;
 
 pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);

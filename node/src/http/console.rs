@@ -1,4 +1,4 @@
-//! The web console: the files that `scripts/console` builds from `console/`. They are part of this program, so it works
+//! The web console: the files that `scripts/console` builds from `node/console/`. They are part of this program, so it works
 //! offline.
 
 use std::io::{self, Write as _};
@@ -29,11 +29,11 @@ const PAGE: &str = "index.html";
 
 /// Each file with its name and type.
 static FILES: [(&str, &str, &[u8]); 5] = [
-    (PAGE, "text/html; charset=utf-8", include_bytes!("../../../console/dist/index.html")),
-    ("console.js", SCRIPT, include_bytes!("../../../console/dist/console.js")),
-    ("editor.js", SCRIPT, include_bytes!("../../../console/dist/editor.js")),
-    ("style.css", "text/css; charset=utf-8", include_bytes!("../../../console/dist/style.css")),
-    ("icon.svg", "image/svg+xml", include_bytes!("../../../console/dist/icon.svg")),
+    (PAGE, "text/html; charset=utf-8", include_bytes!("../../console/dist/index.html")),
+    ("console.js", SCRIPT, include_bytes!("../../console/dist/console.js")),
+    ("editor.js", SCRIPT, include_bytes!("../../console/dist/editor.js")),
+    ("style.css", "text/css; charset=utf-8", include_bytes!("../../console/dist/style.css")),
+    ("icon.svg", "image/svg+xml", include_bytes!("../../console/dist/icon.svg")),
 ];
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -61,7 +61,7 @@ pub(super) async fn root(call: Call) -> HandlerResult {
 pub(super) fn describe_root(operation: OperationBuilder) -> OperationBuilder {
     operation
         .summary(Some("Redirects to the web console"))
-        .answers_with(302, response_with("The console is at `console/`.", &[]))
+        .answers_with(302, response_with("The console is at `node/console/`.", &[]))
 }
 
 /// `GET /console/`.

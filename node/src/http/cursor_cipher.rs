@@ -8,7 +8,7 @@ use kvs_core::Format;
 use kvs_core::cursor_key::CursorKey;
 
 use super::Call;
-use crate::records::{BadCursor, Cursor};
+use crate::storage::records::{BadCursor, Cursor};
 
 /// Writes and reads the cursors of one caller.
 #[derive(Debug)]

@@ -13,8 +13,8 @@ use thiserror::Error;
 use super::app::SharedState;
 use super::client_address::ClientAddress;
 use super::{Call, Problem};
-use crate::audit_log::AuditEvent;
 use crate::node::Node;
+use crate::storage::audit_log::AuditEvent;
 
 /// Why a caller may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -24,9 +24,9 @@ use super::{
     Access, App, BodyRule, Call, Denial, HandlerResult, Problem, Route, auth, rate_limit, sse,
     strict,
 };
-use crate::admin::Departure;
-use crate::caller::Caller;
+use crate::database::admin::Departure;
 use crate::node::Node;
+use crate::storage::caller::Caller;
 
 /// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
 /// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.

@@ -16,8 +16,8 @@ use super::openapi::describe::{
 };
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem};
-use crate::records::{Entry, ListPosition, Page, TreeBounds};
-use crate::store::StoreError;
+use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
+use crate::storage::store::StoreError;
 
 const ZIP: &str = "application/zip";
 const YAML: &str = "application/yaml";

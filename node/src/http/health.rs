@@ -9,8 +9,8 @@ use utoipa::openapi::path::OperationBuilder;
 use super::openapi::describe::Describe as _;
 use super::response::json;
 use super::{Call, HandlerResult, Problem};
-use crate::admin::Departure;
 use crate::cluster::{self, Cluster};
+use crate::database::admin::Departure;
 use crate::node::{Node, Unwritable};
 
 /// How long to wait for the state of replication. Without it, the response leaves it out.

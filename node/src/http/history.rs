@@ -14,8 +14,8 @@ use super::kv::{self, condition};
 use super::openapi::describe::{Describe as _, count, text};
 use super::response::json;
 use super::{Call, HandlerResult, Problem, denial, json_body, value};
-use crate::caller::Caller;
-use crate::records::{Cursor, Revision};
+use crate::storage::caller::Caller;
+use crate::storage::records::{Cursor, Revision};
 
 /// Revisions on a page: by default, and at most.
 const DEFAULT_LIMIT: usize = 100;

@@ -7,7 +7,7 @@ use kvs_core::decide::{Condition, PermissionGuard};
 use kvs_core::{Absence, Head, Key, RecordId, Right, UnixMillis, UserId, Version};
 
 use super::{Call, Denial, Problem, denial};
-use crate::records::AclContext;
+use crate::storage::records::AclContext;
 
 /// What a write needs besides permission to write.
 #[derive(Clone, Copy, Debug, Default)]

@@ -39,7 +39,7 @@ use super::openapi::describe::{
 };
 use super::value::{self, Shape};
 use super::{Call, HandlerResult, Problem, denial, history, json_body, response};
-use crate::writer::{Applied, Receipt, Write, WriteError};
+use crate::storage::writer::{Applied, Receipt, Write, WriteError};
 
 /// How often a write that depends on the current version is tried again after a concurrent change.
 pub(super) const ATTEMPTS: usize = 16;

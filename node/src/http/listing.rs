@@ -12,7 +12,9 @@ use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, count, switch, text};
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, Problem};
-use crate::records::{BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary};
+use crate::storage::records::{
+    BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary,
+};
 
 /// Items on a page of `_ls` and `_changes`: by default, and at most.
 pub(super) const DEFAULT_ITEMS: usize = 100;

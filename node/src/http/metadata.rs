@@ -21,10 +21,10 @@ use super::kv::{self, ATTEMPTS, condition, ttl};
 use super::openapi::describe::{Describe as _, JSON, reference, response_with, with_header};
 use super::response::json;
 use super::{Call, HandlerResult, Problem, denial, json_body, key_access, value};
-use crate::caller::Caller;
-use crate::records::View;
-use crate::store::StoreError;
-use crate::writer::Write;
+use crate::storage::caller::Caller;
+use crate::storage::records::View;
+use crate::storage::store::StoreError;
+use crate::storage::writer::Write;
 
 /// The metadata of a key as a caller may see it.
 struct KeyMetadata {

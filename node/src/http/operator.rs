@@ -24,9 +24,9 @@ use super::app::DetachedApp;
 use super::cluster::admin;
 use super::problem::NotForgotten;
 use super::{App, Problem, respond};
-use crate::audit_log::AuditEvent;
-use crate::local::kept;
 use crate::node::Node;
+use crate::storage::audit_log::AuditEvent;
+use crate::storage::local::kept;
 
 /// Answers the operator as long as the node runs.
 #[derive(Debug)]

@@ -17,12 +17,12 @@ use thiserror::Error;
 use super::consul::ConsulError;
 use super::denial::{Denial, DenialKind};
 use super::rate_limit::{self, TooManyRequests};
-use crate::accounts::AccountError;
-use crate::admin::{Departure, ReadOnlyByConfiguration};
 use crate::backup::BeginError;
+use crate::database::admin::{Departure, ReadOnlyByConfiguration};
 use crate::node::Unwritable;
-use crate::records::BadCursor;
-use crate::sessions::Behind;
+use crate::node::accounts::AccountError;
+use crate::node::sessions::Behind;
+use crate::storage::records::BadCursor;
 
 /// Why a request fails. `Display` is the `detail` that clients receive.
 #[derive(Debug, Error)]

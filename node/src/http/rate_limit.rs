@@ -1,4 +1,4 @@
-//! Applies the [`RateLimiter`](crate::rate_limiter::RateLimiter) to requests: which are counted, their refusal (429) and
+//! Applies the [`RateLimiter`](crate::auth::rate_limiter::RateLimiter) to requests: which are counted, their refusal (429) and
 //! the headers that report what is left.
 
 use std::time::Duration;
@@ -9,9 +9,9 @@ use thiserror::Error;
 
 use super::client_address::{ClientAddress, Transport};
 use super::{Access, Call, Denial, Problem, Route};
-use crate::caller::Caller;
+use crate::auth::rate_limiter::{RateLimitKey, RequestKind};
 use crate::node::Node;
-use crate::rate_limiter::{RateLimitKey, RequestKind};
+use crate::storage::caller::Caller;
 
 /// The most units that a caller can have.
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");

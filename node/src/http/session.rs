@@ -16,7 +16,7 @@ use super::kv::condition;
 use super::openapi::describe::{Describe as _, text, text_like};
 use super::{Access, Endpoint, Problem, Route};
 use crate::node::Node;
-use crate::writer::Write;
+use crate::storage::writer::Write;
 
 pub(crate) const SESSION: HeaderName = HeaderName::from_static("kvs-session");
 /// Members that were given up with writes that the client knows, and that may be lost.

@@ -7,7 +7,7 @@ use super::client_address::Transport;
 use super::openapi::describe::Describe as _;
 use super::response::json;
 use super::{Call, Denial, HandlerResult, Problem, json_body, rate_limit};
-use crate::identities::ExternalAuthError;
+use crate::auth::identities::ExternalAuthError;
 
 /// `GET /api/sign-in`.
 pub(super) async fn list(call: Call) -> HandlerResult {

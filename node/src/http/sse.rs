@@ -18,7 +18,7 @@ use self::feed::Feed;
 use super::changes::{parse_position, refuse_list_parameters};
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem};
-use crate::records::{ChangesCursor, Cursor as _};
+use crate::storage::records::{ChangesCursor, Cursor as _};
 
 /// The media type of server-sent events.
 pub(super) const CONTENT_TYPE: &str = "text/event-stream";

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::running::Running;
-use crate::store::FaultyStore;
+use crate::node::running::Running;
+use crate::storage::store::FaultyStore;
 
 const DEADLINE: std::time::Duration = std::time::Duration::from_secs(30);
 

@@ -19,8 +19,8 @@ use self::progress::{Progress, Stage};
 use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, text};
 use super::{Call, HandlerResult, Problem, acks, auth, dispatch, json_body, rate_limit, response};
-use crate::records::{BadCursor, Page, View};
-use crate::store::StoreError;
+use crate::storage::records::{BadCursor, Page, View};
+use crate::storage::store::StoreError;
 
 /// `POST /kv/_copy`.
 pub(super) async fn copy_keys(call: Call) -> HandlerResult {

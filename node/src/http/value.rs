@@ -21,7 +21,7 @@ use super::json_body::{essence, is_form, refuse_encoded};
 use super::kv::{condition, validators};
 use super::{Call, HandlerResult, Problem};
 use crate::database::ReadError;
-use crate::writer::Receipt;
+use crate::storage::writer::Receipt;
 
 /// Bodies up to this size are processed on the async worker, which is faster than handing them to another
 /// thread. Larger ones would delay other requests.

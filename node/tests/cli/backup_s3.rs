@@ -1,5 +1,5 @@
 //! Backups in S3. `KVS_TEST_S3` is the URL of a server that has a bucket `kvs-test` and accepts the key `S3RVER`;
-//! `scripts/backup-s3` starts two kinds. Without it, tests that need a server are skipped.
+//! `e2e/interop/backup-s3` starts two kinds. Without it, tests that need a server are skipped.
 
 #![expect(clippy::print_stdout, reason = "a test says what it skips")]
 

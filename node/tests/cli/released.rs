@@ -1,4 +1,4 @@
-//! Compatibility with earlier releases. `tests/released` has a folder for each.
+//! Compatibility with earlier releases. `node/tests/released` has a folder for each.
 
 mod interface;
 
@@ -16,7 +16,7 @@ const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The folders of all releases.
 fn releases() -> Vec<PathBuf> {
-    let folder = Path::new(PROJECT).join("tests/released");
+    let folder = Path::new(PROJECT).join("node/tests/released");
     let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let releases: Vec<_> = entries.filter(|path| path.is_dir()).collect();
     assert!(!releases.is_empty());
@@ -138,7 +138,7 @@ fn the_configuration_file_of_every_release_is_valid() {
 #[test]
 fn routes_settings_and_kinds_of_every_release_exist_except_for_listed_changes() {
     let listed: BTreeMap<String, String> =
-        serde_saphyr::from_str(&read(&Path::new(PROJECT).join("tests/released/changes.yaml")))
+        serde_saphyr::from_str(&read(&Path::new(PROJECT).join("node/tests/released/changes.yaml")))
             .unwrap();
     let mut found = BTreeSet::new();
     for release in releases() {
@@ -162,8 +162,11 @@ fn routes_settings_and_kinds_of_every_release_exist_except_for_listed_changes() 
     assert!(
         unlisted.is_empty(),
         "callers of an earlier release miss this; restore it, or list it in \
-         tests/released/changes.yaml with the reason: {unlisted:#?}"
+         node/tests/released/changes.yaml with the reason: {unlisted:#?}"
     );
     let stale: Vec<_> = listed.keys().filter(|change| !found.contains(*change)).collect();
-    assert!(stale.is_empty(), "listed in tests/released/changes.yaml, and no change: {stale:#?}");
+    assert!(
+        stale.is_empty(),
+        "listed in node/tests/released/changes.yaml, and no change: {stale:#?}"
+    );
 }

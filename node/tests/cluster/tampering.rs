@@ -7,9 +7,13 @@ use kvs_core::Timestamp;
 use kvs_core::UnixMillis;
 use kvs_core::audit::{Entry, SignedTreeHead, TreeHead};
 use kvs_core::engine::{Cause, StartOver};
-use kvs_node::audit_log::{Appender, EntryContent, LogReader, NodeKey, ResumePoint, layout};
-use kvs_node::local;
-use kvs_node::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
+use kvs_node::storage::audit_log::{
+    Appender, EntryContent, LogReader, NodeKey, ResumePoint, layout,
+};
+use kvs_node::storage::local;
+use kvs_node::storage::store::{
+    Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
+};
 
 use crate::process::Process;
 use crate::site::{Home, Site, kvs};

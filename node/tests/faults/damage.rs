@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, TreeOptions};
-use kvs_node::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
+use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 use serde_json::value::RawValue;
 
 use crate::ledger::noise;

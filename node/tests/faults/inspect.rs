@@ -4,9 +4,9 @@ use std::path::Path;
 
 use kvs_client::{BatchItem, BatchOutcome, BatchResult, Client, PageOptions, Stored};
 use kvs_core::digest::DigestKey;
-use kvs_node::digest::{self, Digest};
-use kvs_node::store::rows::local;
-use kvs_node::store::{Column, Read as _, RocksOptions, RocksStore, Store as _};
+use kvs_node::storage::digest::{self, Digest};
+use kvs_node::storage::store::rows::local;
+use kvs_node::storage::store::{Column, Read as _, RocksOptions, RocksStore, Store as _};
 
 use crate::ledger::{Allowance, Ledger, Lost};
 

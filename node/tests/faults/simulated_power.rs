@@ -1,4 +1,4 @@
-//! A disk that can fail and whose power can be cut, see `tests/power/` in the repository.
+//! A disk that can fail and whose power can be cut, see `node/tests/power/` in the repository.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -18,7 +18,7 @@ pub(crate) struct Power {
 impl Power {
     /// Controls the data directory of `home`. `None` if the library cannot be built, which is printed.
     pub(crate) fn of(home: &Home) -> Option<Self> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/power-shim");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/power/build");
         let built = Command::new(script).output().unwrap();
         if !built.status.success() {
             println!("skipped: {}", String::from_utf8_lossy(&built.stderr).trim());

@@ -1,4 +1,4 @@
-//! The files of the web console, and the routes that only it needs. Tests of the console itself are in `console/tests`.
+//! The files of the web console, and the routes that only it needs. Tests of the console itself are in `node/console/tests`.
 
 use kvs_config::Size;
 use serde_json::json;

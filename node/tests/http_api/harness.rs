@@ -10,7 +10,7 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt as _;
 use kvs_config::Settings;
 use kvs_node::http::{App, router};
-use kvs_node::running::Running;
+use kvs_node::node::running::Running;
 use kvs_system::time::ManualClock;
 use serde_json::Value;
 use tempfile::TempDir;

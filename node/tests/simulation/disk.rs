@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use kvs_node::store::{
+use kvs_node::storage::store::{
     Batch, Cached, Column, Flush, MemoryStore, OwnedRow, Read, Replaced, RowIterator, Store,
     StoreError,
 };

@@ -8,8 +8,8 @@ use kvs_core::members::{MemberListId, MemberState};
 use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Value, Version, VersionId,
 };
-use kvs_node::local::{cluster, start_over};
-use kvs_node::writer::{Applied, Write};
+use kvs_node::storage::local::{cluster, start_over};
+use kvs_node::storage::writer::{Applied, Write};
 use rand::RngExt as _;
 use uuid::Uuid;
 

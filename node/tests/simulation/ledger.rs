@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use kvs_core::codec;
 use kvs_core::{Head, Rank, RecordId, Timestamp, VersionId};
-use kvs_node::local::{self, cluster};
-use kvs_node::store::{Column, Read};
+use kvs_node::storage::local::{self, cluster};
+use kvs_node::storage::store::{Column, Read};
 
 use crate::disk::Disk;
 

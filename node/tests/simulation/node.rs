@@ -14,13 +14,13 @@ use kvs_core::seen::{Interval, Seen};
 use kvs_core::session::Session;
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
 use kvs_core::{Format, NodeId, Timestamp, UnixMillis};
-use kvs_node::digest::{self, Digest};
-use kvs_node::local::{self, Identity, InitialState, LogEpochs, cluster};
-use kvs_node::records::{ChangesCursor, LocalPosition, Present, encode_seen};
-use kvs_node::replication::log_stream::read_log;
-use kvs_node::replication::{Commit, NodeHost};
-use kvs_node::store::{Batch, Column, Flush, OwnedRow, Read as _, Store, rows};
-use kvs_node::writer::{
+use kvs_node::cluster::replication::log_stream::read_log;
+use kvs_node::cluster::replication::{Commit, NodeHost};
+use kvs_node::storage::digest::{self, Digest};
+use kvs_node::storage::local::{self, Identity, InitialState, LogEpochs, cluster};
+use kvs_node::storage::records::{ChangesCursor, LocalPosition, Present, encode_seen};
+use kvs_node::storage::store::{Batch, Column, Flush, OwnedRow, Read as _, Store, rows};
+use kvs_node::storage::writer::{
     Applier, LogPart, Outcome, RecentWrites, RevisionLimits, SubmitError, Write, WriteResult,
 };
 use uuid::Uuid;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kvs_core::engine::Phase;
 use kvs_core::{Body, Command, Condition, ContentType, Expiry, Key, RecordId, Value, VersionId};
-use kvs_node::store::{Column, Read as _};
-use kvs_node::writer::Write;
+use kvs_node::storage::store::{Column, Read as _};
+use kvs_node::storage::writer::Write;
 use rand::RngExt as _;
 use uuid::Uuid;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kvs_core::engine::Phase;
 use kvs_core::{Head, Prefix, VersionId};
-use kvs_node::caller::Caller;
-use kvs_node::records::{ChangesCursor, Cursor as _, MetaKeys, View};
+use kvs_node::storage::caller::Caller;
+use kvs_node::storage::records::{ChangesCursor, Cursor as _, MetaKeys, View};
 use rand::RngExt as _;
 
 use crate::ledger;

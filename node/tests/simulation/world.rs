@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvs_core::engine::{Effect, Input, Now, Phase, Report, RequestId};
 use kvs_core::wire::{PeerResponse, PeerRoute};
 use kvs_core::{Format, Key, NodeId, RecordId, UnixMillis};
-use kvs_node::store::Store as _;
+use kvs_node::storage::store::Store as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 

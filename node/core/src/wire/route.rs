@@ -6,11 +6,11 @@
 //! | --- | --- |
 //! | `Hello`, `Join`, `Begin`, `Seen`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
 //! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame) |
-//! | `ConfirmWrites` | timestamps: `node/src/replication/acks.rs` |
+//! | `ConfirmWrites` | timestamps: `node/src/cluster/replication/acks.rs` |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
-//! | `Audit` | JSON: `node/src/audit_log/heads.rs` |
+//! | `Audit` | JSON: `node/src/storage/audit_log/heads.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
-//! | `OperatorCommand`, `Relay` | JSON: `client/src/types/operator.rs` |
+//! | `OperatorCommand`, `Relay` | JSON: `crates/client/src/types/operator.rs` |
 //! | `ClusterFile` | the text of the file |
 //!
 //! Nodes also send datagrams, to find out which of them can be reached: `failure_detector/codec.rs`.

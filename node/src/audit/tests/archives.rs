@@ -3,9 +3,11 @@
 use kvs_core::audit::{Tampered, tree};
 
 use super::*;
-use crate::audit_log::HeadRequest;
-use crate::audit_log::archive::{Archive, ArchiveError, AuditArchives, Part, SignedHeadWithKey};
-use crate::store::MemoryStore;
+use crate::storage::audit_log::HeadRequest;
+use crate::storage::audit_log::archive::{
+    Archive, ArchiveError, AuditArchives, Part, SignedHeadWithKey,
+};
+use crate::storage::store::MemoryStore;
 
 /// A log of 1,200 entries, the first 768 of which are in three archives.
 async fn archived() -> Site {

@@ -7,8 +7,10 @@ use kvs_core::audit::TreeHead;
 use kvs_core::audit::tree::{self, SubtreeStore};
 
 use super::*;
-use crate::audit_log::{HeadResponse, InvalidResponse, ObservedLog, Rewritten, verify_response};
-use crate::store::{MemoryStore, Store as _};
+use crate::storage::audit_log::{
+    HeadResponse, InvalidResponse, ObservedLog, Rewritten, verify_response,
+};
+use crate::storage::store::{MemoryStore, Store as _};
 
 const AT: UnixMillis = UnixMillis(9);
 

@@ -6,8 +6,8 @@ use kvs_core::NodeId;
 use kvs_core::audit::Tampered;
 use thiserror::Error;
 
-use crate::audit_log::archive::ArchiveError;
-use crate::store::{OpenError, StoreError};
+use crate::storage::audit_log::archive::ArchiveError;
+use crate::storage::store::{OpenError, StoreError};
 
 /// The first error in a log. Everything before it is intact.
 #[derive(Debug, Error)]

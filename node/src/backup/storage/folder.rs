@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupStorage, BackupStorageError, Stored, is_name};
-use crate::store::free_space;
+use crate::storage::store::free_space;
 
 /// Unfinished files have names that begin with a dot and end with this.
 const PARTIAL: &str = ".partial";

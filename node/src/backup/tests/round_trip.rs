@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::store::{Column, Read as _, RocksStore, rows};
+use crate::storage::store::{Column, Read as _, RocksStore, rows};
 
 /// All rows with values in a store.
 fn values(data_dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let store = RocksStore::open(data_dir, &crate::store::RocksOptions::SMALL).unwrap();
+    let store = RocksStore::open(data_dir, &crate::storage::store::RocksOptions::SMALL).unwrap();
     let mut data = store.scan(Column::Data, &[], &[0xff]);
     let mut values = BTreeMap::new();
     while let Some((row, value)) = data.next().unwrap() {
@@ -98,7 +98,8 @@ async fn every_row_is_restored_and_the_node_is_a_new_one() {
     let root = eventually("the tree is rebuilt", || node.digest().root()).await;
     assert_eq!(node.identity().node, restored.node);
     assert_eq!(node.identity().cluster, Some(restored.cluster));
-    let derived = crate::digest::derive(node.store(), &node.identity().digest_key).unwrap();
+    let derived =
+        crate::storage::digest::derive(node.store(), &node.identity().digest_key).unwrap();
     assert_eq!(root, derived);
     assert_eq!(u64::from(root.count), restored.records);
     running.stop().await.unwrap();
@@ -146,9 +147,9 @@ async fn a_backup_has_no_private_rows_of_the_node() {
     let running = home.start();
     put(&running.node, "a", "1").await;
     let secret = b"sealed-key-planted-by-a-test";
-    let mut batch = crate::store::Batch::default();
+    let mut batch = crate::storage::store::Batch::default();
     batch.put(Column::Local, b"sealed", secret);
-    running.node.store().write(&batch, crate::store::Flush::Synced).unwrap();
+    running.node.store().write(&batch, crate::storage::store::Flush::Synced).unwrap();
     let made = back_up(&running.node).await;
     running.stop().await.unwrap();
 

@@ -9,11 +9,11 @@ use kvs_core::{Key, Right, TokenId, UserId};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::existing_name;
-use crate::accounts::AccountError;
-use crate::caller::{AuthenticatedUser, Caller};
 use crate::http::openapi::describe::{Describe as _, one_of, text};
 use crate::http::response::json;
 use crate::http::{Call, Denial, HandlerResult, Problem, key_access};
+use crate::node::accounts::AccountError;
+use crate::storage::caller::{AuthenticatedUser, Caller};
 
 /// `GET /api/whoami`.
 pub(in crate::http) async fn whoami(call: Call) -> HandlerResult {

@@ -10,12 +10,12 @@ use kvs_core::{TokenId, UnixMillis, UserId};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
-use crate::accounts::{AccountError, NewToken};
 use crate::http::acks::{self, Acks};
 use crate::http::kv::ttl;
 use crate::http::openapi::describe::{Describe as _, response_with, text};
 use crate::http::response::{json, json_with_status, no_content};
 use crate::http::{Call, HandlerResult, Problem, json_body};
+use crate::node::accounts::{AccountError, NewToken};
 
 /// `GET /api/tokens`.
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {

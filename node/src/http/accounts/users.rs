@@ -7,11 +7,11 @@ use kvs_core::account::{Directory, User};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
-use crate::accounts::{AccountError, UserChange};
 use crate::http::acks::{self, Acks};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::response::{json, json_with_status, no_content};
 use crate::http::{Call, HandlerResult, json_body};
+use crate::node::accounts::{AccountError, UserChange};
 
 /// `GET /api/users`.
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {

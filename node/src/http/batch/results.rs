@@ -9,8 +9,8 @@ use kvs_core::{Body, Key, Right};
 use super::Finished;
 use crate::http::response::with_type;
 use crate::http::{Call, HandlerResult, Problem, denial, value};
-use crate::records::View;
-use crate::writer::{Applied, WriteResult};
+use crate::storage::records::View;
+use crate::storage::writer::{Applied, WriteResult};
 
 /// Bytes of a typical result, for the initial capacity.
 const TYPICAL_SIZE: usize = 112;

@@ -16,7 +16,7 @@ use crate::http::openapi::describe::{Describe as _, bytes, switch};
 use crate::http::response::json;
 use crate::http::{Call, Denial, HandlerResult, Problem};
 use crate::node::Node;
-use crate::writer::{Write, WriteError};
+use crate::storage::writer::{Write, WriteError};
 
 /// How far this node may be behind the other members. A value that it lacks could be replaced by an older one.
 const MAX_LAG: Duration = Duration::from_secs(30);

@@ -13,12 +13,12 @@ use kvs_core::session::Session;
 use kvs_core::{Body, Head, Key, UnixMillis, Version};
 
 use super::ConsulError;
-use crate::caller::Caller;
 use crate::http::Problem;
 use crate::http::response::with_type;
 use crate::node::Node;
-use crate::records::{View, decode};
-use crate::store::StoreError;
+use crate::storage::caller::Caller;
+use crate::storage::records::{View, decode};
+use crate::storage::store::StoreError;
 
 /// Deleted and expired values that are examined for each value that a response can have.
 const ABSENT_SHARE: usize = 10;

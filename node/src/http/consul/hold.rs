@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ConsulError;
 use super::answer::{Answer, Selection};
-use crate::admin::Departure;
 use crate::cluster::Cluster;
+use crate::database::admin::Departure;
 use crate::http::query::Query;
 use crate::http::{Call, Denial, Problem};
 use crate::node::Node;

@@ -18,9 +18,9 @@ use tokio::time::sleep;
 
 use super::ConsulError;
 use super::answer::{Answer, Selection};
-use crate::caller::Caller;
 use crate::http::Problem;
 use crate::node::Node;
+use crate::storage::caller::Caller;
 
 /// Commits within this time are announced together.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -265,9 +265,9 @@ mod tests {
     use super::*;
     use crate::http::consul::answer::Form;
     use crate::http::value::new_version_id;
-    use crate::running::Running;
-    use crate::store::MemoryStore;
-    use crate::writer::Write;
+    use crate::node::running::Running;
+    use crate::storage::store::MemoryStore;
+    use crate::storage::writer::Write;
 
     fn watch(watches: &Arc<Watches>, node: &Arc<Node>, path: &str, form: Form) -> Watch {
         let selection = Selection { path: KeyPath::parse(path).unwrap(), form };

@@ -15,7 +15,7 @@ use crate::http::key_access::{self, WriteNeeds};
 use crate::http::query::Query;
 use crate::http::{Call, HandlerResult, Problem, kv, response, value};
 use crate::node::Node;
-use crate::writer::{Write, WriteError};
+use crate::storage::writer::{Write, WriteError};
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
                              clients could both succeed; `consul_cas_in_cluster` allows it nevertheless";

@@ -7,8 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvs_core::{Body, json};
 
-use crate::records::Entry;
-use crate::store::StoreError;
+use crate::storage::records::Entry;
+use crate::storage::store::StoreError;
 
 /// A value as part of a JSON text.
 pub(super) enum RenderedValue {

@@ -16,8 +16,8 @@ use crate::http::openapi::describe::{
 use crate::http::query::Query;
 use crate::http::response::{LIST_END, ListBody, with_type};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::records::{Entry, ListPosition, Page, TreeBounds};
-use crate::store::StoreError;
+use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
+use crate::storage::store::StoreError;
 
 /// Items on a page: by default, and at most.
 const DEFAULT_ITEMS: usize = 500;

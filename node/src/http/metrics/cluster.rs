@@ -9,8 +9,8 @@ use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
 
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use super::scrape::Scrape;
+use crate::cluster::replication;
 use crate::cluster::{Cluster, phase_name};
-use crate::replication;
 
 /// The most peers that are reported, to bound the size of the response.
 const MAX_PEERS: usize = 1_000;

@@ -4,15 +4,15 @@ use kvs_core::decide::Rejection;
 use kvs_core::engine::{ForgetError, UpgradeError};
 
 use super::{NotForgotten, Problem};
-use crate::accounts::AccountError;
-use crate::admin::Departure;
 use crate::backup::storage::BackupStorageError;
 use crate::cluster::{ForgetMemberError, UpgradeFormatError};
+use crate::database::admin::Departure;
 use crate::database::{ReadError, SetModeError};
 use crate::http::denial::Denial;
 use crate::node::Unwritable;
-use crate::store::StoreError;
-use crate::writer::{SubmitError, WriteError};
+use crate::node::accounts::AccountError;
+use crate::storage::store::StoreError;
+use crate::storage::writer::{SubmitError, WriteError};
 
 impl From<StoreError> for Problem {
     fn from(error: StoreError) -> Self {

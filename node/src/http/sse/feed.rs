@@ -13,13 +13,13 @@ use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
 use super::{event, id_event};
-use crate::caller::Caller;
 use crate::database::ReadError;
 use crate::http::streams::StreamPermit;
 use crate::http::{Call, changes, conflicts};
 use crate::node::Node;
-use crate::records::{Change, ChangesCursor, Cursor as _, View};
-use crate::store::StoreError;
+use crate::storage::caller::Caller;
+use crate::storage::records::{Change, ChangesCursor, Cursor as _, View};
+use crate::storage::store::StoreError;
 
 /// How often an idle stream sends a comment. Clients and proxies often time out after a minute.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);

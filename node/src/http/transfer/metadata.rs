@@ -16,8 +16,8 @@ use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, 
 
 use super::{Transfer, is_at_or_below, renamed};
 use crate::http::{Problem, key_access, kv, value};
-use crate::records::{AclContext, Page};
-use crate::writer::Write;
+use crate::storage::records::{AclContext, Page};
+use crate::storage::writer::Write;
 
 /// An old key and its new name, with what governs them.
 struct Pair<'a> {

@@ -2,7 +2,7 @@
 
 use kvs_core::Key;
 
-use crate::records::Cursor;
+use crate::storage::records::Cursor;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {

@@ -7,12 +7,12 @@ use kvs_core::decide::{Condition, Expiry};
 use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, UnixMillis, Version, consul};
 
 use super::Transfer;
-use crate::caller::Caller;
 use crate::http::acks::Acks;
 use crate::http::key_access::{self, WriteNeeds};
 use crate::http::{Problem, denial, dispatch, response, value};
-use crate::records::{Entry, Page, View};
-use crate::writer::{Write, WriteError};
+use crate::storage::caller::Caller;
+use crate::storage::records::{Entry, Page, View};
+use crate::storage::writer::{Write, WriteError};
 
 impl Transfer<'_> {
     /// A page of the old values that the caller may read.

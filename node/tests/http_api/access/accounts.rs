@@ -101,7 +101,7 @@ async fn without_authentication_there_are_no_account_routes() {
         kvs_config::Settings { auth_enabled: false, data_dir: dir.path().to_owned(), ..settings };
     let clock =
         std::sync::Arc::new(kvs_system::time::ManualClock::at(crate::access::harness::START));
-    let running = kvs_node::running::Running::start(settings, clock).unwrap();
+    let running = kvs_node::node::running::Running::start(settings, clock).unwrap();
     let app = kvs_node::http::App::new(running.node.clone());
     for path in ["/api/users", "/api/groups/x", "/api/tokens", "/api/whoami", "/api/explain"] {
         let request = http::Request::get(path).body(axum::body::Body::empty()).unwrap();

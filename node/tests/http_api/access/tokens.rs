@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_client::{Client, Watch, WatchEvent};
 use kvs_core::token::UnixSeconds;
-use kvs_node::server::Server;
+use kvs_node::http::server::Server;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kvs_config::Settings;
-use kvs_node::server::{Server, Tls};
+use kvs_node::http::server::{Server, Tls};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber,

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use kvs_node::server::Server;
+use kvs_node::http::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

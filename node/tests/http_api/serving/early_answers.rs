@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use kvs_config::Settings;
-use kvs_node::server::{Server, Tls};
+use kvs_node::http::server::{Server, Tls};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};

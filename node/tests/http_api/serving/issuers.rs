@@ -7,7 +7,7 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use kvs_config::{OidcIssuer, Settings};
-use kvs_node::server::{Server, Tls};
+use kvs_node::http::server::{Server, Tls};
 use serde_json::json;
 use tempfile::TempDir;
 

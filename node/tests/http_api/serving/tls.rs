@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_client::Client;
 use kvs_config::Settings;
-use kvs_node::server::{Server, Tls, TlsError};
+use kvs_node::http::server::{Server, Tls, TlsError};
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -6,8 +6,8 @@ use kvs_core::wire::VersionError;
 use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, Version, VersionId};
 
 use crate::http::value::new_version_id;
-use crate::records::View;
-use crate::store::StoreError;
+use crate::storage::records::View;
+use crate::storage::store::StoreError;
 
 /// A decoded [`Offer`].
 pub(super) struct Offered {

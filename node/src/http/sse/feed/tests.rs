@@ -10,10 +10,10 @@ use kvs_core::{
 use uuid::Uuid;
 
 use super::*;
-use crate::local;
-use crate::records::{LocalPosition, MetaKeys};
-use crate::store::{Column, Flush, MemoryStore, Read as _};
-use crate::writer::{Applier, RevisionLimits, Write};
+use crate::storage::local;
+use crate::storage::records::{LocalPosition, MetaKeys};
+use crate::storage::store::{Column, Flush, MemoryStore, Read as _};
+use crate::storage::writer::{Applier, RevisionLimits, Write};
 
 const NOW: u64 = 1_000_000;
 const START: LocalPosition = LocalPosition { log_epoch: 7, sequence: 0, expired: Timestamp::MIN };
@@ -148,7 +148,7 @@ fn a_conflict_that_two_nodes_have_recorded_is_sent_once() {
     let (store, key) = (store(&[("a", None)]), Key::client("a").unwrap());
     let row = RecordId::value(key.clone()).encode();
     let value = store.get(Column::Data, &row).unwrap().unwrap();
-    let (_, lost) = crate::records::decode(&row, value).unwrap();
+    let (_, lost) = crate::storage::records::decode(&row, value).unwrap();
     let origin = |node| Origin { node: NodeId::from_bytes([node; 16]), ..lost.origin };
     let winner = Version { origin: origin(1), ..lost.head() };
     let conflict = Conflict::find(&key, &lost, &winner, Superseded::Older, Timestamp::MIN).unwrap();

@@ -1,0 +1,218 @@
+//! Upgrades from the charts of the first release, including CRDs. Its images are not available, so current
+//! ones are used.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
+use kube::{Client, Resource, ResourceExt};
+use kvs_operator_core::crd::{KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::Outcome;
+use super::gitops::Git;
+use super::helm::{SMALL, helm, uninstalled};
+use super::injected::{join_mesh, removed};
+use super::quota::quota;
+use super::rolling::{never_two_down, replaced};
+use crate::failure::{Failure, expect};
+use crate::kubernetes;
+use crate::testbed::{Agent, Cluster, Testbed};
+use crate::wait::until;
+
+const FIRST: &str = "e2e/kubernetes/fixtures/first-release";
+const TODAY: &str = "charts";
+const KINDS: [&str; 5] =
+    ["kvsclusters", "kvsusers", "kvsbackups", "kvsbackupschedules", "kvsconfigmaps"];
+/// A field that is newer than the first release.
+const NEW_FIELD: &str = "bootstrap";
+const WITHIN: Duration = Duration::from_mins(2);
+
+pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let done = match without_kinds(testbed, namespace).await {
+        Ok(()) => life(testbed, namespace).await,
+        Err(failure) => Err(failure),
+    };
+    // Other scenarios need the current CRDs and the shared operator.
+    let _ = helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await;
+    testbed.install().await?;
+    done
+}
+
+/// Deletes the CRDs, unless clusters of others exist.
+async fn without_kinds(testbed: &Testbed, namespace: &str) -> Result<(), Failure> {
+    let namespaces: Api<Namespace> = Api::all(testbed.client.clone());
+    let ours = ListParams::default().labels("kvs-e2e=scenario");
+    for other in namespaces.list(&ours).await?.items.iter().map(ResourceExt::name_any) {
+        if other != namespace {
+            kubernetes::delete_namespace(&testbed.client, &other).await;
+        }
+    }
+    until("there is no object of our kinds", WITHIN, async || {
+        let left = left(&testbed.client).await?;
+        expect(left.is_empty(), || format!("there are {}", left.join(", ")))?;
+        Ok(Some(()))
+    })
+    .await?;
+    testbed.scale_operator(0).await?;
+    let all = definitions(testbed);
+    for kind in KINDS {
+        all.delete(&full(kind), &DeleteParams::default()).await?;
+    }
+    until("the CRDs are gone", WITHIN, async || Ok((known(testbed).await? == 0).then_some(())))
+        .await?;
+    Ok(())
+}
+
+/// Objects of our kinds in all namespaces.
+async fn left(client: &Client) -> Result<Vec<String>, Failure> {
+    let mut names = all::<KvsCluster>(client).await?;
+    names.extend(all::<KvsUser>(client).await?);
+    names.extend(all::<KvsConfigMap>(client).await?);
+    names.extend(all::<KvsBackup>(client).await?);
+    names.extend(all::<KvsBackupSchedule>(client).await?);
+    Ok(names)
+}
+
+async fn all<K>(client: &Client) -> Result<Vec<String>, Failure>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
+{
+    let found = Api::<K>::all(client.clone()).list(&ListParams::default()).await?.items;
+    let name = |one: &K| format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
+    Ok(found.iter().map(name).collect())
+}
+
+fn definitions(testbed: &Testbed) -> Api<DynamicObject> {
+    kubernetes::api(&testbed.client, "", "apiextensions.k8s.io/v1", "CustomResourceDefinition")
+}
+
+fn full(kind: &str) -> String {
+    format!("{kind}.kvs.kalzu.dev")
+}
+
+/// Number of installed CRDs.
+async fn known(testbed: &Testbed) -> Result<usize, Failure> {
+    let mut known = 0;
+    for kind in KINDS {
+        known += usize::from(definitions(testbed).get_opt(&full(kind)).await?.is_some());
+    }
+    Ok(known)
+}
+
+/// Whether the CRD has the newer field.
+async fn is_today(testbed: &Testbed) -> Result<bool, Failure> {
+    let definition = definitions(testbed).get(&full("kvsclusters")).await?;
+    let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
+    Ok(definition.data.pointer(&format!("{schema}/{NEW_FIELD}")).is_some())
+}
+
+/// Installs the operator from these charts for all namespaces, with this image for nodes.
+async fn operator(
+    testbed: &Testbed,
+    namespace: &str,
+    charts: &str,
+    nodes: &str,
+) -> Result<(), Failure> {
+    operator_with(testbed, namespace, charts, nodes, true).await
+}
+
+/// The same, with or without its CRDs. The pod always changes: an operator checks the CRDs when it starts to
+/// lead, and then every two minutes.
+async fn operator_with(
+    testbed: &Testbed,
+    namespace: &str,
+    charts: &str,
+    nodes: &str,
+    definitions: bool,
+) -> Result<(), Failure> {
+    let image = testbed.image("kvs-operator");
+    let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
+    let values = format!(
+        "image.repository={repository},image.tag={tag},nodeImage={nodes},podAnnotations.of={charts},\
+         crds.install={definitions},podAnnotations.definitions=d-{definitions}"
+    );
+    let chart = format!("{charts}/kvs-operator");
+    let upgrade = ["upgrade", "--install", "kvs-operator", &chart, "-n", namespace, "--wait"];
+    helm(&[&upgrade[..], &["--set", &values]].concat()).await.map(drop)
+}
+
+async fn release(namespace: &str, charts: &str) -> Result<(), Failure> {
+    let chart = format!("{charts}/kvs-cluster");
+    until("the kinds are known to Helm", Duration::from_secs(20), async || {
+        let upgrade = ["upgrade", "--install", "db", &chart, "-n", namespace, "--set", SMALL];
+        helm(&upgrade).await.map(Some)
+    })
+    .await
+    .map(drop)
+}
+
+async fn life(testbed: &Testbed, namespace: &str) -> Result<String, Failure> {
+    let (cluster, agent) =
+        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
+    // As in a company with a service mesh, quotas and clusters in git. Six nodes, the agent, two operators, and one more
+    // while they are replaced.
+    let in_mesh = join_mesh(testbed, namespace).await?;
+    quota(&cluster, &json!({ "pods": "10" })).await?;
+    operator(testbed, namespace, FIRST, &testbed.image("kvs")).await?;
+    release(namespace, FIRST).await?;
+    let in_git = Cluster::new(testbed, namespace, "in-git");
+    let git = Git::begin(&in_git);
+    cluster.wait_until_settled(3, WITHIN).await?;
+    in_git.wait_until_settled(3, WITHIN).await?;
+    expect(!is_today(testbed).await?, || "the first release has a newer field".into())?;
+    let (pods, pods_in_git) = (cluster.uids().await?, in_git.uids().await?);
+    let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
+    let before = generation().await?.unwrap_or_default();
+    agent.load("db", 200, 200).await?;
+
+    // A newer operator has a newer default image, and reports outdated CRDs.
+    operator_with(testbed, namespace, TODAY, &testbed.next_image(), false).await?;
+    expect(!is_today(testbed).await?, || "CRDs were updated although that was disabled".into())?;
+    let dropped = format!("KvsCluster.spec.{NEW_FIELD}");
+    let (_, reported) = cluster.wait_for_condition("Degraded", "True", "CrdsOlder", WITHIN).await?;
+    cluster.wait_for_condition("Degraded", "True", &dropped, WITHIN).await?;
+    operator(testbed, namespace, TODAY, &testbed.next_image()).await?;
+    expect(is_today(testbed).await?, || "the upgrade did not update the CRDs".into())?;
+    // An operator that checked too early checks again after two minutes.
+    cluster.wait_for_condition("Degraded", "False", "", Duration::from_mins(3)).await?;
+    cluster.wait_for_condition("UpdateAvailable", "True", "kubectl kvs adopt", WITHIN).await?;
+    release(namespace, TODAY).await?;
+    cluster.wait_until_settled(3, WITHIN).await?;
+    expect(cluster.uids().await? == pods && in_git.uids().await? == pods_in_git, || {
+        "the operator's upgrade restarted pods".into()
+    })?;
+    // The new CRDs may add defaults once.
+    let edits = generation().await?.unwrap_or_default() - before;
+    expect(edits <= 1, || format!("the spec in git was changed {edits} times by the upgrade"))?;
+    drop(git);
+    removed(&in_git).await?;
+    let began = Instant::now();
+    cluster.plugin(&["adopt", "db"]).await?;
+    never_two_down(&cluster, 3, replaced(&cluster, &pods)).await?;
+    let adopted = began.elapsed();
+    let report = agent.stop_without_failures().await?;
+    agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
+
+    // Uninstalls everything but CRDs, disks and identity, and reinstalls it.
+    uninstalled(&cluster, "db").await?;
+    helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await?;
+    expect(known(testbed).await? == KINDS.len(), || "CRDs were deleted with the operator".into())?;
+    operator(testbed, namespace, TODAY, &testbed.next_image()).await?;
+    release(namespace, TODAY).await?;
+    let back = cluster.wait_until_settled(3, WITHIN).await?;
+    let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
+    uninstalled(&cluster, "db").await?;
+    Ok(format!(
+        "charts of {FIRST} to current ones, with current images for both: CrdsOlder reported after {reported:.0?}, until \
+         the CRDs were updated; no pod restarted by it, UpdateAvailable reported, adopted in {adopted:.0?}; {} \
+         writes and {} reads, none failed; all uninstalled and reinstalled, settled in {back:.0?} \
+         with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",
+        report.written,
+        report.read,
+        found.keys,
+        if in_mesh { "each in a service mesh" } else { "without a service mesh" },
+    ))
+}

@@ -1,0 +1,272 @@
+//! `KvsUser`: tokens with limited permissions that are renewed, and pods as users.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use kube::api::{Api, DeleteParams, Patch, PatchParams};
+use kvs_operator_core::crd::{KvsConfigMap, KvsUser};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{Outcome, config_map, examples, injected};
+use crate::failure::{Failure, expect};
+use crate::kubernetes;
+use crate::testbed::{Agent, Cluster, Testbed};
+use crate::wait::until;
+
+const USER: &str = include_str!("../../../../examples/kubernetes/user.yaml");
+const ACCOUNT: &str = include_str!("../../../../examples/kubernetes/service-account.yaml");
+const SECRET: &str = "cart-kvs";
+const OTHER: &str = "clerk-kvs";
+/// Path of the token in the examples' pods.
+const TOKEN: &str = "/kvs/token";
+/// Time until a user matches its spec.
+const SOON: Duration = Duration::from_secs(20);
+/// Time until changes by others are noticed.
+const NOTICED: Duration = Duration::from_secs(80);
+
+struct Guarded {
+    cluster: Cluster,
+    agent: Agent,
+}
+
+impl Guarded {
+    /// Waits until a created cluster is ready.
+    async fn new(cluster: Cluster) -> Result<Self, Failure> {
+        let agent = Agent::start(&cluster.testbed, &cluster.namespace).await?;
+        cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Ok(Self { cluster, agent })
+    }
+
+    /// Checks that the example's application can write with its token.
+    async fn serves_pod(&self, name: &str) -> Result<(), Failure> {
+        let Cluster { testbed, namespace, .. } = &self.cluster;
+        let agent = Agent::in_pod(testbed, namespace, &|pod| pod.name_any() == name).await?;
+        let url = format!("http://db.{namespace}.svc:8080/kv/shop/from-its-pod");
+        let wrote = agent.ask_as(TOKEN, "PUT", &url, Some("1")).await?;
+        expect((200..300).contains(&wrote.status), || format!("the example's pod: {wrote:?}"))
+    }
+
+    /// HTTP status of a request with a token.
+    async fn asks(&self, method: &str, path: &str, token: &str) -> Result<u16, Failure> {
+        let url = format!("http://db.{}.svc:8080{path}", self.cluster.namespace);
+        let body = (method == "PUT").then_some("1");
+        Ok(self.agent.ask(method, &url, body, Some(token)).await?.status)
+    }
+
+    /// Checks that a token only permits access below `shop/`. The key belongs to its user, and a recreated
+    /// user is another one.
+    async fn is_for_the_shop(&self, token: &str, key: &str) -> Result<(), Failure> {
+        let key = format!("/kv/shop/{key}");
+        for (method, path, wanted) in [
+            ("PUT", key.as_str(), 200..300),
+            ("GET", &key, 200..300),
+            ("PUT", "/kv/home/lamp", 403..404),
+            ("PUT", "/kv/shopping/lamp", 403..404),
+            ("DELETE", &key, 403..404),
+            ("GET", "/api/users", 403..404),
+        ] {
+            let status = self.asks(method, path, token).await?;
+            expect(wanted.contains(&status), || format!("{method} {path}: {status}"))?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a valid token in a Secret that differs from this one.
+    async fn token(
+        &self,
+        secret: &str,
+        within: Duration,
+        not: &str,
+    ) -> Result<(String, Duration), Failure> {
+        until(&format!("the Secret {secret} has a valid token"), within, async || {
+            let secrets: Api<Secret> = self.cluster.of();
+            let Some(found) = secrets.get_opt(secret).await? else { return Ok(None) };
+            let data = found.data.unwrap_or_default();
+            let token =
+                data.get("token").map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned());
+            let Some(token) = token.filter(|token| token != not) else { return Ok(None) };
+            let status = self.asks("GET", "/api/whoami", &token).await?;
+            Ok((status == 200).then_some(token))
+        })
+        .await
+    }
+
+    /// Waits until the `KvsUser` reports this reason.
+    async fn wait_for_condition(&self, name: &str, reason: &str) -> Result<(), Failure> {
+        let users: Api<KvsUser> = self.cluster.of();
+        let what = format!("KvsUser {name} reports {reason}");
+        until(&what, SOON, async || {
+            let status = users.get(name).await?.status.unwrap_or_default();
+            let found = status.conditions.first().map(|one| one.reason.clone());
+            expect(found.as_deref() == Some(reason), || format!("{found:?}"))?;
+            Ok(Some(()))
+        })
+        .await
+        .map(drop)
+    }
+}
+
+pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let cluster = Cluster::new(testbed, namespace, "db");
+    cluster.make(json!({ "config": { "auth_enabled": true } })).await?;
+    let guarded = Guarded::new(cluster).await?;
+    let cluster = &guarded.cluster;
+    examples::apply_beside(testbed, namespace, USER).await?;
+    let (first, took) = guarded.token(SECRET, SOON, "").await?;
+    guarded.is_for_the_shop(&first, "lamp").await?;
+    guarded.serves_pod("cart").await?;
+    guarded.wait_for_condition("cart", "AsAsked").await?;
+
+    // Deleted Secrets and users are recreated.
+    let other = json!({ "scopes": ["read:shop", "write:shop"], "token": { "secretName": OTHER } });
+    beside(&guarded, "clerk", other).await?;
+    let (clerk, _) = guarded.token(OTHER, SOON, "").await?;
+    let secrets: Api<Secret> = cluster.of();
+    secrets.delete(SECRET, &DeleteParams::default()).await?;
+    let root = cluster.root_token().await?;
+    let status = guarded.asks("DELETE", "/api/users/clerk", &root).await?;
+    expect(status == 204, || format!("the user is not deleted: {status}"))?;
+    let began = Instant::now();
+    let (second, secret) = guarded.token(SECRET, NOTICED, &first).await?;
+    let (anew, _) = guarded.token(OTHER, NOTICED, &clerk).await?;
+    let user = began.elapsed();
+    guarded.is_for_the_shop(&second, "lamp").await?;
+    guarded.is_for_the_shop(&anew, "chair").await?;
+
+    // Foreign users and Secrets are not changed.
+    beside(&guarded, "root-too", json!({ "userName": "cart" })).await?;
+    guarded.wait_for_condition("root-too", "UserTaken").await?;
+    beside(&guarded, "thief", json!({ "token": { "secretName": SECRET } })).await?;
+    guarded.wait_for_condition("thief", "SecretTaken").await?;
+    guarded.is_for_the_shop(&second, "lamp").await?;
+
+    let users: Api<KvsUser> = cluster.of();
+    let wider = Patch::Merge(json!({ "spec": { "scopes": ["read"] } }));
+    users.patch("cart", &PatchParams::default(), &wider).await?;
+    until("the token has the new permissions", SOON, async || {
+        let wrote = guarded.asks("PUT", "/kv/shop/lamp", &second).await?;
+        Ok((wrote == 403).then_some(()))
+    })
+    .await?;
+    users.delete("cart", &DeleteParams::default()).await?;
+    until("user and token are gone", SOON, async || {
+        let gone = users.get_opt("cart").await?.is_none();
+        Ok((gone && guarded.asks("GET", "/api/whoami", &second).await? == 401).then_some(()))
+    })
+    .await?;
+    for other in ["thief", "clerk"] {
+        users.delete(other, &DeleteParams::default()).await?;
+    }
+    cluster.delete().await?;
+    users.delete("root-too", &DeleteParams::default()).await?;
+    until("no KvsUser outlives its cluster", SOON, async || {
+        let left = users.list(&kube::api::ListParams::default()).await?.items;
+        Ok(left.is_empty().then_some(()))
+    })
+    .await?;
+    Ok(format!(
+        "a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
+         and {user:.0?} after a user was; users and Secrets of others unchanged; revoked with its KvsUser"
+    ))
+}
+
+/// Deletes all custom resources as `kubectl delete all --all` does, the cluster first, and creates them again.
+pub(super) async fn deleted_all(testbed: &Testbed, namespace: &str) -> Outcome {
+    let cluster = Cluster::new(testbed, namespace, "db");
+    let spec = json!({ "config": { "auth_enabled": true } });
+    cluster.make(spec.clone()).await?;
+    let guarded = Guarded::new(cluster).await?;
+    let cluster = &guarded.cluster;
+    let mine = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "mine" } });
+    kubernetes::apply_object(&testbed.client, namespace, &mine).await?;
+    let uid = cluster.of::<Secret>().get("mine").await?.uid();
+    cluster.kvs(&["put", "app/password", "1"]).await?;
+    let apply = async |former: &str| {
+        let user =
+            json!({ "scopes": ["read:shop", "write:shop"], "token": { "secretName": SECRET } });
+        beside(&guarded, "cart", user).await?;
+        let adopts = json!({ "prefix": "app", "kind": "Secret", "adopt": true });
+        config_map::make(cluster, "mine", adopts).await?;
+        guarded.wait_for_condition("cart", "AsAsked").await?;
+        config_map::reports(cluster, "mine", "InSync", "").await?;
+        let (token, took) = guarded.token(SECRET, SOON, former).await?;
+        // Only the same user may write this key again.
+        guarded.is_for_the_shop(&token, "lamp").await?;
+        Ok::<_, Failure>((token, took))
+    };
+    let (first, _) = apply("").await?;
+
+    injected::removed(cluster).await?;
+    cluster.of::<KvsConfigMap>().delete("mine", &DeleteParams::default()).await?;
+    cluster.of::<KvsUser>().delete("cart", &DeleteParams::default()).await?;
+    until("the KvsUser's Secret is gone", SOON, async || {
+        Ok(cluster.of::<Secret>().get_opt(SECRET).await?.is_none().then_some(()))
+    })
+    .await?;
+    cluster.make(spec).await?;
+    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+    let (_, took) = apply(&first).await?;
+    let now = cluster.of::<Secret>().get("mine").await?.uid();
+    expect(now == uid, || "the adopted Secret was deleted".into())?;
+    Ok(format!("the same user has a new token after {took:.1?}; the adopted Secret stayed"))
+}
+
+/// Creates a `KvsUser`.
+async fn beside(guarded: &Guarded, name: &str, fields: Value) -> Result<(), Failure> {
+    let mut spec = json!({ "cluster": "db" });
+    for (field, value) in fields.as_object().into_iter().flatten() {
+        spec[field] = value.clone();
+    }
+    let object = json!({
+        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsUser",
+        "metadata": { "name": name }, "spec": spec,
+    });
+    let cluster = &guarded.cluster;
+    Ok(kubernetes::apply_object(&cluster.testbed.client, &cluster.namespace, &object).await?)
+}
+
+/// A ServiceAccount token for an audience.
+pub(super) async fn token_of(
+    testbed: &Testbed,
+    namespace: &str,
+    account: &str,
+    audience: &str,
+) -> Result<String, Failure> {
+    let request = json!({
+        "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest",
+        "spec": { "audiences": [audience], "expirationSeconds": 600 },
+    });
+    let uri = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token");
+    let request = http::Request::post(uri)
+        .header("content-type", "application/json")
+        .body(serde_json::to_vec(&request)?)?;
+    let answer: Value = testbed.client.request(request).await?;
+    let token = answer["status"]["token"].as_str();
+    token.map(str::to_owned).ok_or_else(|| Failure::new("the API server returned no token"))
+}
+
+pub(super) async fn account(testbed: &Testbed, namespace: &str) -> Outcome {
+    let (issuer, cluster) = (testbed.issuer().await?, Cluster::new(testbed, namespace, "db"));
+    cluster
+        .create_from(ACCOUNT, json!({ "config": { "kubernetes": { "issuer": issuer } } }))
+        .await?;
+    let guarded = Guarded::new(cluster).await?;
+    examples::apply_beside(testbed, namespace, ACCOUNT).await?;
+    guarded.wait_for_condition("checkout", "AsAsked").await?;
+    let token = token_of(testbed, namespace, "checkout", "kvs").await?;
+    let ((), took) = until("the token of the ServiceAccount is accepted", SOON, async || {
+        Ok((guarded.asks("GET", "/api/whoami", &token).await? == 200).then_some(()))
+    })
+    .await?;
+    guarded.is_for_the_shop(&token, "lamp").await?;
+    guarded.serves_pod("checkout").await?;
+    let other = token_of(testbed, namespace, "default", "kvs").await?;
+    let status = guarded.asks("GET", "/kv/shop/lamp", &other).await?;
+    expect(status == 401, || format!("the status for another ServiceAccount is {status}"))?;
+    Ok(format!(
+        "accepted after {took:.1?}, verified with the API server's keys; permits writes below shop/, rejected \
+         elsewhere; another account is rejected"
+    ))
+}

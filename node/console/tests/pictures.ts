@@ -1,0 +1,45 @@
+// The screenshots in the documentation.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Page } from "playwright-core";
+import { test } from "vitest";
+import { closeBrowser, open } from "./browser/browser";
+import { clusterFile, startNode } from "./browser/node";
+
+const IMAGES = new URL("../../../docs/images/", import.meta.url).pathname;
+
+test("pictures", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "kvs-pictures-"));
+  const cluster_file = clusterFile(folder);
+  const first = await startNode({ node_id: "db1", cluster_file });
+  const others = [
+    await startNode({ node_id: "db2", cluster_file, seed_nodes: [first.peer] }),
+    await startNode({ node_id: "db3", cluster_file, seed_nodes: [first.peer] }),
+  ];
+  const viewport = { width: 1100, height: 620 };
+  const take = async (name: string, hash: string, ready: (page: Page) => Promise<unknown>) => {
+    const page = await open(first, hash, { viewport });
+    await ready(page);
+    await page.screenshot({ path: `${IMAGES}${name}.png` });
+    await page.context().close();
+  };
+  try {
+    for (const key of ["checkout/limits", "checkout/messages", "features/dark-mode", "home/room/lamp", "shop/name"]) {
+      first.kvs("put", key, "true");
+    }
+    first.kvs("put", "checkout/payment", '{"providers":["card","invoice"],"timeout":"20s","retries":3,"fee":0.30}');
+    first.kvs("put", "checkout/payment", '{"providers":["card"],"timeout":"30s","retries":3,"fee":0.30}');
+    const address = "#/keys/checkout/payment";
+    await take("console-value", address, (page) => page.locator(".cm-content").getByText("providers").waitFor());
+    await take("console-history", `${address}?tab=history`, async (page) => {
+      await page.getByRole("button", { name: "Compare" }).click();
+      await page.locator(".cm-content").last().getByText("providers").waitFor();
+    });
+    await take("console-cluster", "#/cluster", (page) => page.getByText(/^All well/).waitFor());
+  } finally {
+    await closeBrowser();
+    await Promise.all([first, ...others].map((node) => node.stop()));
+    rmSync(folder, { recursive: true });
+  }
+});

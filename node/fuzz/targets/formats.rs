@@ -1,0 +1,49 @@
+//! Any bytes as a file of another program, the first one being its format: it is read or refused and comes to an end, and
+//! what is JSON in it is JSON. A name from it is a key, or refused as one.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+use self::import::formats::{Content, Format, Found, Options, read};
+use self::import::keys::Keys;
+use self::node::text::{self, TextReader};
+
+// The parsers find `text` under the name of its crate.
+extern crate self as kvs_system;
+
+/// Only this part of the node, which is too large to be fuzzed as a whole.
+#[path = "../../system/src"]
+mod node {
+    #[expect(dead_code, reason = "the target needs no more of it")]
+    pub(crate) mod text;
+}
+
+#[path = "../../formats/src/import"]
+mod import {
+    #[expect(dead_code, unused_imports, reason = "the target needs no more of it")]
+    pub(crate) mod formats;
+    #[expect(dead_code, reason = "the target needs no more of it")]
+    pub(crate) mod keys;
+    mod records;
+}
+
+fuzz_target!(|data: &[u8]| {
+    let Some((first, data)) = data.split_first() else { return };
+    let Ok(text) = TextReader::new(data) else { return };
+    let format = Format::ALL[usize::from(*first) % Format::ALL.len()];
+    let options = Options { split: first & 0x80 != 0, key_column: None };
+    let most = 2 * data.len() + 2;
+    let mut count = 0;
+    for found in read(format, text, &options).take(most + 1) {
+        count += 1;
+        let Ok(Found::Entry(entry)) = found else { continue };
+        if let Content::Json(json) = &entry.content {
+            assert!(kvs_core::json::check(json.get().as_bytes(), usize::MAX).is_ok());
+        }
+        if let Ok(key) = Keys::default().key(&entry.name) {
+            assert_eq!(Keys::default().key(&key).as_ref(), Ok(&key));
+        }
+    }
+    assert!(count <= most);
+    let _ = Format::detect("-", &String::from_utf8_lossy(data));
+});

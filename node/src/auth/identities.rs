@@ -1,0 +1,156 @@
+//! Authenticates users with tokens of external issuers: OpenID Connect providers and Kubernetes.
+//!
+//! A token is checked by the issuer whose exact name it has. The issuer's keys come from where the configuration says,
+//! or from its own host. A token cannot influence this: nothing in its header but `kid` is used, and no request follows
+//! a redirect.
+
+mod claims;
+mod discovery;
+mod fetch;
+mod issuer;
+mod keys;
+#[cfg(test)]
+mod provider_tests;
+mod review;
+mod sign_in;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_client::{SignInCode, SignInIssuer};
+use kvs_config::{OidcIssuer, Settings};
+use kvs_core::UnixMillis;
+use kvs_core::token::TokenError;
+use thiserror::Error;
+
+pub use self::fetch::FetchError;
+use kvs_system::time::Clock;
+
+use self::issuer::Issuer;
+use self::sign_in::SignIn;
+use crate::auth::AuthError;
+use crate::auth::jwt::Unverified;
+use crate::storage::caller::ExternalIdentity;
+
+/// How long a token is accepted before its signature is checked again. An issuer may have revoked the key.
+const CHECK_SIGNATURE_EVERY: Duration = Duration::from_mins(10);
+/// How long a token is accepted before the API server is asked again.
+const REVIEW_EVERY: Duration = Duration::from_mins(1);
+
+/// A user that an issuer has authenticated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Authenticated {
+    pub external: ExternalIdentity,
+    /// When the token must be checked again.
+    pub until: UnixMillis,
+}
+
+/// Why a token of an external issuer is not accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ExternalAuthError {
+    #[error(transparent)]
+    Invalid(#[from] TokenError),
+    /// The token may be valid.
+    #[error("cannot check a token of {issuer}: {reason}")]
+    Unreachable { issuer: String, reason: String },
+}
+
+impl From<ExternalAuthError> for AuthError {
+    fn from(error: ExternalAuthError) -> Self {
+        match error {
+            ExternalAuthError::Invalid(error) => Self::Invalid(error),
+            ExternalAuthError::Unreachable { issuer, .. } => Self::IssuerUnreachable { issuer },
+        }
+    }
+}
+
+/// The configured issuers.
+pub struct Identities {
+    issuers: Vec<Issuer>,
+    /// Those where people can sign in.
+    sign_ins: Vec<SignIn>,
+    /// How far their clocks may differ.
+    drift: Duration,
+}
+
+impl Identities {
+    /// No request is sent before the first token of an issuer arrives.
+    pub fn new(settings: &Settings, clock: &Arc<dyn Clock>) -> Self {
+        let oidc = settings.oidc.iter();
+        let oidc = oidc.map(|issuer| Issuer::oidc(issuer, other_prefixes(settings, issuer), clock));
+        let kubernetes = Issuer::kubernetes(&settings.kubernetes, clock);
+        let issuers = oidc.chain(kubernetes).collect();
+        let sign_ins = settings.oidc.iter().filter_map(|issuer| SignIn::new(issuer, clock));
+        Self { issuers, sign_ins: sign_ins.collect(), drift: settings.max_clock_drift.into() }
+    }
+
+    /// The issuers where people can sign in now.
+    pub async fn sign_ins(&self) -> Vec<SignInIssuer> {
+        let offers = futures_util::future::join_all(self.sign_ins.iter().map(SignIn::offer)).await;
+        offers.into_iter().flatten().collect()
+    }
+
+    /// Changes the code of a browser that has signed in into a token that [`Self::authenticate`] accepts.
+    pub async fn sign_in(
+        &self,
+        code: &SignInCode,
+        now: UnixMillis,
+    ) -> Result<String, ExternalAuthError> {
+        let issuer = self.sign_ins.iter().find(|sign_in| sign_in.issuer == code.issuer);
+        let issuer = issuer.ok_or_else(|| TokenError::Issuer(code.issuer.clone()))?;
+        let unreachable =
+            |reason: String| ExternalAuthError::Unreachable { issuer: code.issuer.clone(), reason };
+        let exchanged = issuer.exchange(code).await;
+        let exchanged = exchanged.ok_or_else(|| unreachable("it does not answer".to_owned()))?;
+        let tokens = match exchanged {
+            Ok(tokens) => tokens,
+            // As RFC 6749, 5.2 has it for codes that are wrong, used or old.
+            Err(FetchError::Status { status: 400 | 401, .. }) => {
+                return Err(TokenError::Malformed("the issuer does not accept the code").into());
+            }
+            Err(error) => {
+                tracing::warn!(%error, "an issuer cannot sign in a user");
+                return Err(unreachable(error.to_string()));
+            }
+        };
+        let mut result = Err(TokenError::Malformed("the issuer has sent none").into());
+        for token in tokens.into_candidates() {
+            result = self.authenticate(&token, now).await.map(|_authenticated| token);
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Returns the user of a token.
+    pub async fn authenticate(
+        &self,
+        token: &str,
+        now: UnixMillis,
+    ) -> Result<Authenticated, ExternalAuthError> {
+        let unverified = Unverified::parse(token)?;
+        let name = unverified.issuer()?;
+        let Some(issuer) = self.issuers.iter().find(|issuer| issuer.name == name) else {
+            return Err(TokenError::Issuer(name).into());
+        };
+        issuer.authenticate(token, unverified, now, self.drift).await
+    }
+}
+
+/// Prefixes of other issuers that begin with the prefix of this one, so that it could authenticate their users. Issuers
+/// with the same prefix share their users on purpose.
+fn other_prefixes(settings: &Settings, issuer: &OidcIssuer) -> Vec<String> {
+    let kubernetes = settings.kubernetes.audience.is_some().then_some(issuer::ACCOUNT_PREFIX);
+    let prefixes = settings.oidc.iter().map(|other| other.prefix.as_str()).chain(kubernetes);
+    let within =
+        |other: &&str| other.len() > issuer.prefix.len() && other.starts_with(&issuer.prefix);
+    prefixes.filter(within).map(str::to_owned).collect()
+}
+
+impl fmt::Debug for Identities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.issuers.iter().map(|issuer| &issuer.name)).finish()
+    }
+}

@@ -1,0 +1,427 @@
+//! The engine's thread: steps the engine with whatever happens, and carries out its effects.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use kvs_core::digest::DigestKey;
+use kvs_core::engine::{
+    Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LogPosition, Now, PeerCheck,
+    Phase, ReplicationStatus, Report, StartOver, UpgradeError,
+};
+use kvs_core::members::MemberState;
+use kvs_core::wire::{Frame, PeerRequest, PeerResponse, Refusal, StreamRequest};
+use kvs_core::{Format, NodeId};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{NodeHost, PeerConnections, ReplicationMetrics, log_stream};
+use crate::database::Database;
+use crate::storage::local;
+
+/// Requests that may wait for the thread. Further senders wait.
+const QUEUE: usize = 256;
+/// The engine is not woken more often than this for work that it has due at once.
+const MIN_WAKE_INTERVAL: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+enum Request {
+    Input(Input),
+    Frame { stream: StreamId, frame: Box<Frame> },
+    LogStreamEnded { stream: StreamId, reason: Result<Refusal, String> },
+    Peer { peer: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
+    Forget { node: NodeId, reply: oneshot::Sender<Result<(), ForgetError>> },
+    UpgradeFormat(oneshot::Sender<Result<Format, UpgradeError>>),
+    Status(oneshot::Sender<ReplicationStatus>),
+    Stop,
+}
+
+/// Identifies one stream of a peer's log. Frames of an earlier stream may still be queued when the
+/// engine follows the log again; they are dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamId {
+    pub peer: NodeId,
+    number: u64,
+}
+
+/// A handle to the engine's thread. Once the thread has ended, requests have no effect and return
+/// nothing.
+#[derive(Clone, Debug)]
+pub struct EngineHandle {
+    requests: mpsc::Sender<Request>,
+    snapshot: watch::Receiver<EngineSnapshot>,
+}
+
+/// The engine's state after its last step, which is read without waiting for its thread.
+#[derive(Clone, Debug)]
+pub struct EngineSnapshot {
+    pub phase: Phase,
+    pub peer_check: PeerCheck,
+    pub clock_monitor: ClockMonitor,
+    pub digest_key: DigestKey,
+    pub coverage: Arc<Coverage>,
+}
+
+impl EngineHandle {
+    pub async fn input(&self, input: Input) {
+        let _ = self.requests.send(Request::Input(input)).await;
+    }
+
+    /// The response to a peer's request.
+    pub async fn respond(&self, peer: NodeId, request: PeerRequest) -> Option<PeerResponse> {
+        self.call(|reply| Request::Peer { peer, request, reply }).await
+    }
+
+    /// Nothing if the store failed: the member may be forgotten or not.
+    pub async fn forget(&self, node: NodeId) -> Option<Result<(), ForgetError>> {
+        self.call(|reply| Request::Forget { node, reply }).await
+    }
+
+    /// The format in force. Nothing if the store failed: the format may be raised or not.
+    pub async fn upgrade_format(&self) -> Option<Result<Format, UpgradeError>> {
+        self.call(Request::UpgradeFormat).await
+    }
+
+    pub async fn status(&self) -> Option<ReplicationStatus> {
+        self.call(Request::Status).await
+    }
+
+    pub async fn stop(&self) {
+        let _ = self.requests.send(Request::Stop).await;
+    }
+
+    pub fn snapshot(&self) -> watch::Receiver<EngineSnapshot> {
+        self.snapshot.clone()
+    }
+
+    /// The engine's state after its last step. While it is borrowed, the engine waits.
+    pub fn latest(&self) -> watch::Ref<'_, EngineSnapshot> {
+        self.snapshot.borrow()
+    }
+
+    async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
+        let (reply, response) = oneshot::channel();
+        let _ = self.requests.send(request(reply)).await;
+        response.await.ok()
+    }
+
+    /// Returns whether the thread still runs.
+    pub(super) async fn frame(&self, stream: StreamId, frame: Box<Frame>) -> bool {
+        self.requests.send(Request::Frame { stream, frame }).await.is_ok()
+    }
+
+    /// `reason` is the peer's refusal, or an error of the connection.
+    pub(super) async fn log_stream_ended(&self, stream: StreamId, reason: Result<Refusal, String>) {
+        let _ = self.requests.send(Request::LogStreamEnded { stream, reason }).await;
+    }
+}
+
+struct Driver {
+    engine: Engine,
+    host: NodeHost<Arc<Database>>,
+    database: Arc<Database>,
+    connections: Arc<PeerConnections>,
+    metrics: Arc<ReplicationMetrics>,
+    /// For the tasks that it starts.
+    handle: EngineHandle,
+    snapshot: watch::Sender<EngineSnapshot>,
+    wake_at: watch::Sender<Duration>,
+    /// The logs that are followed, with what ends their streams.
+    streams: HashMap<NodeId, (StreamId, CancellationToken)>,
+    streams_opened: u64,
+    runtime: Handle,
+}
+
+/// What the engine returns to the sender of an input.
+#[derive(Default)]
+struct Results {
+    response: Option<PeerResponse>,
+    forget: Option<Result<(), ForgetError>>,
+    upgrade: Option<Result<Format, UpgradeError>>,
+}
+
+/// Starts the thread, which runs until [`EngineHandle::stop`]. Call within a Tokio runtime, which
+/// sends the requests to peers.
+pub fn start(
+    engine: Engine,
+    host: NodeHost<Arc<Database>>,
+    database: Arc<Database>,
+    connections: Arc<PeerConnections>,
+    metrics: Arc<ReplicationMetrics>,
+) -> io::Result<(EngineHandle, JoinHandle<()>)> {
+    let (requests, waiting) = mpsc::channel(QUEUE);
+    let (snapshot, latest) = watch::channel(take_snapshot(&engine, &host));
+    let (wake_at, wake_times) = watch::channel(Duration::ZERO);
+    let handle = EngineHandle { requests, snapshot: latest };
+    database.spawn(send_ticks(database.clone(), wake_times, handle.clone()));
+    let driver = Driver {
+        engine,
+        host,
+        database,
+        connections,
+        metrics,
+        handle: handle.clone(),
+        snapshot,
+        wake_at,
+        streams: HashMap::new(),
+        streams_opened: 0,
+        runtime: Handle::current(),
+    };
+    let builder = thread::Builder::new().name("kvs-engine".into());
+    let thread = builder.spawn(move || driver.run(waiting))?;
+    Ok((handle, thread))
+}
+
+impl Driver {
+    /// A reply may fail because its receiver is gone. The request is carried out all the same.
+    fn run(mut self, mut waiting: mpsc::Receiver<Request>) {
+        let mut next = None;
+        while let Some(request) = next.take().or_else(|| waiting.blocking_recv()) {
+            match request {
+                Request::Input(input) => {
+                    self.step(input);
+                }
+                Request::Frame { stream, frame } => {
+                    let (frames, other) = take_frames(&mut waiting, stream, frame);
+                    for (stream, frame) in frames {
+                        self.step_for(stream, |peer| Input::Frame { peer, frame });
+                    }
+                    next = other;
+                }
+                Request::LogStreamEnded { stream, reason } => {
+                    self.step_for(stream, |peer| Input::LogStreamEnded { peer, reason });
+                }
+                Request::Peer { peer, request, reply } => {
+                    let response = self.step(Input::Request { peer, request }).response;
+                    let _ = response.map(|response| reply.send(response));
+                }
+                Request::Forget { node, reply } => {
+                    let result = self.step(Input::Forget(node)).forget;
+                    let _ = result.map(|result| reply.send(result));
+                }
+                Request::UpgradeFormat(reply) => {
+                    let result = self.step(Input::UpgradeFormat).upgrade;
+                    let _ = result.map(|result| reply.send(result));
+                }
+                Request::Status(reply) => drop(reply.send(self.engine.status(self.now()))),
+                Request::Stop => return,
+            }
+        }
+    }
+
+    /// Steps the engine with an input from a stream, unless that stream is no longer followed.
+    fn step_for(&mut self, stream: StreamId, input: impl FnOnce(NodeId) -> Input) {
+        if self.streams.get(&stream.peer).is_some_and(|(followed, _)| *followed == stream) {
+            self.step(input(stream.peer));
+        }
+    }
+
+    fn step(&mut self, input: Input) -> Results {
+        let now = self.now();
+        if let Input::Frame { peer, frame } = &input {
+            self.metrics.record_frame(*peer, frame, now);
+        }
+        let mut results = Results::default();
+        for effect in self.engine.step(input, now, rand::random(), &mut self.host) {
+            match effect {
+                Effect::Respond(response) => results.response = Some(response),
+                Effect::ForgetResult(result) => results.forget = Some(result),
+                Effect::UpgradeResult(result) => results.upgrade = Some(result),
+                effect => self.carry_out(effect),
+            }
+        }
+        self.snapshot.send_replace(take_snapshot(&self.engine, &self.host));
+        self.wake_at.send_replace(self.engine.wake_at().max(now.uptime + MIN_WAKE_INTERVAL));
+        results
+    }
+
+    fn carry_out(&mut self, effect: Effect) {
+        match effect {
+            Effect::SendRequest { request_id, peer, request } => {
+                let (connections, handle) = (self.connections.clone(), self.handle.clone());
+                self.spawn(async move {
+                    let response = connections.send(peer, &request).await;
+                    let response = response.map_err(|error| error.to_string());
+                    handle.input(Input::Response { request_id, response }).await;
+                });
+            }
+            Effect::Follow { peer, position, with_intervals } => {
+                self.follow(peer, position, with_intervals);
+            }
+            Effect::Unfollow { peer } => {
+                if let Some((_, end)) = self.streams.remove(&peer) {
+                    end.cancel();
+                }
+            }
+            Effect::StartOver(start_over) => self.start_over(&start_over),
+            Effect::MemberDeparted { node, state } => {
+                let how = if state == MemberState::Left { "left" } else { "was forgotten" };
+                tracing::warn!(%node, "a member {how}");
+                let connections = self.connections.clone();
+                self.spawn(async move { connections.forget(node).await });
+            }
+            Effect::Left => {
+                tracing::warn!("this node has left its cluster; other members have all its data");
+                self.database.finish_leaving();
+            }
+            Effect::Report(report) => {
+                self.metrics.record(&report, self.database.now());
+                log(&report);
+            }
+            Effect::Respond(_) | Effect::ForgetResult(_) | Effect::UpgradeResult(_) => {}
+        }
+    }
+
+    /// Replaces an earlier stream of the same log.
+    fn follow(&mut self, peer: NodeId, position: LogPosition, with_intervals: bool) {
+        self.streams_opened += 1;
+        let stream = StreamId { peer, number: self.streams_opened };
+        let end = CancellationToken::new();
+        let watermarks = self.engine.peer_check(&self.host).watermarks;
+        let (connections, handle) = (self.connections.clone(), self.handle.clone());
+        let request = StreamRequest { watermarks, position, with_intervals };
+        let following = log_stream::follow(connections, stream, request, handle);
+        self.spawn(end.clone().run_until_cancelled_owned(following));
+        if let Some((_, earlier)) = self.streams.insert(peer, (stream, end)) {
+            earlier.cancel();
+        }
+    }
+
+    /// Restarts the node, which then keeps its store and empties it.
+    fn start_over(&self, start_over: &StartOver) {
+        let reason = match start_over.cause {
+            Cause::Stale => "this node missed deletes whose tombstones were purged",
+            Cause::Forgotten => "this node is no longer a member",
+            Cause::NewIdentity | Cause::Rejoin => "this node was asked to join again",
+            Cause::Unused => {
+                "this node has met another store, and no client has written to its own"
+            }
+        };
+        tracing::warn!("{reason}, so it starts over as an empty node");
+        match local::start_over::schedule(self.database.store(), start_over) {
+            Ok(()) => self.database.request_restart(),
+            Err(error) => {
+                self.database.fail(format!("{reason}, but it cannot start over: {error}"));
+            }
+        }
+    }
+
+    /// The task is cancelled when the node stops.
+    fn spawn(&self, task: impl Future<Output: Send> + Send + 'static) {
+        let shutdown = self.database.ending_tasks().clone();
+        self.database.spawn_on(&self.runtime, shutdown.run_until_cancelled_owned(task));
+    }
+
+    fn now(&self) -> Now {
+        Now { wall: self.database.now(), uptime: self.database.uptime() }
+    }
+}
+
+fn take_snapshot(engine: &Engine, host: &NodeHost<Arc<Database>>) -> EngineSnapshot {
+    EngineSnapshot {
+        phase: engine.phase(),
+        peer_check: engine.peer_check(host),
+        clock_monitor: engine.clock_monitor(),
+        digest_key: host.identity.digest_key.clone(),
+        coverage: Arc::new(engine.coverage()),
+    }
+}
+
+/// Takes all frames at the front of the queue, and the first request that is not a frame. Small
+/// frames of the same stream are joined: each frame is a write of its own, which may wait for a
+/// flush, so many small ones would fall behind.
+fn take_frames(
+    waiting: &mut mpsc::Receiver<Request>,
+    stream: StreamId,
+    frame: Box<Frame>,
+) -> (Vec<(StreamId, Box<Frame>)>, Option<Request>) {
+    let mut frames = vec![(stream, frame)];
+    for _ in 0..QUEUE {
+        match waiting.try_recv() {
+            Ok(Request::Frame { stream, frame }) => {
+                let last = frames.iter_mut().rfind(|(other, _)| *other == stream);
+                if last.is_none_or(|(_, last)| !last.append(&frame)) {
+                    frames.push((stream, frame));
+                }
+            }
+            Ok(other) => return (frames, Some(other)),
+            Err(_empty) => break,
+        }
+    }
+    (frames, None)
+}
+
+/// Sends a tick whenever the engine wants to be woken, until the node stops.
+async fn send_ticks(
+    database: Arc<Database>,
+    mut wake_times: watch::Receiver<Duration>,
+    handle: EngineHandle,
+) {
+    let started = Instant::now() - database.uptime();
+    loop {
+        let at = *wake_times.borrow_and_update();
+        // `Duration::MAX` stands for never, and cannot be added to an instant.
+        let at = started + at.min(Duration::from_hours(24 * 365));
+        tokio::select! {
+            () = database.ending_tasks().cancelled() => return,
+            changed = wake_times.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+            }
+            () = tokio::time::sleep_until(at) => {
+                handle.input(Input::Tick).await;
+                if wake_times.changed().await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn log(report: &Report) {
+    match report {
+        Report::Refused { peer, refusal: Refusal::FoundedApart, .. } => tracing::error!(
+            %peer,
+            "a peer has another store, which was founded apart: both keep their data, and do not \
+             replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
+             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
+        ),
+        Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
+        Report::Refused { peer, refusal, ours: true } => {
+            tracing::warn!(%peer, %refusal, "a peer was refused");
+        }
+        Report::Refused { peer, refusal, ours: false } => {
+            tracing::warn!(%peer, %refusal, "a peer refuses this node");
+        }
+        Report::Phase(phase) => tracing::info!("{}", describe(*phase)),
+        Report::BootstrapProgress { percent, versions } => {
+            tracing::info!(percent, versions, "initial sync");
+        }
+        Report::Synced { counts, .. } if counts.differing == 0 => {}
+        Report::Synced { peer, counts, .. } => tracing::info!(
+            %peer,
+            differing = counts.differing,
+            pushed = counts.pushed,
+            fetched = counts.fetched,
+            "differences repaired"
+        ),
+        Report::StoreFailed(error) => tracing::error!(error, "replication: the store failed"),
+        Report::ProtocolError { peer, error } => {
+            tracing::error!(%peer, error, "a peer violated the protocol");
+        }
+    }
+}
+
+const fn describe(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Uninitialized => "this node is empty and waits to be admitted to its cluster",
+        Phase::Bootstrapping => "this node is a member: initial sync has started",
+        Phase::Syncing => "this node has data: syncing recent changes with its peers",
+        Phase::Serving => "this node has synced with all reachable members: serving",
+    }
+}

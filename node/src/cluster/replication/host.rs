@@ -1,0 +1,407 @@
+//! The store, as the replication engine uses it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvs_core::codec::{self, LocalFields};
+use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
+use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
+use kvs_core::members::{self, Member, MemberRecords};
+use kvs_core::reconciliation::{IndexRow, Replica};
+use kvs_core::seen::Interval;
+use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
+use kvs_core::{
+    Body, Command, ContentType, Format, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, Value,
+    Version, VersionId,
+};
+use uuid::Uuid;
+
+use super::EngineSnapshot;
+use crate::database::Database;
+use crate::storage::digest::Digest;
+use crate::storage::local::{self, Identity, InitialState, cluster};
+use crate::storage::store::{Column, Flush, OwnedRow, Store, StoreError, rows};
+use crate::storage::writer::{SubmitError, Write, WriteResult};
+
+/// Commits to the store. In a node its writer thread does it, in the simulation the same code without
+/// a thread.
+pub trait Commit {
+    /// Merges versions and writes rows of `local`, in one batch. If it fails, nothing was written, or
+    /// the store failed.
+    fn merge_blocking(
+        &mut self,
+        versions: Vec<Write>,
+        rows: Vec<OwnedRow>,
+        flush: Flush,
+    ) -> Result<Vec<WriteResult>, SubmitError>;
+
+    /// Moves the clock to at least `to`, after all writes with earlier timestamps are committed.
+    fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError>;
+
+    /// Purges tombstones and expired values from before `horizon`.
+    fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError>;
+
+    /// Continues in an empty store with another identity.
+    fn adopt(&mut self, state: InitialState) -> Result<(), SubmitError>;
+
+    /// The last timestamp given out.
+    fn last_timestamp(&self) -> Timestamp;
+
+    /// The position of the last commit.
+    fn last_sequence(&self) -> u64;
+
+    /// What the node has accepted from its clients since its start.
+    fn accepted(&self) -> Option<Interval>;
+
+    /// The format that versions are written in.
+    fn format(&self) -> Format;
+}
+
+impl Commit for Arc<Database> {
+    fn merge_blocking(
+        &mut self,
+        versions: Vec<Write>,
+        rows: Vec<OwnedRow>,
+        flush: Flush,
+    ) -> Result<Vec<WriteResult>, SubmitError> {
+        self.writer().merge_blocking(versions, rows, flush)
+    }
+
+    fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
+        self.writer().raise_clock(to)
+    }
+
+    fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {
+        // First, so that no client resumes from a position whose deletes are gone.
+        self.advance_purge_horizon(horizon);
+        self.writer().purge_blocking(horizon).map(drop)
+    }
+
+    fn adopt(&mut self, state: InitialState) -> Result<(), SubmitError> {
+        self.advance_purge_horizon(state.purge_horizon);
+        self.writer().adopt(state)
+    }
+
+    fn last_timestamp(&self) -> Timestamp {
+        self.writer().last_timestamp()
+    }
+
+    fn last_sequence(&self) -> u64 {
+        *self.writer().committed().borrow()
+    }
+
+    fn accepted(&self) -> Option<Interval> {
+        self.recent_writes().interval()
+    }
+
+    fn format(&self) -> Format {
+        self.writer().format()
+    }
+}
+
+/// The store of a node, as the engine uses it.
+#[derive(Clone, Debug)]
+pub struct NodeHost<C> {
+    pub store: Arc<dyn Store>,
+    pub digest: Arc<Digest>,
+    pub commit: C,
+    pub identity: Identity,
+    /// The cluster that an empty store is initialized for.
+    pub cluster: Uuid,
+    /// The secret of the digest tree if this node founds the cluster.
+    pub founding_key: DigestKey,
+    /// The log epoch that positions in this node's log belong to.
+    pub log_epoch: u64,
+}
+
+impl<C: Commit> Replica for NodeHost<C> {
+    type Error = SubmitError;
+
+    fn depth(&self) -> u32 {
+        self.digest.depth()
+    }
+
+    fn summary(&self, level: u32, index: u64) -> Summary {
+        self.digest.summary(level, index)
+    }
+
+    fn list(
+        &self,
+        start: TreePosition,
+        end: Option<TreePosition>,
+        limit: usize,
+    ) -> Result<Vec<IndexRow>, SubmitError> {
+        let end = end.map_or(vec![0xff; 9], |end| end.0.to_be_bytes().to_vec());
+        let mut index = self.store.scan(Column::DigestIndex, &start.0.to_be_bytes(), &end);
+        let mut listed = Vec::new();
+        while listed.len() < limit
+            && let Some((row_key, value)) = index.next()?
+        {
+            listed.push(self.index_row(row_key, value)?);
+        }
+        Ok(listed)
+    }
+}
+
+impl<C: Commit> Host for NodeHost<C> {
+    fn clock(&self) -> Timestamp {
+        self.commit.last_timestamp()
+    }
+
+    fn advance_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
+        self.commit.raise_clock(to)
+    }
+
+    fn is_digest_ready(&self) -> bool {
+        self.digest.is_ready()
+    }
+
+    fn encoded_version(&self, record: &[u8]) -> Result<Option<Bytes>, SubmitError> {
+        let Some(value) = self.store.get(Column::Data, record)? else { return Ok(None) };
+        Ok(codec::version_in_row_value(&value).map(Bytes::from))
+    }
+
+    fn read_page(
+        &self,
+        from: TreePosition,
+        revisions_since: UnixMillis,
+        bytes: usize,
+    ) -> Result<(Vec<EncodedVersion>, Option<TreePosition>), SubmitError> {
+        let mut index = self.store.scan(Column::DigestIndex, &from.0.to_be_bytes(), &[0xff; 9]);
+        let (mut sent, mut size, mut last) = (Vec::new(), 0, from);
+        while let Some((row_key, value)) = index.next()? {
+            let IndexRow { position, record, .. } = self.index_row(row_key, value)?;
+            // All records at a position are sent together: the next page starts after it.
+            if size >= bytes && position > last {
+                return Ok((sent, Some(position)));
+            }
+            last = position;
+            if let Some(value) = self.store.get(Column::Data, &record)? {
+                size += self.add_record(&record, &value, revisions_since, &mut sent)?;
+            }
+        }
+        Ok((sent, None))
+    }
+
+    fn scan_page(
+        &self,
+        from: &[u8],
+        revisions_since: UnixMillis,
+        bytes: usize,
+    ) -> Result<ScannedPage, SubmitError> {
+        let mut data = self.store.scan(Column::Data, from, &[0xff]);
+        let (mut sent, mut size) = (Vec::new(), 0);
+        while let Some((record, value)) = data.next()? {
+            if size >= bytes {
+                return Ok((sent, Some(record.to_vec())));
+            }
+            size += self.add_record(record, value, revisions_since, &mut sent)?;
+        }
+        Ok((sent, None))
+    }
+
+    fn is_unused(&self) -> bool {
+        cluster::is_unused(&*self.store).unwrap_or(false)
+    }
+
+    fn members(&self) -> Result<MemberRecords, SubmitError> {
+        Ok(stored_members(&*self.store)?)
+    }
+
+    fn log_end(&self) -> LogPosition {
+        LogPosition { log_epoch: self.log_epoch, position: self.commit.last_sequence() }
+    }
+
+    fn accepted(&self) -> Option<Interval> {
+        self.commit.accepted()
+    }
+
+    fn digest_key(&self) -> [u8; 32] {
+        *self.identity.digest_key.bytes()
+    }
+
+    fn apply(
+        &mut self,
+        versions: Vec<(RecordId, Version)>,
+        updates: &[LocalStateUpdate<'_>],
+    ) -> Result<(), SubmitError> {
+        let merge = |(record, version)| Write { record, command: Command::Merge(version) };
+        let writes: Vec<Write> = versions.into_iter().map(merge).collect();
+        let results = self.commit.merge_blocking(writes, local_rows(updates), Flush::Later)?;
+        match results.into_iter().find_map(Result::err) {
+            None => Ok(()),
+            Some(refused) => Err(StoreError::Damaged(refused.to_string()).into()),
+        }
+    }
+
+    fn persist(&mut self, updates: &[LocalStateUpdate<'_>]) -> Result<(), SubmitError> {
+        if updates.is_empty() {
+            return Ok(self.store.sync()?);
+        }
+        self.commit.merge_blocking(Vec::new(), local_rows(updates), Flush::Synced).map(drop)
+    }
+
+    fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {
+        self.commit.purge(horizon)
+    }
+
+    fn write_member(&mut self, member: &Member) -> Result<(), SubmitError> {
+        let record =
+            Member::record(member.node).map_err(|error| StoreError::Failed(error.to_string()))?;
+        self.put_system_record(record, member.to_json())
+    }
+
+    fn format(&self) -> Format {
+        self.commit.format()
+    }
+
+    fn raise_format(&mut self, format: Format) -> Result<(), SubmitError> {
+        let record = Format::record().map_err(|error| StoreError::Failed(error.to_string()))?;
+        self.put_system_record(record, format.to_json())
+    }
+
+    fn initialize(
+        &mut self,
+        admission: Option<&Admission>,
+        format: Format,
+        updates: &[LocalStateUpdate<'_>],
+    ) -> Result<(), SubmitError> {
+        let mut identity = self.identity.clone();
+        identity.cluster = Some(self.cluster);
+        let (mut clock, mut horizon) = (Timestamp::MIN, Timestamp::MIN);
+        let is_empty = self.digest.root().is_some_and(|root| root.count == 0);
+        let format = if is_empty { format } else { self.commit.format() };
+        if let Some(admission) = admission {
+            identity.digest_key = DigestKey::new(admission.digest_key);
+            (clock, horizon) = (admission.watermarks.clock, admission.watermarks.purge_horizon);
+        } else if is_empty {
+            identity.digest_key = self.founding_key.clone();
+        }
+        let mut rows = local_rows(updates);
+        rows.push(cluster::identity_row(&identity));
+        rows.push(local::format_row(format));
+        // This node never receives the tombstones that its cluster has purged.
+        rows.push(local::purge_horizon_row(horizon));
+        self.commit.merge_blocking(Vec::new(), rows, Flush::Synced)?;
+        self.commit.adopt(InitialState {
+            identity: identity.clone(),
+            clock,
+            purge_horizon: horizon,
+            format,
+        })?;
+        self.identity = identity;
+        Ok(())
+    }
+}
+
+impl NodeHost<Arc<Database>> {
+    /// For requests of peers that are served without the engine.
+    pub fn for_serving(database: &Arc<Database>, snapshot: &EngineSnapshot) -> Self {
+        let digest_key = snapshot.digest_key.clone();
+        Self {
+            store: database.shared_store(),
+            digest: database.shared_digest(),
+            commit: database.clone(),
+            identity: Identity { digest_key: digest_key.clone(), ..database.identity().clone() },
+            // Only the engine's host initializes a store.
+            cluster: Uuid::nil(),
+            founding_key: digest_key,
+            log_epoch: database.log_epoch(),
+        }
+    }
+}
+
+impl<C: Commit> NodeHost<C> {
+    /// Writes a system record as a write of this node, and syncs it to disk.
+    fn put_system_record(&mut self, record: RecordId, json: Vec<u8>) -> Result<(), SubmitError> {
+        let value = Value::plain(ContentType::JSON, json.into());
+        let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
+        self.commit
+            .merge_blocking(vec![Write { record, command }], Vec::new(), Flush::Synced)
+            .map(drop)
+    }
+
+    fn index_row(&self, row_key: &[u8], value: &[u8]) -> Result<IndexRow, StoreError> {
+        let malformed = || StoreError::Damaged(format!("row {} of hidx", row_key.escape_ascii()));
+        let (position, record) = row_key.split_first_chunk().ok_or_else(malformed)?;
+        let entry = VersionRef::from_bytes(value).ok_or_else(malformed)?;
+        Ok(IndexRow {
+            position: TreePosition(u64::from_be_bytes(*position)),
+            record: record.to_vec(),
+            version: entry,
+            hash: self.identity.digest_key.item_hash(record, &entry),
+        })
+    }
+
+    /// Adds a record's current version, then its revisions: they lose against it, and the receiver
+    /// keeps them as revisions too. `value` is its row of [`Column::Data`]. Returns the size of what was added.
+    fn add_record(
+        &self,
+        record: &[u8],
+        value: &[u8],
+        revisions_since: UnixMillis,
+        sent: &mut Vec<EncodedVersion>,
+    ) -> Result<usize, StoreError> {
+        let damaged = |error| rows::damaged(Column::Data, record, error);
+        let (local, _) = codec::decode_row_head(value).map_err(damaged)?;
+        let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
+        let room = MAX_RECORD_BYTES.saturating_sub(current.len());
+        let older = self.revisions(record, &local, revisions_since, room)?;
+        let (record, before) = (Bytes::copy_from_slice(record), sent.len());
+        let versions = std::iter::once(current.into()).chain(older);
+        sent.extend(versions.map(|version| EncodedVersion { record: record.clone(), version }));
+        Ok(sent[before..].iter().map(EncodedVersion::size).sum())
+    }
+
+    /// The newest revisions that fit into `room` bytes: a record is sent in one message, whatever its history.
+    fn revisions(
+        &self,
+        record: &[u8],
+        local: &LocalFields,
+        since: UnixMillis,
+        mut room: usize,
+    ) -> Result<Vec<Bytes>, StoreError> {
+        let recent = local.revisions.iter().filter(|revision| revision.timestamp.millis() >= since);
+        let Ok(record) = RecordId::decode(record) else { return Ok(Vec::new()) };
+        let mut found = Vec::new();
+        for revision in recent {
+            let key = rows::revision(&record.key, revision.timestamp, revision.uuid);
+            let Some(value) = self.store.get(Column::Revisions, &key)? else { continue };
+            let Some(left) = room.checked_sub(value.len()) else { break };
+            room = left;
+            found.push(Bytes::from(value).slice(1..));
+        }
+        Ok(found)
+    }
+}
+
+/// Every member there ever was, from the records in a store.
+pub fn stored_members(store: &dyn Store) -> Result<MemberRecords, StoreError> {
+    let prefix =
+        Key::system(members::PREFIX).map_err(|error| StoreError::Failed(error.to_string()))?;
+    let (start, end) = Prefix::Under(prefix).range(Kind::Value);
+    let mut data = store.scan(Column::Data, &start, &end);
+    let mut found = MemberRecords::default();
+    while let Some((row_key, value)) = data.next()? {
+        let value = Bytes::copy_from_slice(value);
+        let damaged = |error| rows::damaged(Column::Data, row_key, error);
+        let (_, version) = codec::decode_row_value(&value).map_err(damaged)?;
+        if let Body::Value(value) = &version.body
+            && let Ok(json) = value.bytes()
+            && let Some(member) = Member::parse(&json)
+        {
+            found.insert(member);
+        }
+    }
+    Ok(found)
+}
+
+fn local_rows(updates: &[LocalStateUpdate<'_>]) -> Vec<OwnedRow> {
+    let row = |update: &LocalStateUpdate<'_>| match update {
+        LocalStateUpdate::LogPosition(node, position) => cluster::log_position_row(*node, position),
+        LocalStateUpdate::Watermarks(saved) => cluster::watermarks_row(saved),
+        LocalStateUpdate::Bootstrap(bootstrap) => cluster::bootstrap_row(*bootstrap),
+        LocalStateUpdate::Seen(seen) => cluster::seen_row(seen),
+    };
+    updates.iter().map(row).collect()
+}

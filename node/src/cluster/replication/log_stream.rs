@@ -1,0 +1,254 @@
+//! Log streams: each node follows the logs of its peers, so that a write reaches them within
+//! milliseconds. [`follow`] is the receiving side, [`serve`] the sending one.
+//!
+//! Each message of the reply to a [`StreamRequest`] is a [`Frame`] after the byte [`FRAME`], or
+//! [`FRAME_WITH_INTERVAL`] if the request asks for intervals. If the follower is refused, the only message is the
+//! [`Refusal`] after the byte [`REFUSED`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream};
+use kvs_core::engine::MESSAGE_BYTES;
+use kvs_core::wire::{EncodedVersion, Frame, PeerResponse, Refusal, StreamRequest, VersionBatch};
+use kvs_core::{NodeId, codec};
+use kvs_network::peer::{ErrorReply, PeerError, PeerRoute};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::PeerConnections;
+use super::driver::{EngineHandle, EngineSnapshot, StreamId};
+use super::metrics::Follower;
+use crate::database::Database;
+use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::storage::writer::{AcceptedVersion, LogPart, RecentWrites};
+
+const FRAME: u8 = 0;
+const REFUSED: u8 = 1;
+const FRAME_WITH_INTERVAL: u8 = 2;
+
+/// Interval of frames while there is nothing new. They show that the stream works, and where the log
+/// ends.
+const HEARTBEAT: Duration = Duration::from_secs(1);
+
+/// Rows of `log` read for one frame, so that a follower of a log full of other nodes' versions still
+/// sees progress.
+const ROWS_PER_FRAME: usize = 10_000;
+
+/// Passes the frames of a peer's log on to the engine until the stream ends.
+pub async fn follow(
+    connections: Arc<PeerConnections>,
+    stream: StreamId,
+    request: StreamRequest,
+    engine: EngineHandle,
+) {
+    let reason = match receive(&connections, stream, request, &engine).await {
+        Ok(refusal) => refusal.ok_or_else(|| "the stream ended".to_owned()),
+        Err(error) => Err(error.to_string()),
+    };
+    engine.log_stream_ended(stream, reason).await;
+}
+
+async fn receive(
+    connections: &PeerConnections,
+    stream: StreamId,
+    request: StreamRequest,
+    engine: &EngineHandle,
+) -> Result<Option<Refusal>, PeerError> {
+    let connection = connections.dedicated(stream.peer).await?;
+    let mut messages = connection.stream(PeerRoute::Stream, request.encode().into()).await?;
+    while let Some(message) = messages.next().await {
+        let message = message?;
+        let malformed = || PeerError::Malformed("a message of a log stream".into());
+        match message.split_first() {
+            Some((&kind @ (FRAME | FRAME_WITH_INTERVAL), content)) => {
+                let decode =
+                    if kind == FRAME { Frame::decode } else { Frame::decode_with_interval };
+                let frame = decode(content).map_err(|_wire| malformed())?;
+                if !engine.frame(stream, Box::new(frame)).await {
+                    return Ok(None);
+                }
+            }
+            Some((&REFUSED, content)) => match PeerResponse::decode(content) {
+                Ok(PeerResponse::Refused(refusal)) => return Ok(Some(refusal)),
+                _ => return Err(malformed()),
+            },
+            _ => return Err(malformed()),
+        }
+    }
+    Ok(None)
+}
+
+/// Streams this node's log to a follower, by its request.
+pub fn serve(
+    database: Arc<Database>,
+    snapshot: watch::Receiver<EngineSnapshot>,
+    follower: Follower,
+    request: &[u8],
+) -> Result<BoxStream<'static, Result<Bytes, ErrorReply>>, ErrorReply> {
+    let request = StreamRequest::decode(request).map_err(|_wire| {
+        ErrorReply::new(400, "malformed", "the request is not watermarks and a log position")
+    })?;
+    let check = snapshot.borrow().peer_check;
+    if let Err(refusal) = check.check_staleness(&request.watermarks) {
+        let message = message(REFUSED, PeerResponse::Refused(refusal).encode());
+        return Ok(stream::iter([Ok(message)]).boxed());
+    }
+    let sender = LogSender {
+        position: database.log_position(request.position),
+        with_intervals: request.with_intervals,
+        committed: database.writer().committed(),
+        database,
+        snapshot,
+        follower,
+        // The first heartbeat is due at once: it shows that the stream works.
+        heartbeat_at: Instant::now(),
+    };
+    Ok(stream::try_unfold(sender, LogSender::next).boxed())
+}
+
+fn message(kind: u8, content: Vec<u8>) -> Bytes {
+    let mut message = vec![kind];
+    message.extend(content);
+    message.into()
+}
+
+struct LogSender {
+    database: Arc<Database>,
+    snapshot: watch::Receiver<EngineSnapshot>,
+    follower: Follower,
+    /// The end of this node's log.
+    committed: watch::Receiver<u64>,
+    /// The follower was sent the log up to here.
+    position: u64,
+    with_intervals: bool,
+    heartbeat_at: Instant,
+}
+
+impl LogSender {
+    /// The next frame, once there is something new or a heartbeat is due. Nothing once this node
+    /// stops or has no data any more.
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, ErrorReply> {
+        // The transport asks for the next message only after it has sent the previous one.
+        self.follower.record_sent(self.position);
+        loop {
+            self.committed.mark_unchanged();
+            let LogPart { versions, reached, interval } = self.read().await?;
+            self.position = reached;
+            if !versions.is_empty() || self.heartbeat_at <= Instant::now() {
+                let check = self.snapshot.borrow().peer_check;
+                if !check.has_data {
+                    return Ok(None);
+                }
+                let frame = Frame {
+                    watermarks: check.watermarks,
+                    wall: self.database.now(),
+                    log_epoch: self.database.log_epoch(),
+                    position: reached,
+                    log_end: *self.committed.borrow(),
+                    bytes_behind: self.database.recent_writes().bytes_after(reached),
+                    versions: VersionBatch::pack(&versions),
+                    interval,
+                };
+                self.heartbeat_at = Instant::now() + HEARTBEAT;
+                let message = if self.with_intervals {
+                    message(FRAME_WITH_INTERVAL, frame.encode_with_interval())
+                } else {
+                    message(FRAME, frame.encode())
+                };
+                return Ok(Some((message, self)));
+            }
+            self.follower.record_sent(reached);
+            if reached < *self.committed.borrow() {
+                continue;
+            }
+            tokio::select! {
+                () = self.database.ending_tasks().cancelled() => return Ok(None),
+                () = tokio::time::sleep_until(self.heartbeat_at) => {}
+                changed = self.committed.changed() => {
+                    if changed.is_err() {
+                        return Ok(None);
+                    }
+                }
+            }
+        }
+    }
+
+    async fn read(&self) -> Result<LogPart<EncodedVersion>, ErrorReply> {
+        let (database, position) = (self.database.clone(), self.position);
+        if let Some(read) = read_tail(database.recent_writes(), position, MESSAGE_BYTES) {
+            return Ok(read);
+        }
+        let reading = tokio::task::spawn_blocking(move || {
+            let (tail, store, node) =
+                (database.recent_writes(), database.store(), database.identity().node);
+            read_log(tail, store, node, position, MESSAGE_BYTES)
+        });
+        match reading.await {
+            Ok(Ok(read)) => Ok(read),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "this node's log cannot be read");
+                Err(ErrorReply::new(500, "failed", "its log cannot be read"))
+            }
+            Err(_cancelled) => Err(ErrorReply::new(503, "stopping", "the node is stopping")),
+        }
+    }
+}
+
+/// Versions that `node` accepted from its clients after `position`, about `bytes` of them. Reads the log only
+/// if the versions are no longer in memory.
+pub fn read_log(
+    tail: &RecentWrites,
+    read: &dyn Read,
+    node: NodeId,
+    position: u64,
+    bytes: usize,
+) -> Result<LogPart<EncodedVersion>, StoreError> {
+    if let Some(read) = read_tail(tail, position, bytes) {
+        return Ok(read);
+    }
+    // The log has one row for each record. A version that was overwritten is not in it; the one that
+    // replaced it is, here or in the log of the node that accepted it. So no interval is complete.
+    let end = tail.start();
+    let mut log = read.scan(Column::Log, &rows::log(position + 1), &rows::log(end + 1));
+    let (mut versions, mut size, mut reached) = (Vec::new(), 0, position);
+    for _ in 0..ROWS_PER_FRAME {
+        if size >= bytes {
+            break;
+        }
+        let Some((row_key, record)) = log.next()? else {
+            let Some(mut rest) = read_tail(tail, end, bytes - size) else {
+                // The tail has moved on meanwhile.
+                reached = end;
+                break;
+            };
+            rest.versions.splice(..0, versions);
+            return Ok(rest);
+        };
+        let sequence = rows::log_sequence(row_key).unwrap_or(reached);
+        if let Some(version) = own_version(read, node, record)? {
+            let one = EncodedVersion { record: Bytes::copy_from_slice(record), version };
+            size += one.size();
+            versions.push(one);
+        }
+        reached = sequence;
+    }
+    Ok(LogPart { versions, reached, interval: None })
+}
+
+fn read_tail(tail: &RecentWrites, position: u64, bytes: usize) -> Option<LogPart<EncodedVersion>> {
+    let LogPart { versions, reached, interval } = tail.read(position, bytes)?;
+    let encoded = |AcceptedVersion { record, version, .. }| EncodedVersion { record, version };
+    Some(LogPart { versions: versions.into_iter().map(encoded).collect(), reached, interval })
+}
+
+/// The current version of a record, if `node` accepted it or the write of one of its fields.
+fn own_version(read: &dyn Read, node: NodeId, record: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    let Some(value) = read.get(Column::Data, record)? else { return Ok(None) };
+    let damaged = |error| rows::damaged(Column::Data, record, error);
+    let (_, head) = codec::decode_row_head(&value).map_err(damaged)?;
+    let is_own = head.writes().any(|(origin, _)| origin == node);
+    Ok(codec::version_in_row_value(&value).filter(|_| is_own).map(Bytes::from))
+}

@@ -1,0 +1,258 @@
+//! `kvs audit`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use kvs_cli::output::{self, Table};
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure, block_on, format};
+use kvs_client::{AuditEntry, AuditHead, AuditOptions};
+use kvs_core::audit::{SignedTreeHead, TreeHead};
+use kvs_core::{NodeId, UnixMillis};
+use kvs_system::config::Environment;
+use serde_json::json;
+
+use crate::audit::verify::{self, Report, VerifyOptions, WitnessedHead};
+use crate::storage::audit_log::{bytes_of, from_hex, hex};
+
+/// Entries in one request.
+const PAGE: usize = 1000;
+
+/// Read and verify the tamper-evident audit log of a node.
+///
+/// With `tamper_logging_enabled` a node logs every change in the same write as the change, and signs the log each
+/// second. Other nodes keep its signatures, so it cannot change its past unnoticed.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs audit list --key home/room/lamp          who changed the key, and when
+  kvs audit head                               the last signature, and those of other nodes
+  kvs audit verify data                        every entry in a data directory, or in a copy of it
+  kvs audit verify data1 --heads data2         also against the signatures that another node kept")]
+pub(super) struct Audit {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    List(List),
+    Head(Head),
+    Verify(Verify),
+}
+
+/// List the entries of the log, oldest first.
+#[derive(Debug, Args)]
+struct List {
+    /// List only entries about this key
+    #[arg(long)]
+    key: Option<String>,
+
+    /// First entry to list
+    #[arg(long, value_name = "SEQUENCE")]
+    from: Option<u64>,
+
+    /// Maximum number of entries [default: all]
+    #[arg(long, value_name = "COUNT")]
+    limit: Option<usize>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Show the last signed head of the log, and the heads of other nodes that this node keeps.
+#[derive(Debug, Args)]
+struct Head {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Verify the log in a data directory, in a copy of one, or in an archive. This needs no running node.
+///
+/// Checks the hashes, order and signatures of all entries, and reports the first that was changed. A node can sign a
+/// forged log with its own key; --heads finds that, with the signatures that others kept.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs audit verify data
+  kvs audit verify data1 --heads data2 --heads data3
+  kvs audit verify /evidence/data1 --heads head.json       from `kvs audit head --json`
+  kvs audit verify data/audit/00000000000000000000.kvsaudit --heads head.json")]
+struct Verify {
+    /// Data directory, or archive of a log
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+
+    /// Signatures that others kept: the data directory of another node, or the output of `kvs audit head --json`
+    #[arg(long, value_name = "PATH")]
+    heads: Vec<PathBuf>,
+
+    /// Verify only the entries in the store, without archives
+    #[arg(long)]
+    without_archives: bool,
+
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Audit {
+    pub(super) fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            Action::List(list) => block_on(list.run(environment)),
+            Action::Head(head) => block_on(head.run(environment)),
+            Action::Verify(verify) => verify.run(),
+        }
+    }
+}
+
+impl List {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let (mut remaining, mut from) = (self.limit.unwrap_or(usize::MAX), self.from);
+        let mut table = Table::new(["ENTRY", "TIME", "EVENT", "WHAT", "WHO", "OUTCOME"]);
+        while remaining > 0 {
+            let limit = Some(remaining.min(PAGE));
+            let options = AuditOptions { from, limit, key: self.key.clone(), proofs: false };
+            let page = client.audit(&options).await?;
+            remaining -= page.entries.len().min(remaining);
+            if self.remote.json {
+                page.entries.iter().try_for_each(output::json)?;
+            } else {
+                page.entries.into_iter().for_each(|entry| table.row(cells(entry)));
+                table.print_page()?;
+            }
+            from = page.next;
+            if from.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn cells(entry: AuditEntry) -> [String; 6] {
+    let uuid = entry.uuid.map(format::id);
+    let count = entry.count.map(|count| count.to_string());
+    [
+        entry.sequence.to_string(),
+        format::utc(entry.time),
+        entry.event,
+        uuid.or(entry.right).or(count).unwrap_or_default(),
+        entry.subject,
+        entry.outcome,
+    ]
+}
+
+impl Head {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let head = self.remote.client(environment)?.audit_head(None).await?;
+        if self.remote.json {
+            return output::json(&head);
+        }
+        let AuditHead { node, size, root, key, .. } = &head;
+        output::line(format_args!("node       {node}"))?;
+        output::line(format_args!("entries    {size}"))?;
+        output::line(format_args!("signed     {}", format::utc(head.time)))?;
+        output::line(format_args!("root       {root}"))?;
+        output::line(format_args!("key        {key}"))?;
+        for peer in &head.peers {
+            let state = match (&peer.rewritten, peer.silent_since) {
+                (Some(reason), _) => format!("changed its past: {reason}"),
+                (None, Some(since)) => format!("no proof of its log since {}", format::utc(since)),
+                (None, None) => "consistent".to_owned(),
+            };
+            let (node, size) = (peer.node, peer.size);
+            output::line(format_args!("peer       {node}, {size} entries: {state}"))?;
+        }
+        Ok(())
+    }
+}
+
+impl Verify {
+    fn run(self) -> CommandResult {
+        let report = self.verify()?;
+        if self.json { print_json(&report) } else { print_report(&report, self.heads.len()) }
+    }
+
+    fn verify(&self) -> Result<Report, Failure> {
+        let node = verify::owner(&self.path)?;
+        let mut kept = Vec::new();
+        for path in &self.heads {
+            let mut heads = if path.is_dir() {
+                verify::witnessed_by(path, node)?
+            } else {
+                vec![read_head(path)?]
+            };
+            heads.retain(|kept| kept.head.head.node == node);
+            if heads.is_empty() {
+                let path = path.display();
+                return Err(Failure::new(format!("no head of node {node} is in {path}")));
+            }
+            kept.extend(heads);
+        }
+        let order = VerifyOptions { heads: kept, without_archives: self.without_archives };
+        let verify = if self.path.is_file() { verify::archive } else { verify::directory };
+        Ok(verify(&self.path, &order)?)
+    }
+}
+
+/// Reads the output of `kvs audit head --json`.
+fn read_head(path: &Path) -> Result<WitnessedHead, Failure> {
+    let invalid = |reason: String| Failure::new(format!("{}: {reason}", path.display()));
+    let text = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+    let head: AuditHead = serde_json::from_slice(&text)
+        .map_err(|error| invalid(format!("not the output of `kvs audit head --json`: {error}")))?;
+    parse_head(path, &head)
+        .ok_or_else(|| invalid("its root, key or signature is malformed".to_owned()))
+}
+
+fn parse_head(path: &Path, head: &AuditHead) -> Option<WitnessedHead> {
+    let (signature, key) = (bytes_of(&head.signature)?, from_hex(&head.key)?);
+    let head = TreeHead {
+        cluster: head.cluster,
+        node: NodeId::new(head.node),
+        size: head.size,
+        root: from_hex(&head.root)?,
+        time: UnixMillis(head.time),
+    };
+    let witness = path.display().to_string();
+    Some(WitnessedHead { witness, head: SignedTreeHead { head, signature }, key })
+}
+
+fn print_report(report: &Report, heads: usize) -> CommandResult {
+    let (node, first) = (report.node, report.first);
+    let (size, signed) = (report.summary.size, report.summary.signed);
+    let count = size - first;
+    output::line(format_args!("the log of node {node} is unchanged: {count} entries verified"))?;
+    if first > 0 {
+        output::line(format_args!("the {first} entries before them are not here"))?;
+    }
+    let unsigned = size.saturating_sub(signed.max(first));
+    if unsigned > 0 {
+        output::line(format_args!("the last {unsigned} entries are not signed yet"))?;
+    }
+    let elsewhere = heads.saturating_sub(report.witnessed);
+    if elsewhere > 0 {
+        output::line(format_args!(
+            "{elsewhere} of {heads} heads are of other entries: only their keys were compared"
+        ))?;
+    }
+    output::line(format_args!("root  {}", hex(&report.summary.root)))?;
+    match &report.key {
+        Some(key) => output::line(format_args!("key   {}", hex(key))),
+        None => Ok(()),
+    }
+}
+
+fn print_json(report: &Report) -> CommandResult {
+    output::json(&json!({
+        "node": report.node,
+        "first": report.first,
+        "size": report.summary.size,
+        "signed": report.summary.signed,
+        "heads": report.witnessed,
+        "root": hex(&report.summary.root),
+        "key": report.key.as_ref().map(|key| hex(key)),
+    }))
+}

@@ -1,0 +1,164 @@
+//! `kvs backup verify` and `kvs backup restore`, which need no running node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use kvs_cli::{CommandResult, Failure, format, output, terminal};
+use kvs_client::ClusterFile;
+use kvs_config::{BackupTarget, Settings};
+use kvs_system::time::{Clock as _, SystemClock};
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::backup::storage::{self, BackupStorage};
+use crate::backup::{self, BackupName, Progress, RestoreOptions, Restored};
+
+/// Check a backup against the hashes in its manifest. This needs no running node.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+
+Example:
+  kvs backup verify backups/kvs-0123456789ab-20261123T030000000Z.tar.zst")]
+pub(super) struct Verify {
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    #[arg(value_name = "FILE")]
+    backup: String,
+
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Create the data directory of a new node from a backup. This needs no running node.
+///
+/// The new node is the first member of its cluster: start it before the others. These join with empty data directories,
+/// through `seed_nodes` and with the same cluster file, and copy the data.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+
+Example:
+  kvs backup restore backups/kvs-0123456789ab-20261123T030000000Z.tar.zst --data-dir data")]
+pub(super) struct Restore {
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    #[arg(value_name = "FILE")]
+    backup: String,
+
+    /// Data directory of the new node, which must be empty or not exist
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+
+    /// Cluster file of the cluster that was backed up [default: create a new cluster]
+    #[arg(long, value_name = "FILE")]
+    cluster: Option<PathBuf>,
+
+    /// Display name of the new node [default: host name]
+    #[arg(long = "node-id", value_name = "NAME")]
+    node_name: Option<String>,
+
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Verify {
+    pub(super) fn run(self) -> CommandResult {
+        let BackupFile { storage, name, .. } = &BackupFile::open(&self.backup)?;
+        let progress = Progress::default();
+        let verify = || backup::verify(&**storage, name, &progress);
+        let manifest = terminal::show_progress(|| progress.get(), verify)?;
+        if self.json {
+            return output::json(&manifest);
+        }
+        let (records, created) = (manifest.records, format::utc(manifest.created));
+        output::line(format_args!("{} is valid: {records} records as of {created}", manifest.name))
+    }
+}
+
+impl Restore {
+    pub(super) fn run(self) -> CommandResult {
+        let cluster = self.cluster.as_deref().map(ClusterFile::load).transpose()?;
+        let BackupFile { storage, name, .. } = &BackupFile::open(&self.backup)?;
+        let host_name = || rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let order = RestoreOptions {
+            storage: &**storage,
+            name,
+            data_dir: &self.data_dir,
+            cluster,
+            node_name: &self.node_name.clone().unwrap_or_else(host_name),
+            now: SystemClock.now(),
+        };
+        let progress = Progress::default();
+        let restore = || backup::restore(&order, &progress);
+        let restored = terminal::show_progress(|| progress.get(), restore)?;
+        if self.json { print_json(&restored) } else { self.print(&restored) }
+    }
+
+    fn print(&self, restored: &Restored) -> CommandResult {
+        let (records, created) =
+            (restored.manifest.records, format::utc(restored.manifest.created));
+        let (dir, node, cluster) = (self.data_dir.display(), restored.node, restored.cluster);
+        output::line(format_args!("restored {records} records as of {created} to {dir}"))?;
+        let kind = if restored.new_cluster { "new cluster" } else { "cluster" };
+        output::line(format_args!("the node is {node}, the first member of {kind} {cluster}"))?;
+        output::line(format_args!(
+            "start it first; other nodes join with empty data directories and {dir}/cluster.kvs"
+        ))?;
+        if restored.new_cluster {
+            return Ok(());
+        }
+        output::line(
+            "tokens that were revoked and users that were deleted since the backup are valid again: \
+             delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready",
+        )
+    }
+}
+
+fn print_json(restored: &Restored) -> CommandResult {
+    output::json(&json!({
+        "node": restored.node,
+        "cluster": restored.cluster,
+        "new_cluster": restored.new_cluster,
+        "records": restored.records,
+        "backup": restored.manifest,
+    }))
+}
+
+/// A backup on disk or in S3.
+pub(in crate::commands) struct BackupFile {
+    pub(in crate::commands) storage: Arc<dyn BackupStorage>,
+    pub(in crate::commands) name: BackupName,
+    /// Runs the requests to S3 while this thread waits.
+    _runtime: Runtime,
+}
+
+impl BackupFile {
+    pub(in crate::commands) fn open(path: &str) -> Result<Self, Failure> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let (folder, file) = split(path);
+        let name = BackupName::of_archive(file)
+            .or_else(|| BackupName::of_manifest(file))
+            .or_else(|| BackupName::parse(file));
+        let name = name.ok_or_else(|| {
+            Failure::new(format!(
+                "{path} is not a backup: give NAME.tar.zst, with NAME.manifest.json beside it"
+            ))
+        })?;
+        let target: BackupTarget =
+            folder.parse().map_err(|error| Failure::new(format!("{folder}: {error}")))?;
+        let storage = storage::at(&target, &Settings::default(), runtime.handle().clone())?;
+        Ok(Self { storage, name, _runtime: runtime })
+    }
+}
+
+/// Splits a path or an S3 address into the folder and the file.
+fn split(path: &str) -> (&str, &str) {
+    if path.starts_with("s3://") {
+        return path.rsplit_once('/').unwrap_or((path, ""));
+    }
+    let path = Path::new(path);
+    let folder = path.parent().and_then(Path::to_str).filter(|folder| !folder.is_empty());
+    (folder.unwrap_or("."), path.file_name().and_then(|file| file.to_str()).unwrap_or_default())
+}

@@ -1,0 +1,212 @@
+//! `kvs cluster join`.
+
+use std::io::{self, Read as _};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use kvs_cli::cluster::rejoin::{check_not_apart, print_joined, until_joined};
+use kvs_cli::config::{SettingFlags, sources};
+use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
+use kvs_client::cluster_file::{Invitation, MAX_SIZE};
+use kvs_client::{Client, ClusterFile, ClusterStatus};
+use kvs_config::{Seed, Settings};
+use kvs_system::config::Environment;
+use kvs_system::data_dir::DataLock;
+use serde_json::json;
+use uuid::Uuid;
+
+use super::own_node::{Changes, OwnNode};
+use super::plain_file;
+use crate::backup::start_over::INVITATION;
+use crate::cluster::replication::stored_members;
+use crate::storage::local;
+use crate::storage::store::{RocksOptions, RocksStore};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_ATTEMPTS: usize = 10;
+
+/// Add the node of this machine to a cluster.
+///
+/// With the invitation of `kvs cluster invite`, this sets `seed_nodes`, `join_only` and, if only this machine can reach the
+/// node so far, `bind_address`. A running node restarts, and the command waits until it has copied the data. If clients
+/// have written to the node, its store is kept as a backup; `kvs cluster kept --merge` then adds its keys to the cluster.
+///
+/// With a plain cluster file, the node must be stopped and without data, and you set `seed_nodes` yourself. For a node that
+/// is already in the cluster, this updates the file, for example after `kvs cluster rotate`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sudo kvs cluster join db.invite
+  kvs cluster join cluster.kvs node2 && kvs start node2")]
+pub(super) struct Join {
+    /// Invitation or cluster file, or - for an invitation on standard input
+    file: PathBuf,
+
+    /// Configuration file of the node, with or without .yaml [default: config.yaml; for an invitation also that of the
+    /// package]
+    #[arg(value_name = "CONFIG")]
+    config: Option<PathBuf>,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    settings: SettingFlags,
+}
+
+impl Join {
+    pub(super) fn run(self, environment: Environment) -> CommandResult {
+        let invitation = read(&self.file)?;
+        let (config, flags) = (self.config.as_deref(), self.settings.0);
+        if invitation.seed_nodes.is_empty() {
+            let settings = sources(config, environment, flags)?.load()?.settings;
+            return plain_file::join(&settings, &invitation.file, &self.file);
+        }
+        let node = OwnNode::find(config, environment, flags)?;
+        let client = node.client()?;
+        let seeds = invitation.seed_nodes.iter().map(|seed| seed.parse::<Seed>());
+        let seeds = seeds.collect::<Result<Vec<_>, _>>()?;
+        if client.is_some() {
+            check_reachable(&seeds)?;
+        }
+        accept(&node, &invitation, &seeds, self.yes)?;
+        match client {
+            Some(client) => {
+                block_on(restart_and_join(&client, &node.settings, invitation.file.cluster()))
+            }
+            None => output::line(format_args!(
+                "the node of {} joins cluster {} when it starts",
+                node.config.display(),
+                invitation.file.cluster()
+            )),
+        }
+    }
+}
+
+fn read(path: &Path) -> Result<Invitation, Failure> {
+    if path != Path::new("-") {
+        return Ok(Invitation::load(path)?);
+    }
+    let mut text = String::new();
+    io::stdin().take(MAX_SIZE).read_to_string(&mut text)?;
+    Invitation::parse(&text).map_err(|error| {
+        Failure::new(format!("the invitation on standard input is invalid: {error}"))
+    })
+}
+
+/// A running node must not stop serving for a cluster that it cannot reach.
+fn check_reachable(seeds: &[Seed]) -> CommandResult {
+    let mut reason = String::new();
+    for seed in seeds {
+        let connect = |address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        let addresses = (seed.host(), seed.port()).to_socket_addrs();
+        match addresses
+            .and_then(|mut all| all.next().ok_or(io::ErrorKind::NotFound.into()))
+            .and_then(connect)
+        {
+            Ok(_) => return Ok(()),
+            Err(error) => reason = format!("{seed}: {error}"),
+        }
+    }
+    Err(Failure::new(format!(
+        "cannot reach the node of this invitation at {reason}; check that it runs, and the firewall; \
+         nothing was changed"
+    )))
+}
+
+/// Prepares the configuration and the data directory for the next start. All checks and questions come first.
+fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) -> CommandResult {
+    let (settings, cluster) = (&node.settings, invitation.file.cluster());
+    if let Some(path) = &settings.cluster_file
+        && !ClusterFile::load(path).is_ok_and(|file| file.cluster() == cluster)
+    {
+        return Err(plain_file::configured_error(path));
+    }
+    let is_member = check_store(settings, cluster, yes)?;
+    let addresses = || seeds.iter().map(|seed| seed.host().parse::<IpAddr>().ok());
+    let mut changes = Changes::new();
+    if !addresses().all(|address| address.is_some_and(|address| address.is_loopback())) {
+        changes = node.listen_on_network(addresses().flatten().any(|ip| ip.is_ipv6()), yes)?;
+    }
+    let is_kept = |seed: &&String| is_member && !invitation.seed_nodes.contains(seed);
+    let seed_nodes = invitation.seed_nodes.iter().chain(settings.seed_nodes.iter().filter(is_kept));
+    changes.extend([
+        ("seed_nodes", json!(seed_nodes.collect::<Vec<_>>())),
+        ("join_only", json!(true)),
+    ]);
+    if !settings.clustering_enabled {
+        changes.push(("clustering_enabled", json!(true)));
+    }
+    node.set(&changes)?;
+    if !settings.data_dir.exists() {
+        drop(DataLock::take(&settings.data_dir)?);
+    }
+    node.save(&invitation.file, &settings.data_dir.join(INVITATION))
+}
+
+/// Returns whether the node has a store of this cluster. Asks before it gives up another one that clients wrote to.
+fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Failure> {
+    if !RocksStore::is_in(&settings.data_dir) {
+        return Ok(false);
+    }
+    // A running node may replace files while they are read, which looks like damage.
+    let first = FoundStore::read(settings);
+    let found =
+        (1..READ_ATTEMPTS).fold(first, |found, _| found.or_else(|_| FoundStore::read(settings)))?;
+    if found.cluster == Some(cluster) {
+        return Ok(true);
+    }
+    if found.has_other_members {
+        return Err(Failure::new(
+            "this node is a member of another cluster, which would wait for it: first run `kvs cluster \
+             leave`, or `kvs member forget` for members that are gone",
+        ));
+    }
+    terminal::confirm(
+        yes || found.is_unused,
+        "This node has data of its own. It will keep that as a backup, and serve the data of the cluster \
+         instead. Continue?",
+    )?;
+    Ok(false)
+}
+
+struct FoundStore {
+    cluster: Option<Uuid>,
+    has_other_members: bool,
+    is_unused: bool,
+}
+
+impl FoundStore {
+    fn read(settings: &Settings) -> Result<Self, Failure> {
+        let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
+        let (identity, members) = (local::identity(&store)?, stored_members(&store)?);
+        let is_member = identity.as_ref().is_some_and(|identity| members.is_joined(identity.node));
+        Ok(Self {
+            cluster: identity.and_then(|identity| identity.cluster),
+            has_other_members: is_member && members.joined().count() > 1,
+            is_unused: local::cluster::is_unused(&store)?,
+        })
+    }
+}
+
+async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {
+    let before = client.cluster().await.ok();
+    let has_left =
+        before.as_ref().is_some_and(|status| status.departure.as_deref() == Some("left"));
+    let is_same_node =
+        |status: &ClusterStatus| before.as_ref().is_some_and(|before| before.node == status.node);
+    client.restart().await?;
+    let invitation = settings.data_dir.join(INVITATION);
+    let has_restarted = |status: &ClusterStatus| {
+        !invitation.exists() && status.cluster == cluster && !(has_left && is_same_node(status))
+    };
+    let status = until_joined(client, has_restarted).await?;
+    if is_same_node(&status) {
+        // The members that it serves with may all be of its own store.
+        check_not_apart(&status)?;
+    }
+    print_joined(&status)
+}

@@ -1,0 +1,143 @@
+//! `kvs cluster kept`.
+
+use std::fs;
+use std::path::Path;
+
+use clap::Args;
+use kvs_cli::output::{self, Table};
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
+use kvs_client::KeptStore;
+use kvs_system::config::Environment;
+
+use super::merge::{Options, merge_kept};
+use crate::backup::BackupName;
+use crate::storage::local;
+
+/// List, merge or delete the stores that a node kept when it started over.
+///
+/// Each is a backup that `kvs backup restore` takes too. Beside it there may be a rescue file, with the writes that other
+/// nodes may lack as text. They stay until you delete them. To merge or delete, run this on the machine of the node.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs cluster kept --merge --dry-run     show what the cluster lacks of them
+  kvs cluster kept --merge
+  kvs cluster kept --delete")]
+#[command(mut_args = |argument| {
+    let is_option = ["dry_run", "allow_wider_access"].contains(&argument.get_id().as_str());
+    if is_option { argument.requires("merge").conflicts_with("delete") } else { argument }
+})]
+pub(super) struct Kept {
+    /// Merge them into the cluster, as `kvs cluster merge` does
+    #[arg(long, conflicts_with = "delete")]
+    merge: bool,
+
+    #[command(flatten)]
+    options: Options,
+
+    /// Delete them
+    #[arg(long)]
+    delete: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Kept {
+    pub(super) fn run(self, environment: &Environment) -> CommandResult {
+        let mut kept = Vec::new();
+        block_on(async {
+            kept = self.remote.client(environment)?.cluster().await?.kept_stores;
+            Ok(())
+        })?;
+        if kept.is_empty() {
+            return if self.remote.json {
+                Ok(())
+            } else {
+                output::line("this node keeps no earlier store")
+            };
+        }
+        if !self.merge && !self.delete {
+            return self.list(kept);
+        }
+        if let Some(KeptStore { path, .. }) =
+            kept.iter().find(|kept| !Path::new(&kept.path).exists())
+        {
+            return Err(Failure::new(format!(
+                "cannot find {path}: run this on the machine of the node, as its user or root"
+            )));
+        }
+        if self.delete { self.delete(&kept) } else { self.merge(&kept, environment) }
+    }
+
+    fn list(&self, kept: Vec<KeptStore>) -> CommandResult {
+        if self.remote.json {
+            return kept.iter().try_for_each(output::json);
+        }
+        let mut table = Table::new(["FILE", "BYTES"]);
+        for KeptStore { path, bytes } in kept {
+            table.row([path, bytes.to_string()]);
+        }
+        table.print()
+    }
+
+    /// Merges the newest first, since what a merge writes is newer than everything in the next one.
+    fn merge(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
+        let (backups, rescue_files): (Vec<_>, Vec<_>) =
+            kept.iter().partition(|kept| backup_name(kept).is_some());
+        for backup in backups.iter().rev() {
+            output::notice(&backup.path);
+            merge_kept(&backup.path, self.options, &self.remote, environment)?;
+        }
+        // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
+        let has_backup = |file: &KeptStore| {
+            backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
+                name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
+            })
+        };
+        match rescue_files.into_iter().find(|file| !has_backup(file)) {
+            Some(file) => Err(Failure::new(format!(
+                "{} has no backup beside it: `kvs import` merges it",
+                file.path
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn delete(&self, kept: &[KeptStore]) -> CommandResult {
+        let files = format::counted(kept.len(), "file");
+        terminal::confirm(
+            self.yes,
+            &format!("Writes that are only in the {files} of this node will be lost. Continue?"),
+        )?;
+        for store in kept {
+            let path = Path::new(&store.path);
+            if let Some(manifest) =
+                backup_name(store).map(|name| path.with_file_name(name.manifest()))
+                && manifest.exists()
+            {
+                fs::remove_file(manifest)?;
+            }
+            fs::remove_file(path)?;
+            if self.remote.json {
+                output::json(store)
+            } else {
+                output::line(format_args!("deleted {}", store.path))
+            }?;
+        }
+        let folder = kept
+            .iter()
+            .find(|kept| backup_name(kept).is_some())
+            .and_then(|kept| Path::new(&kept.path).parent());
+        Ok(folder.map_or(Ok(()), local::kept::delete_cluster_files)?)
+    }
+}
+
+fn backup_name(kept: &KeptStore) -> Option<BackupName> {
+    BackupName::of_archive(kept.path.rsplit('/').next()?)
+}

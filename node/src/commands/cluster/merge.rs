@@ -1,0 +1,276 @@
+//! `kvs cluster merge`.
+
+mod source;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use clap::Args;
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure, block_on, format, output};
+use kvs_client::{Client, MergeAction, Merged, MergedRecord};
+use kvs_core::store_merge::{MergeBatch, Offer, is_merged};
+use kvs_core::wire::EncodedVersion;
+use kvs_core::{Kind, NodeId, RecordId, UnixMillis};
+use kvs_system::config::Environment;
+use kvs_system::data_dir::is_rescue_file;
+use kvs_system::time::monotonic;
+use serde::Serialize;
+
+use self::source::Source;
+use crate::storage::records;
+use crate::storage::store::{Column, Read as _};
+
+/// Limits of a request, far below those of a node.
+const BATCH_BYTES: usize = 512 << 10;
+const BATCH_RECORDS: usize = 500;
+/// How long the node may take to sync with all members.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Merge a backup of another store into the cluster, without replacing anything newer.
+///
+/// Adds its keys, metadata, users and groups, and repeats its deletes. Of two versions of a key the later one wins, as
+/// between nodes. An account that both stores created under one name stays as it is here. Each change is a new write, so
+/// the command can be interrupted and repeated. It requires all scopes, and that all members can be reached.
+///
+/// It withholds modes that would open keys of the cluster, and keys that more users could read than in the backup. It then
+/// exits with 1.
+///
+/// The backup is unpacked into a temporary folder beside it, or else in TMPDIR.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs cluster merge backups/NAME.tar.zst --dry-run
+  kvs cluster merge s3://bucket/prefix/NAME.tar.zst --server db1")]
+pub(super) struct Merge {
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    #[arg(value_name = "FILE")]
+    backup: String,
+
+    #[command(flatten)]
+    options: Options,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct Options {
+    /// Print what merging would change, and write nothing
+    #[arg(long, short = 'n')]
+    dry_run: bool,
+
+    /// Also merge what opens keys to more users than their own store does
+    #[arg(long)]
+    allow_wider_access: bool,
+}
+
+impl Merge {
+    pub(super) fn run(self, environment: &Environment) -> CommandResult {
+        let backup = &self.backup;
+        if backup.rsplit('/').next().is_some_and(is_rescue_file) {
+            return Err(Failure::usage(format!(
+                "{backup} is a rescue file: `kvs import` merges it"
+            )));
+        }
+        merge(&Source::unpack(backup)?, self.options, &self.remote, environment)?.check()
+    }
+}
+
+/// Merges a store that a node kept, unless other nodes have a later state of it: what a merge writes is newer than
+/// everything in the next one.
+pub(super) fn merge_kept(
+    backup: &str,
+    options: Options,
+    remote: &Remote,
+    environment: &Environment,
+) -> CommandResult {
+    let source = Source::unpack(backup)?;
+    let later = source.continued_by()?.join(", ");
+    if later.is_empty() {
+        return merge(&source, options, remote, environment)?.check();
+    }
+    let summary = merge(&source, Options { dry_run: true, ..options }, remote, environment)?;
+    if summary.added + summary.replaced + summary.deleted + summary.withheld == 0 {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "nothing was merged, since this store went on with later writes on {later}: rejoin and merge there \
+         first; what is still missing then, `kvs cluster merge {backup}` adds"
+    )))
+}
+
+/// Lists what is kept or withheld and, in a dry run, what would change. Ends with a summary.
+fn merge(
+    source: &Source,
+    options: Options,
+    remote: &Remote,
+    environment: &Environment,
+) -> Result<Summary, Failure> {
+    let mut summary = Summary::default();
+    block_on(async {
+        let mut merging =
+            Merging::begin(remote.client(environment)?, source, options, remote.json).await?;
+        // Modes and accounts come first, so that no key is ever open to more callers than it was.
+        merging
+            .send_all(source, |record| record.kind == Kind::Meta || record.key.is_system())
+            .await?;
+        merging
+            .send_all(source, |record| record.kind == Kind::Value && !record.key.is_system())
+            .await?;
+        summary = merging.summary;
+        if remote.json { output::json(&summary) } else { output::line(&summary) }
+    })?;
+    Ok(summary)
+}
+
+struct Merging {
+    client: Client,
+    /// What all requests have in common.
+    empty_batch: MergeBatch,
+    has_same_cluster_file: bool,
+    account_names: BTreeMap<String, String>,
+    prints_json: bool,
+    summary: Summary,
+}
+
+impl Merging {
+    async fn begin(
+        client: Client,
+        source: &Source,
+        options: Options,
+        prints_json: bool,
+    ) -> Result<Self, Failure> {
+        let status = match client.cluster().await {
+            Err(standalone) if standalone.status() == Some(404) => None,
+            status => Some(status?),
+        };
+        let peers = status.iter().flat_map(|status| &status.peers);
+        let joined =
+            peers.filter(|peer| peer.standing.as_deref() == Some("joined")).map(|peer| peer.id);
+        let members: Vec<NodeId> =
+            joined.chain(client.health().await?.node_id).map(NodeId::new).collect();
+        let empty_batch = MergeBatch {
+            replicated_up_to: source.replicated_to(&members)?,
+            began: UnixMillis(status.as_ref().map_or(0, |status| status.now)),
+            may_open: options.allow_wider_access,
+            offers: Vec::new(),
+        };
+        let has_same_cluster_file =
+            status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
+        let account_names = source.account_names()?;
+        let summary = Summary { dry_run: options.dry_run, ..Summary::default() };
+        Ok(Self { client, empty_batch, has_same_cluster_file, account_names, prints_json, summary })
+    }
+
+    async fn send_all(
+        &mut self,
+        source: &Source,
+        is_wanted: impl Fn(&RecordId) -> bool,
+    ) -> CommandResult {
+        let mut rows = source.store.scan(Column::Data, &[], &[0xff]);
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while let Some((row_key, row)) = rows.next()? {
+            let record = RecordId::decode(row_key)?;
+            if !is_wanted(&record) {
+                continue;
+            }
+            let (_, version) = records::decode(row_key, row.to_vec())?;
+            if !is_merged(&record, &version, self.has_same_cluster_file) {
+                continue;
+            }
+            let offer = source.offer(&record, &version)?;
+            let size = offer.current.size()
+                + offer.governing.as_ref().map_or(0, EncodedVersion::size)
+                + size_of_val(offer.earlier.as_slice());
+            if bytes + size > BATCH_BYTES || batch.len() == BATCH_RECORDS {
+                self.send(std::mem::take(&mut batch)).await?;
+                bytes = 0;
+            }
+            bytes += size;
+            batch.push(offer);
+        }
+        self.send(batch).await
+    }
+
+    async fn send(&mut self, offers: Vec<Offer>) -> CommandResult {
+        let body = MergeBatch { offers, ..self.empty_batch.clone() }.encode();
+        let deadline = monotonic() + SYNC_TIMEOUT;
+        let Merged { unchanged, records } = loop {
+            match self.client.merge(body.clone(), self.summary.dry_run).await {
+                Err(error) if error.status() == Some(503) && monotonic() < deadline => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                merged => break merged?,
+            }
+        };
+        self.summary.unchanged += unchanged;
+        records.into_iter().try_for_each(|record| self.report(record))
+    }
+
+    fn report(&mut self, mut record: MergedRecord) -> CommandResult {
+        if record.kind == "membership" {
+            let named = |id| self.account_names.get(id).map_or(id, String::as_str);
+            record.name = record.name.split('/').map(named).collect::<Vec<_>>().join("/");
+        }
+        let MergedRecord { kind, name, action, reason } = &record;
+        let Summary { added, replaced, deleted, kept, withheld, dry_run, .. } = &mut self.summary;
+        let (count, verb) = match action {
+            MergeAction::Add => (added, "add"),
+            MergeAction::Replace => (replaced, "replace"),
+            MergeAction::Delete => (deleted, "delete"),
+            MergeAction::Keep => (kept, "keep"),
+            MergeAction::Withhold => (withheld, "withhold"),
+        };
+        *count += 1;
+        if !*dry_run && reason.is_none() {
+            return Ok(());
+        }
+        if self.prints_json {
+            return output::json(&record);
+        }
+        let reason = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        output::line(format_args!("{verb} {kind} {}{reason}", format::key(name)))
+    }
+}
+
+/// The numbers of records by what became of them.
+#[derive(Debug, Default, Serialize)]
+struct Summary {
+    added: u64,
+    replaced: u64,
+    deleted: u64,
+    kept: u64,
+    withheld: u64,
+    unchanged: u64,
+    dry_run: bool,
+}
+
+impl Summary {
+    fn check(&self) -> CommandResult {
+        if self.withheld == 0 {
+            return Ok(());
+        }
+        Err(Failure::new(
+            "some records are withheld, so keep the backup; correct the modes with `kvs chmod` and repeat \
+             the command, or add --allow-wider-access",
+        ))
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { added, replaced, deleted, kept, withheld, unchanged, dry_run } = self;
+        if *dry_run {
+            write!(f, "{added} to add, {replaced} to replace, {deleted} to delete")?;
+        } else {
+            write!(f, "{added} added, {replaced} replaced, {deleted} deleted")?;
+        }
+        if *withheld > 0 {
+            write!(f, ", {withheld} withheld")?;
+        }
+        write!(f, ", {kept} kept, {unchanged} unchanged")
+    }
+}

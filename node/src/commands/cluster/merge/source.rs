@@ -1,0 +1,106 @@
+//! The store that is merged.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use bytes::Bytes;
+use kvs_cli::{Failure, terminal};
+use kvs_core::account::AccountPath;
+use kvs_core::fields::{self, Field};
+use kvs_core::store_merge::Offer;
+use kvs_core::wire::EncodedVersion;
+use kvs_core::{Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, Version, codec};
+use tempfile::TempDir;
+
+use crate::backup::{self, Manifest, Progress};
+use crate::cluster::replication::stored_members;
+use crate::commands::backup::BackupFile;
+use crate::storage::local;
+use crate::storage::records::{self, MetaKeys};
+use crate::storage::store::{Column, Read as _, RocksOptions, RocksStore, StoreError, rows};
+
+/// The store of a backup.
+pub(super) struct Source {
+    pub(super) manifest: Manifest,
+    pub(super) store: RocksStore,
+    metadata: MetaKeys,
+    _folder: TempDir,
+}
+
+impl Source {
+    pub(super) fn unpack(path: &str) -> Result<Self, Failure> {
+        let BackupFile { storage, name, .. } = &BackupFile::open(path)?;
+        // A container may have no other folder that can be written.
+        let beside = Path::new(path)
+            .parent()
+            .and_then(|folder| TempDir::with_prefix_in(".merge-", folder).ok());
+        let folder = beside.map_or_else(|| TempDir::with_prefix("kvs-merge-"), Ok)?;
+        let (files, progress) = (RocksStore::directory(folder.path()), Progress::default());
+        std::fs::create_dir(&files)?;
+        let unpack = || backup::unpack(&**storage, name, Some(&files), &progress);
+        let manifest = terminal::show_progress(|| progress.get(), unpack)?;
+        let store = RocksStore::open(folder.path(), &RocksOptions::SMALL)?;
+        Ok(Self { manifest, metadata: MetaKeys::load(&store)?, store, _folder: folder })
+    }
+
+    /// Up to where a cluster with these members has had everything that this store has.
+    pub(super) fn replicated_to(&self, members: &[NodeId]) -> Result<Timestamp, StoreError> {
+        let node = NodeId::new(self.manifest.node);
+        // A node that starts over may keep its id, but not its data.
+        if members.contains(&node) && local::start_over::scheduled(&self.store)?.is_none() {
+            return Ok(Timestamp::MAX);
+        }
+        let watermarks = local::cluster::read(&self.store)?.watermarks;
+        Ok(watermarks.replicated_to(&stored_members(&self.store)?, node, members.iter().copied()))
+    }
+
+    /// For a store that a node gave up: the nodes on which it went on.
+    pub(super) fn continued_by(&self) -> Result<Vec<String>, StoreError> {
+        Ok(local::start_over::scheduled(&self.store)?
+            .map(|start_over| start_over.continued_by)
+            .unwrap_or_default())
+    }
+
+    /// The current version of a record, with what the node needs to decide about it.
+    pub(super) fn offer(&self, record: &RecordId, version: &Version) -> Result<Offer, StoreError> {
+        let mut offer =
+            Offer { current: encoded(record, version), earlier: Vec::new(), governing: None };
+        if record.kind == Kind::Value && !record.key.is_system() {
+            let governing = self.metadata.governing_in(&self.store, &record.key)?;
+            offer.governing =
+                governing.map(|(key, version)| encoded(&RecordId::meta(key), &version));
+            let (start, end) = rows::revisions_of(&record.key);
+            let mut revisions = self.store.scan(Column::Revisions, &start, &end);
+            while let Some((row_key, row)) = revisions.next()? {
+                offer.earlier.push(rows::read_revision(row_key, row.to_vec())?.1.uuid);
+            }
+        }
+        Ok(offer)
+    }
+
+    /// The names of users and groups by their ids.
+    pub(super) fn account_names(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let mut names = BTreeMap::new();
+        for folder in ["_system/users", "_system/groups"] {
+            let (start, end) = Prefix::Under(Key::system(folder)?).range(Kind::Value);
+            let mut accounts = self.store.scan(Column::Data, &start, &end);
+            while let Some((row_key, row)) = accounts.next()? {
+                let (_, version) = records::decode(row_key, row.to_vec())?;
+                if let Some(AccountPath::User(name) | AccountPath::Group(name)) =
+                    AccountPath::parse(&RecordId::decode(row_key)?.key)
+                    && let Some(id) = fields::value(&version.body, Field::Id).as_str()
+                {
+                    names.insert(id.to_owned(), name.to_string());
+                }
+            }
+        }
+        Ok(names)
+    }
+}
+
+fn encoded(record: &RecordId, version: &Version) -> EncodedVersion {
+    EncodedVersion {
+        record: record.encode().into(),
+        version: Bytes::from(codec::encode(version, Format::NEWEST)),
+    }
+}

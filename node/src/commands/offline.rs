@@ -1,0 +1,170 @@
+//! `kvs clock repair` and `kvs reset-identity`: commands that change the data of a stopped node.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use kvs_cli::config::{SettingFlags, sources};
+use kvs_cli::format::counted;
+use kvs_cli::{CommandResult, Failure, output, terminal};
+use kvs_config::Settings;
+use kvs_core::Timestamp;
+use kvs_core::engine::{Cause, StartOver};
+use kvs_system::config::Environment;
+use kvs_system::data_dir::DataLock;
+use kvs_system::time::{Clock as _, SystemClock};
+
+use crate::storage::restamp::{Restamped, restamp};
+use crate::storage::store::{RocksOptions, RocksStore};
+use crate::storage::{digest, local};
+
+/// Repair the timestamps of a node whose clock was wrong.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs clock repair node2")]
+pub(super) struct Clock {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Repair(Repair),
+}
+
+/// Re-timestamp the future-dated writes of a stopped node.
+///
+/// Other nodes refuse writes that are dated more than `max_clock_drift` ahead of their clocks. This command gives such
+/// writes of the node the present time, in their order, so that other nodes accept them once it starts. It does not
+/// change writes of other nodes. Correct the clock of the machine first.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs stop node2
+  kvs clock repair node2
+  kvs start node2")]
+struct Repair {
+    /// Configuration file of the node, with or without .yaml [default: config.yaml]
+    #[arg(value_name = "CONFIG")]
+    config: Option<PathBuf>,
+
+    #[command(flatten)]
+    settings: SettingFlags,
+}
+
+/// Make a stopped node a new, empty node of its cluster.
+///
+/// Use it if a data directory is a copy of another node's, since two nodes must not run under one id. When the node
+/// starts, it keeps its store as a backup (see `kvs cluster kept`), gets a new id, joins through its `seed_nodes` and
+/// copies all data from other nodes.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs stop node2
+  kvs reset-identity node2
+  kvs start node2")]
+pub(super) struct ResetIdentity {
+    /// Configuration file of the node, with or without .yaml [default: config.yaml]
+    #[arg(value_name = "CONFIG")]
+    config: Option<PathBuf>,
+
+    /// Keep no backup of the store, for example because the disk has no room for one
+    #[arg(long)]
+    discard: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    settings: SettingFlags,
+}
+
+impl Clock {
+    pub(super) fn run(self, environment: Environment) -> CommandResult {
+        match self.action {
+            Action::Repair(repair) => repair.run(environment),
+        }
+    }
+}
+
+impl Repair {
+    fn run(self, environment: Environment) -> CommandResult {
+        let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
+        let StoppedNode { settings, store, .. } = &node;
+        let dir = &settings.data_dir;
+        digest::delete_saved(dir);
+        let Restamped { own, foreign } =
+            restamp(store, dir, SystemClock.now(), settings.max_clock_drift.into())?;
+        output::line(format_args!(
+            "gave the present time to {} of this node",
+            counted(own, "write")
+        ))?;
+        if foreign > 0 {
+            let writes = counted(foreign, "future-dated write");
+            output::line(format_args!("did not change {writes} of other nodes"))?;
+        }
+        Ok(())
+    }
+}
+
+impl ResetIdentity {
+    pub(super) fn run(self, environment: Environment) -> CommandResult {
+        let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
+        let StoppedNode { settings, store, .. } = &node;
+        let dir = settings.data_dir.display();
+        if settings.seed_nodes.is_empty() && !self.discard {
+            return Err(Failure::new(
+                "the configuration has no `seed_nodes`, so this node might not find its cluster; first \
+                 add a node of its cluster there",
+            ));
+        }
+        let (fate, replicated_up_to) = if self.discard {
+            ("writes that only it has are lost", Timestamp::MAX)
+        } else {
+            (
+                "its store is kept as a backup",
+                local::cluster::read(store)?.watermarks.replicated_up_to,
+            )
+        };
+        let question = format!("{dir} will be emptied when the node starts, and {fate}. Continue?");
+        terminal::confirm(self.yes, &question)?;
+        local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
+        output::line(format_args!("{dir} will be a new, empty node at its next start"))
+    }
+}
+
+/// The settings and the store of a node that does not run.
+#[derive(Debug)]
+struct StoppedNode {
+    settings: Settings,
+    store: RocksStore,
+    _lock: DataLock,
+}
+
+impl StoppedNode {
+    /// Fails if the node runs or never ran.
+    fn open(
+        config: Option<&Path>,
+        environment: Environment,
+        flags: SettingFlags,
+    ) -> Result<Self, Failure> {
+        let settings = sources(config, environment, flags.0)?.load()?.settings;
+        let dir = &settings.data_dir;
+        if !RocksStore::is_in(dir) {
+            return Err(Failure::new(format!("there is no data of a node in {}", dir.display())));
+        }
+        let lock = DataLock::take(dir)?;
+        let store = RocksStore::open(dir, &store_options(&settings))?;
+        Ok(Self { settings, store, _lock: lock })
+    }
+}
+
+/// Ignores `disk_reserve`, since these commands free space.
+pub(super) fn store_options(settings: &Settings) -> RocksOptions {
+    RocksOptions {
+        block_cache: settings.block_cache.as_len(),
+        write_buffer: settings.write_buffer.as_len(),
+        disk_reserve: 0,
+    }
+}

@@ -1,0 +1,247 @@
+//! What a node prints once it is ready or known to wait: addresses, examples and credentials.
+
+use std::io::{self, Write as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use kvs_cli::format::shell_word;
+use kvs_cli::{CommandResult, Failure};
+use kvs_config::Settings;
+use kvs_core::engine::Phase;
+use uuid::Uuid;
+
+use crate::node::Node;
+use crate::node::accounts::ROOT_TOKEN;
+
+/// Prints to standard output. A node whose address cannot be printed does not run.
+pub(super) fn print(text: &str) -> CommandResult {
+    let mut out = io::stdout().lock();
+    writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| {
+        Failure::new(format!("cannot print the address of the node, so it does not run: {error}"))
+    })
+}
+
+/// The URL with which programs on this machine reach an address.
+pub(super) fn url(scheme: &str, address: SocketAddr) -> String {
+    let ip = match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::V6(Ipv6Addr::LOCALHOST),
+        ip => ip,
+    };
+    format!("{scheme}://{}", SocketAddr::new(ip, address.port()))
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Greeting {
+    pub(super) url: String,
+    data_dir: PathBuf,
+    /// The address for other nodes, and the id of the cluster.
+    cluster: Option<(SocketAddr, Uuid)>,
+    /// `None` if the node is ready.
+    waits_for: Option<&'static str>,
+    credentials: Credentials,
+}
+
+/// The credentials for the HTTP requests in the examples.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Credentials {
+    /// Authentication is off.
+    None,
+    /// The first token is in a file.
+    RootToken {
+        path: PathBuf,
+        /// The token itself, if it was created in this run.
+        new: Option<String>,
+    },
+    /// The user has to create a token.
+    Required,
+}
+
+impl Greeting {
+    pub(super) fn new(url: String, settings: &Settings, node: &Node) -> Self {
+        let cluster = node.cluster();
+        let cluster = cluster.map(|cluster| (cluster.failure_detector.view().me.peer, cluster.id));
+        let waits_for = if node.admin().has_left() {
+            Some("`kvs cluster rejoin`, since it has left its cluster")
+        } else {
+            waits_for(node.phase(), cluster.is_some())
+        };
+        let needs_space = node.is_disk_full();
+        Self {
+            url,
+            data_dir: settings.data_dir.clone(),
+            cluster,
+            waits_for: waits_for.map(|reason| {
+                if needs_space { "free disk space, which is below `disk_reserve`" } else { reason }
+            }),
+            credentials: Credentials::of(settings, node),
+        }
+    }
+
+    /// `option` selects the node in client commands.
+    pub(super) fn in_foreground(&self, option: &str, on_terminal: bool) -> String {
+        let text = self.text(option, on_terminal);
+        format!("{text}\n\nStop it with Ctrl-C. Run commands in another terminal.")
+    }
+
+    /// `option` selects the node in client commands.
+    pub(super) fn in_background(
+        &self,
+        option: &str,
+        name: &str,
+        log: &Path,
+        on_terminal: bool,
+    ) -> String {
+        let (text, kvs, log) = (self.text(option, on_terminal), program(), log.display());
+        format!("{text}\n\nStop it with: {kvs} stop {name}\nLog: {log}")
+    }
+
+    /// Contains a new token only `on_terminal`, since other output may be saved.
+    fn text(&self, option: &str, on_terminal: bool) -> String {
+        let (url, version) = (&self.url, env!("CARGO_PKG_VERSION"));
+        let state = match self.waits_for {
+            None => format!("KVS {version} is ready at {url}"),
+            Some(reason) => {
+                format!("KVS {version} is up at {url}, but not ready: it waits for {reason}")
+            }
+        };
+        let data_dir = self.data_dir.display();
+        let cluster = self
+            .cluster
+            .map(|(address, id)| format!("Address for other nodes: {address}; cluster {id}\n"));
+        let (cluster, examples) = (cluster.unwrap_or_default(), self.examples(option));
+        let credentials = self.credentials.text(option, on_terminal);
+        format!("{state}\nData directory: {data_dir}\n{cluster}\n{examples}\n\n{credentials}")
+    }
+
+    fn examples(&self, option: &str) -> String {
+        let (url, kvs) = (&self.url, program());
+        if self.waits_for.is_some() {
+            let status = match self.credentials {
+                Credentials::None => format!("curl {url}/cluster"),
+                _ => format!("{kvs} cluster status{option}"),
+            };
+            return format!("Show its progress:\n  curl {url}/health\n  {status}");
+        }
+        let header = self.credentials.curl_header();
+        format!(
+            "\
+Try it:
+  {kvs} put home/room/socks '[\"red\",\"blue\"]'{option}
+  {kvs} get home/room/socks{option}
+  {kvs} tree{option}
+
+The same by HTTP:
+  curl{header} -X PUT {url}/kv/home/room/socks -d '[\"red\",\"blue\"]'
+  curl{header} {url}/kv/home/room/socks
+  curl{header} {url}/kv/home/_ls"
+        )
+    }
+}
+
+impl Credentials {
+    fn of(settings: &Settings, node: &Node) -> Self {
+        if !settings.auth_enabled {
+            return Self::None;
+        }
+        let path = settings.data_dir.join(ROOT_TOKEN);
+        let Ok(token) = std::fs::read_to_string(&path) else { return Self::Required };
+        let token = token.trim();
+        if node.authenticator().authenticate(token, node.now()).is_err() {
+            return Self::Required;
+        }
+        let new = node.authenticator().created_root_token().then(|| token.to_owned());
+        Self::RootToken { path, new }
+    }
+
+    fn curl_header(&self) -> String {
+        match self {
+            Self::None => String::new(),
+            Self::RootToken { path, .. } => {
+                format!(" -H \"Authorization: Bearer $(cat '{}')\"", path.display())
+            }
+            Self::Required => " -H \"Authorization: Bearer $KVS_TOKEN\"".to_owned(),
+        }
+    }
+
+    fn text(&self, option: &str, on_terminal: bool) -> String {
+        let kvs = program();
+        match self {
+            Self::None => {
+                "Authentication is off (auth_enabled: false): anyone who reaches this port \
+                           can read and write."
+                    .to_owned()
+            }
+            Self::Required => format!(
+                "HTTP requests need a token. Create one for the user root with:\n  \
+                 export KVS_TOKEN=$({kvs} token create --root{option})"
+            ),
+            Self::RootToken { path, new } => {
+                let token = new.as_ref().filter(|_| on_terminal);
+                let token = token.map(|token| format!("\n  {token}")).unwrap_or_default();
+                let path = path.display();
+                format!(
+                    "HTTP requests need a token. The first one, for the user root, is valid for a day; it \
+                     is in\n  {path}{token}\nCreate others: {kvs} user --help, {kvs} token --help"
+                )
+            }
+        }
+    }
+}
+
+/// This program as it was called, since it may not be in the search path.
+fn program() -> String {
+    std::env::args().next().map_or_else(|| "kvs".to_owned(), |name| shell_word(&name))
+}
+
+/// `None` if the node is ready.
+const fn waits_for(phase: Option<Phase>, has_cluster_file: bool) -> Option<&'static str> {
+    match (phase, has_cluster_file) {
+        (None | Some(Phase::Serving), _) => None,
+        (Some(_), false) => Some("a seed node on this machine that sends its cluster file"),
+        (Some(Phase::Uninitialized), true) => Some("a member of its cluster to join through"),
+        (Some(Phase::Bootstrapping), true) => Some("the rest of the data, which is being copied"),
+        (Some(Phase::Syncing), true) => Some("other members to compare its data with"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_of_all_interfaces_is_one_that_can_be_called() {
+        let url = |address: &str| url("http", address.parse().unwrap());
+        assert_eq!(url("0.0.0.0:81"), "http://127.0.0.1:81");
+        assert_eq!(url("[::]:81"), "http://[::1]:81");
+        assert_eq!(url("10.0.0.7:81"), "http://10.0.0.7:81");
+    }
+
+    #[test]
+    fn a_greeting_has_the_address_for_other_nodes_and_what_the_node_waits_for() {
+        let alone = Greeting {
+            url: "http://127.0.0.1:81".to_owned(),
+            data_dir: "data".into(),
+            cluster: None,
+            waits_for: None,
+            credentials: Credentials::None,
+        };
+        let text = alone.text("", true);
+        assert!(
+            text.contains("is ready at http://127.0.0.1:81\nData directory: data\n\n"),
+            "{text}"
+        );
+        let member = Greeting {
+            cluster: Some((([127, 0, 0, 1], 1_081).into(), Uuid::nil())),
+            waits_for: waits_for(Some(Phase::Bootstrapping), true),
+            ..alone
+        };
+        let text = member.text("", true);
+        let cluster = format!("other nodes: 127.0.0.1:1081; cluster {}\n\n", Uuid::nil());
+        assert!(text.contains(&cluster), "{text}");
+        assert!(text.contains("not ready: it waits for the rest"), "{text}");
+        assert!(text.contains("/health") && !text.contains("Try it"), "{text}");
+        let ready = Greeting { waits_for: waits_for(Some(Phase::Serving), true), ..member };
+        assert!(ready.text("", true).contains("is ready at"));
+    }
+}

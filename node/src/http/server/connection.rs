@@ -1,0 +1,238 @@
+//! Client connections: their requests, timeouts and end.
+
+mod on_wake;
+mod requests;
+mod timeouts;
+
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper::{Request, Version};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use kvs_config::Settings;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::on_wake::OnWake;
+use self::requests::Requests;
+pub(super) use self::timeouts::Timeouts;
+use kvs_system::listener::Tracked;
+
+use self::timeouts::{HeaderTimeout, HeaderTimer};
+use super::Tls;
+use super::socket::{Socket, UnreadBytes};
+use crate::http::App;
+use crate::storage::caller::Certificate;
+
+/// Bytes for the request line besides the headers: percent-encoded, a key has up to 3 KiB, and a cursor as much again.
+const REQUEST_LINE: usize = 16 << 10;
+/// How often idle HTTP/2 connections are checked, and how long a client has to respond.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+
+/// All connections of a server.
+pub(super) struct Connections {
+    app: App,
+    tls: Option<Tls>,
+    builder: Arc<Builder<Tracked>>,
+    tasks: TaskTracker,
+    /// Connections accept no further requests once this is cancelled.
+    shutdown: CancellationToken,
+    /// Connections are closed once this is cancelled.
+    closed: CancellationToken,
+    timeouts: Timeouts,
+}
+
+impl Connections {
+    pub(super) fn new(app: App, tls: Option<Tls>, shutdown: &CancellationToken) -> Self {
+        let tasks = TaskTracker::new();
+        let closed = CancellationToken::new();
+        let settings = app.settings();
+        let executor = Tracked::new(tasks.clone(), closed.clone());
+        let builder = Arc::new(builder(executor, settings));
+        let timeouts = Timeouts::from(settings);
+        Self { app, tls, builder, tasks, shutdown: shutdown.clone(), closed, timeouts }
+    }
+
+    /// The tasks of all connections.
+    pub(super) const fn tasks(&self) -> &TaskTracker {
+        &self.tasks
+    }
+
+    pub(super) const fn timeouts(&self) -> Timeouts {
+        self.timeouts
+    }
+
+    /// Closes all connections.
+    pub(super) fn close(&self) {
+        self.closed.cancel();
+    }
+
+    /// Serves a connection to the admin socket in a task of its own.
+    pub(super) fn serve_admin(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+        let app = self.app.clone().for_admin_socket();
+        let unread = Arc::<UnreadBytes>::default();
+        let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
+        let requests = Requests::for_admin_socket(app, unread);
+        let (shutdown, closed) = (self.shutdown.child_token(), self.closed.child_token());
+        let serving = serve(self.builder.clone(), stream, requests, shutdown, self.timeouts);
+        self.tasks.spawn(closed.run_until_cancelled_owned(serving));
+    }
+
+    /// Serves a connection from `address` in a task of its own.
+    pub(super) fn serve(&self, stream: TcpStream, address: IpAddr) {
+        let app = self.app.clone().for_connection(address);
+        let unread = Arc::<UnreadBytes>::default();
+        let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
+        let requests = Requests::new(app, unread);
+        // Child tokens avoid contention: a connection locks its token at each poll.
+        let (shutdown, closed) = (self.shutdown.child_token(), self.closed.child_token());
+        let (builder, timeouts) = (self.builder.clone(), self.timeouts);
+        match self.tls.clone() {
+            None => {
+                let serving = serve(builder, stream, requests, shutdown, timeouts);
+                self.tasks.spawn(closed.run_until_cancelled_owned(serving));
+            }
+            Some(tls) => {
+                let serving = serve_tls(tls, builder, stream, requests, shutdown, timeouts);
+                self.tasks.spawn(closed.run_until_cancelled_owned(serving));
+            }
+        }
+    }
+}
+
+fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
+    // The API checks `header_size` to the byte and returns a problem document. These limits are for larger headers,
+    // which are refused before they are received.
+    let max_size = settings.limits.header_size.as_len() + REQUEST_LINE;
+    let mut builder = Builder::new(executor);
+    builder
+        .http1()
+        // The timer of each connection shortens this once the first byte was received.
+        .header_read_timeout(Duration::from(settings.idle_timeout))
+        .max_buf_size(max_size);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_INTERVAL)
+        .max_header_list_size(u32::try_from(max_size).unwrap_or(u32::MAX));
+    builder
+}
+
+/// Serves a connection with TLS. Closes it if the handshake fails or takes too long.
+async fn serve_tls(
+    tls: Tls,
+    builder: Arc<Builder<Tracked>>,
+    stream: Socket<TcpStream>,
+    requests: Requests,
+    shutdown: CancellationToken,
+    timeouts: Timeouts,
+) {
+    // Subscribed before the handshake, so that no change is missed.
+    let mut changes = tls.changes();
+    let accepting = tls.acceptor().accept(stream);
+    let Ok(Ok(stream)) = tokio::time::timeout(timeouts.request, accepting).await else { return };
+    let certificate = client_certificate(&tls, &stream);
+    let has_certificate = certificate.is_some();
+    let requests = requests.with_certificate(certificate);
+    let mut serving = pin!(serve(builder, stream, requests, shutdown.clone(), timeouts));
+    tokio::select! {
+        () = serving.as_mut() => return,
+        // The certificate may be revoked now, so its client has to connect again.
+        Ok(()) = changes.changed(), if has_certificate => shutdown.cancel(),
+    }
+    serving.await;
+}
+
+fn client_certificate(tls: &Tls, stream: &TlsStream<Socket<TcpStream>>) -> Option<Certificate> {
+    let (_, session) = stream.get_ref();
+    Some(tls.map_certificate(session.peer_certificates()?.first()?))
+}
+
+async fn serve(
+    builder: Arc<Builder<Tracked>>,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    requests: Requests,
+    shutdown: CancellationToken,
+    timeouts: Timeouts,
+) {
+    let mut builder = Builder::clone(&builder);
+    builder.http1().timer(HeaderTimer::new(requests.unread().clone(), timeouts));
+    let timeout = HeaderTimeout::new(requests.unread().clone(), timeouts);
+    let state = Arc::new(ConnectionState::default());
+    let service_state = state.clone();
+    let closing = requests.node().draining().child_token();
+    let mut departure = requests.node().admin().watch_departure();
+    let service = service_fn(move |request: Request<Incoming>| {
+        service_state.record(request.version());
+        requests.handle(request)
+    });
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let no_request = pin!(first_request_timeout(&state, timeout));
+    let end = OnWake::new(async {
+        tokio::select! {
+            () = wait_for_shutdown(&state, &closing, &shutdown) => {}
+            // The node is leaving its cluster and refuses writes, so the client should connect to another node.
+            _departs = departure.changed() => {}
+        }
+    });
+    tokio::select! {
+        // In this order: the timeout depends on what the connection has read.
+        biased;
+        // Errors of a connection only concern its client.
+        _ended = connection.as_mut() => return,
+        () = end => {}
+        () = no_request => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    let _ended = connection.await;
+}
+
+/// What was received on a connection so far.
+#[derive(Debug, Default)]
+struct ConnectionState {
+    has_request: AtomicBool,
+    is_http2: AtomicBool,
+}
+
+impl ConnectionState {
+    fn record(&self, version: Version) {
+        self.has_request.store(true, Ordering::Relaxed);
+        self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
+    }
+}
+
+/// Waits until a connection should end because the node stops. HTTP/2 connections end as soon as the node is about to
+/// stop, since their clients learn which requests were processed. HTTP/1 connections stay open until the node stops:
+/// a request may be on its way, and its response then has `Connection: close`.
+async fn wait_for_shutdown(
+    state: &ConnectionState,
+    closing: &CancellationToken,
+    shutdown: &CancellationToken,
+) {
+    tokio::select! {
+        () = shutdown.cancelled() => return,
+        () = closing.cancelled() => {}
+    }
+    if !state.is_http2.load(Ordering::Relaxed) {
+        shutdown.cancelled().await;
+    }
+}
+
+/// Completes if the first request is not received in time. The timeout of the HTTP/1 parser starts only after the
+/// first bytes, which determine the version.
+async fn first_request_timeout(state: &ConnectionState, timeout: HeaderTimeout) {
+    timeout.await;
+    if state.has_request.load(Ordering::Relaxed) {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,352 @@
+//! Creates, changes and deletes users and groups for a caller, who can only grant and revoke scopes that they have.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::account::{
+    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked, User,
+    decode, encode, may_change,
+};
+use kvs_core::audit::Subject;
+use kvs_core::decide::{Condition, Expiry, Rejection};
+use kvs_core::fields::{Edited, Field};
+use kvs_core::{
+    Body, Command, ContentType, GroupId, RecordId, ScopeSet, UnixMillis, UserId, Value, VersionId,
+};
+use uuid::Uuid;
+
+use super::AccountError;
+use crate::node::Node;
+use crate::storage::caller::Caller;
+use crate::storage::writer::{Write, WriteError};
+
+/// How often a change is tried again after concurrent changes.
+const ATTEMPTS: usize = 16;
+
+/// Changes of a user; `None` keeps a field.
+#[derive(Clone, Debug, Default)]
+pub struct UserChange {
+    /// The scopes of the user apart from groups.
+    pub scopes: Option<ScopeSet>,
+    /// Whether the user's tokens are refused.
+    pub disabled: Option<bool>,
+}
+
+/// Changes of a group.
+#[derive(Clone, Debug, Default)]
+pub struct GroupChange {
+    pub scopes: Option<ScopeSet>,
+}
+
+/// Changes accounts on behalf of a caller.
+#[derive(Debug)]
+pub struct AccountAdmin<'a> {
+    pub(super) node: &'a Arc<Node>,
+    pub(super) scopes: ScopeSet,
+    pub(super) user: Option<UserId>,
+    /// The caller as the audit log names them.
+    subject: Subject,
+}
+
+impl<'a> AccountAdmin<'a> {
+    /// The route must have checked that `caller` may make changes of this kind.
+    pub fn for_caller(node: &'a Arc<Node>, caller: &Caller) -> Self {
+        Self { node, scopes: caller.scopes(), user: caller.user(), subject: caller.subject() }
+    }
+
+    /// For changes that the node makes itself.
+    pub(super) fn for_node(node: &'a Arc<Node>) -> Self {
+        let scopes = ScopeSet::everything();
+        Self { node, scopes, user: None, subject: Subject::Node }
+    }
+}
+
+impl AccountAdmin<'_> {
+    /// Creates a user.
+    ///
+    /// # Errors
+    ///
+    /// The name is in use, or the caller lacks a scope that the user would have.
+    pub async fn create_user(&self, name: Name, scopes: ScopeSet) -> Result<User, AccountError> {
+        may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
+        let (id, created_at) = (UserId::new(Uuid::new_v4()), self.node.now());
+        let user = User { id, name: name.clone(), scopes, disabled: false, created_at };
+        self.create(AccountRecord::User(user.clone()), "user", name).await?;
+        Ok(user)
+    }
+
+    /// Creates a group.
+    ///
+    /// # Errors
+    ///
+    /// The name is in use, or the caller lacks a scope that its members would have.
+    pub async fn create_group(&self, name: Name, scopes: ScopeSet) -> Result<Group, AccountError> {
+        may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
+        let (id, created_at) = (GroupId::new(Uuid::new_v4()), self.node.now());
+        let group = Group { id, name: name.clone(), scopes, created_at };
+        self.create(AccountRecord::Group(group.clone()), "group", name).await?;
+        Ok(group)
+    }
+
+    async fn create(
+        &self,
+        record: AccountRecord,
+        what: &'static str,
+        name: Name,
+    ) -> Result<(), AccountError> {
+        let now = self.node.now();
+        // The record of a deleted user may have come back, which does not restore the user.
+        let condition = match self.record(&record.path()).await? {
+            Some((version, AccountRecord::User(former))) if self.is_deleted(&former) => {
+                Condition::Is(vec![version])
+            }
+            _ => Condition::Absent,
+        };
+        let write = put(&record, condition, now)?;
+        match self.write(vec![write]).await {
+            Err(AccountError::Contended) => Err(AccountError::Exists { what, name }),
+            done => done,
+        }
+    }
+
+    /// Changes a user.
+    ///
+    /// # Errors
+    ///
+    /// The user does not exist, or has or would have a scope that the caller lacks.
+    pub async fn update_user(&self, name: &Name, change: UserChange) -> Result<User, AccountError> {
+        for _ in 0..ATTEMPTS {
+            let (version, user) = self.user_record(name).await?;
+            let mut changed = user.clone();
+            changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
+            changed.disabled = change.disabled.unwrap_or(changed.disabled);
+            let (before, after) = {
+                let directory = self.node.authenticator().directory();
+                (directory.scopes_of(&user), directory.scopes_of(&changed))
+            };
+            may_change(&self.scopes, &before, &after)?;
+            let given = [
+                change.scopes.as_ref().map(|_| Field::Scopes),
+                change.disabled.map(|_| Field::Disabled),
+            ];
+            let fields = given.into_iter().flatten().collect();
+            if self.edit(&AccountRecord::User(changed.clone()), version, fields).await? {
+                return Ok(changed);
+            }
+        }
+        Err(AccountError::Contended)
+    }
+
+    /// Changes a group.
+    ///
+    /// # Errors
+    ///
+    /// The group does not exist, or has or would have a scope that the caller lacks.
+    pub async fn update_group(
+        &self,
+        name: &Name,
+        change: GroupChange,
+    ) -> Result<Group, AccountError> {
+        for _ in 0..ATTEMPTS {
+            let (version, group) = self.group_record(name).await?;
+            let mut changed = group.clone();
+            changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
+            may_change(&self.scopes, &group.scopes, &changed.scopes)?;
+            let fields = change.scopes.iter().map(|_| Field::Scopes).collect();
+            if self.edit(&AccountRecord::Group(changed.clone()), version, fields).await? {
+                return Ok(changed);
+            }
+        }
+        Err(AccountError::Contended)
+    }
+
+    /// Deletes a user permanently. Their ID is revoked, and with it all of their tokens.
+    ///
+    /// # Errors
+    ///
+    /// The user does not exist, or has a scope that the caller lacks.
+    pub async fn delete_user(&self, name: &Name) -> Result<(), AccountError> {
+        let (version, user) = self.user_record(name).await?;
+        let revocation = AccountRecord::Revocation(Revocation::user(user.id));
+        let mut writes = vec![
+            put(&revocation, Condition::Always, self.node.now())?,
+            delete_account(&AccountPath::User(name.clone()), version)?,
+        ];
+        {
+            let directory = self.node.authenticator().directory();
+            may_change(&self.scopes, &directory.scopes_of(&user), &ScopeSet::EMPTY)?;
+            for group in directory.groups_of(user.id) {
+                writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
+            }
+        }
+        // If the record was changed meanwhile, the revocation deletes the user all the same.
+        self.try_write(writes).await.map(drop)
+    }
+
+    /// Deletes a group and its memberships.
+    ///
+    /// # Errors
+    ///
+    /// The group does not exist, or has a scope that the caller lacks.
+    pub async fn delete_group(&self, name: &Name) -> Result<(), AccountError> {
+        for _ in 0..ATTEMPTS {
+            let (version, group) = self.group_record(name).await?;
+            may_change(&self.scopes, &group.scopes, &ScopeSet::EMPTY)?;
+            let mut writes = vec![delete_account(&AccountPath::Group(name.clone()), version)?];
+            for user in self.node.authenticator().directory().members_of(group.id) {
+                writes.push(delete(&AccountPath::Membership(group.id, user))?);
+            }
+            if self.try_write(writes).await? {
+                return Ok(());
+            }
+        }
+        Err(AccountError::Contended)
+    }
+
+    /// Adds a user to a group, or removes them from it.
+    ///
+    /// # Errors
+    ///
+    /// One of them does not exist, or the user has or would have a scope that the caller lacks.
+    pub async fn set_member(
+        &self,
+        group_name: &Name,
+        user_name: &Name,
+        is_member: bool,
+    ) -> Result<(), AccountError> {
+        let write = {
+            let directory = self.node.authenticator().directory();
+            let user = user(&directory, user_name, self.node.now())?;
+            let group = group(&directory, group_name)?;
+            let (group_id, user_id) = (group.id, user.id);
+            // Includes the scopes of the group in either case, since a removal revokes them.
+            let most = directory.scopes_of(user).union(&group.scopes);
+            may_change(&self.scopes, &most, &most)?;
+            if is_member {
+                let record =
+                    AccountRecord::Membership(GroupMembership { group: group_id, user: user_id });
+                put(&record, Condition::Always, self.node.now())?
+            } else if directory.members_of(group_id).any(|member| member == user_id) {
+                delete(&AccountPath::Membership(group_id, user_id))?
+            } else {
+                let (user, group) = (user_name.clone(), group_name.clone());
+                return Err(AccountError::NotMember { user, group });
+            }
+        };
+        self.write(vec![write]).await
+    }
+
+    async fn user_record(&self, name: &Name) -> Result<(VersionId, User), AccountError> {
+        match self.record(&AccountPath::User(name.clone())).await? {
+            Some((version, AccountRecord::User(user))) if !self.is_deleted(&user) => {
+                Ok((version, user))
+            }
+            _ => Err(AccountError::Unknown { what: "user", name: name.to_string() }),
+        }
+    }
+
+    fn is_deleted(&self, user: &User) -> bool {
+        self.node.authenticator().directory().is_revoked(&Revoked::User(user.id), self.node.now())
+    }
+
+    async fn group_record(&self, name: &Name) -> Result<(VersionId, Group), AccountError> {
+        match self.record(&AccountPath::Group(name.clone())).await? {
+            Some((version, AccountRecord::Group(group))) => Ok((version, group)),
+            _ => Err(AccountError::Unknown { what: "group", name: name.to_string() }),
+        }
+    }
+
+    async fn record(
+        &self,
+        place: &AccountPath,
+    ) -> Result<Option<(VersionId, AccountRecord)>, AccountError> {
+        let key = place.key()?;
+        let version = self.node.version(&RecordId::value(key.clone())).await?;
+        let live = version.filter(|version| version.absence(self.node.now()).is_none());
+        let Some(version) = live else { return Ok(None) };
+        let Body::Value(value) = &version.body else { return Ok(None) };
+        let Ok(body) = value.bytes() else { return Err(WriteError::Damaged.into()) };
+        Ok(Some((version.uuid, decode(&key, &body)?)))
+    }
+
+    /// Writes fields of this version of a record. Returns false if another one was written meanwhile.
+    async fn edit(
+        &self,
+        record: &AccountRecord,
+        version: VersionId,
+        fields: Vec<Field>,
+    ) -> Result<bool, AccountError> {
+        let Write { record, command } = put(record, Condition::Is(vec![version]), self.node.now())?;
+        self.try_write(vec![Write { record, command: command.editing(Edited::of(fields)) }]).await
+    }
+
+    /// Returns false if the condition of a write does not hold.
+    async fn try_write(&self, writes: Vec<Write>) -> Result<bool, AccountError> {
+        match self.write(writes).await {
+            Ok(()) => Ok(true),
+            Err(AccountError::Contended) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) async fn write(&self, writes: Vec<Write>) -> Result<(), AccountError> {
+        write(self.node, self.subject, writes).await
+    }
+}
+
+/// Writes records, each on its own.
+pub(super) async fn write(
+    node: &Node,
+    subject: Subject,
+    writes: Vec<Write>,
+) -> Result<(), AccountError> {
+    for result in node.write_for(subject, writes).await? {
+        match result {
+            // Deleting an absent record succeeds.
+            Ok(_) | Err(WriteError::Rejected(Rejection::Absent(_))) => {}
+            Err(WriteError::Rejected(_)) => return Err(AccountError::Contended),
+            Err(refused @ (WriteError::Damaged | WriteError::Full)) => return Err(refused.into()),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn put(
+    record: &AccountRecord,
+    condition: Condition,
+    now: UnixMillis,
+) -> Result<Write, AccountError> {
+    let (key, body) = encode(record)?;
+    let body = Body::Value(Value::plain(ContentType::JSON, body.into()));
+    let left = |at: UnixMillis| Duration::from_millis(at.0.saturating_sub(now.0));
+    let expiry = record.expires_at().map_or(Expiry::Never, |at| Expiry::After(left(at)));
+    let uuid = VersionId::new(Uuid::new_v4());
+    let command = Command::Put { body, expiry, condition, uuid, author: None };
+    Ok(Write { record: RecordId::value(key), command })
+}
+
+pub(super) fn delete(place: &AccountPath) -> Result<Write, AccountError> {
+    let command = Command::delete(VersionId::new(Uuid::new_v4()));
+    Ok(Write { record: RecordId::value(place.key()?), command })
+}
+
+/// Deletes the user or group of this version, and none that gets the same name meanwhile, here or on another node.
+fn delete_account(place: &AccountPath, version: VersionId) -> Result<Write, AccountError> {
+    let (condition, uuid) = (Condition::Is(vec![version]), VersionId::new(Uuid::new_v4()));
+    let command = Command::Delete { condition, uuid }.editing(Edited::of(vec![Field::Id]));
+    Ok(Write { record: RecordId::value(place.key()?), command })
+}
+
+pub(super) fn user<'d>(
+    directory: &'d Directory,
+    name: &Name,
+    now: UnixMillis,
+) -> Result<&'d User, AccountError> {
+    let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
+    directory.user(name, now).ok_or_else(unknown)
+}
+
+fn group<'d>(directory: &'d Directory, name: &Name) -> Result<&'d Group, AccountError> {
+    let unknown = || AccountError::Unknown { what: "group", name: name.to_string() };
+    directory.group(name).ok_or_else(unknown)
+}

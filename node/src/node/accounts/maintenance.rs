@@ -1,0 +1,143 @@
+//! Background maintenance of accounts: creates the first user of a cluster, and seals signing keys for a new cluster
+//! secret. It changes no user or group: that could undo what a person has done on another node.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
+use kvs_core::audit::Subject;
+use kvs_core::decide::Condition;
+use kvs_core::{Command, ScopeSet};
+use kvs_system::log_throttle::LogThrottle;
+use tokio::time::MissedTickBehavior;
+
+use super::change::{put, write};
+use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
+use crate::node::Node;
+use crate::storage::writer::{Applied, SubmitError, Write};
+
+/// The file in the data directory with the first token.
+pub const ROOT_TOKEN: &str = "root-token";
+
+/// The lifetime of the first token, unless the settings allow less.
+const ROOT_TOKEN_TTL: Duration = Duration::from_hours(24);
+/// The time between two runs, unless accounts change.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// The time between two attempts to create the first accounts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Maintains the accounts of a node until it stops. Without authentication, only signing keys are maintained: the
+/// cluster's secret may change before authentication is enabled again.
+pub async fn maintain(node: Arc<Node>) {
+    let shutdown = node.ending_tasks().clone();
+    let auth_enabled = node.settings().auth_enabled;
+    if auth_enabled && shutdown.run_until_cancelled(create_first_accounts(&node)).await.is_none() {
+        return;
+    }
+    let mut ticks = tokio::time::interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut changes = node.authenticator().changes();
+    loop {
+        tokio::select! {
+            () = shutdown.cancelled() => return,
+            _ = ticks.tick() => {}
+            changed = changes.changed() => if changed.is_err() { return },
+        }
+        node.authenticator().purge_expired(node.now());
+        if let Err(error) = reseal_keys(&node).await {
+            tracing::warn!(%error, "maintenance of accounts failed; trying again");
+        }
+    }
+}
+
+/// Seals signing keys that were sealed with an older secret of the cluster.
+async fn reseal_keys(node: &Arc<Node>) -> Result<(), AccountError> {
+    let keys = node.authenticator().resealed_keys(node.now()).into_iter();
+    let writes =
+        keys.map(|key| put(&AccountRecord::SigningKey(key), Condition::Always, node.now()));
+    let writes = writes.collect::<Result<Vec<_>, _>>()?;
+    if writes.is_empty() { Ok(()) } else { write(node, Subject::Node, writes).await }
+}
+
+/// Waits until the node has caught up with its cluster. Then creates the first accounts if there are none.
+async fn create_first_accounts(node: &Arc<Node>) {
+    node.wait_until_synced().await;
+    loop {
+        match try_create_first_accounts(node).await {
+            Ok(()) => break,
+            Err(AccountError::Submit(SubmitError::Stopping)) => return,
+            Err(error) => {
+                static FAILURES: LogThrottle<()> = LogThrottle::new();
+                if let Some(withheld) = FAILURES.admit(()) {
+                    tracing::warn!(%error, withheld, "cannot create the first accounts; trying again");
+                }
+            }
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    node.authenticator().set_ready();
+}
+
+async fn try_create_first_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
+    if !write_root_records(node).await? {
+        return Ok(());
+    }
+    let created = create_root_token(node).await?;
+    let path = node.settings().data_dir.join(ROOT_TOKEN);
+    match save_token(&path, &created.token) {
+        Ok(()) => {
+            node.authenticator().set_created_root_token();
+            tracing::info!(path = %path.display(), "created the first user; this file has its token");
+        }
+        Err(error) => tracing::error!(
+            %error, path = %path.display(),
+            "cannot save the first token: create another one with `kvs token create --root`"
+        ),
+    }
+    Ok(())
+}
+
+/// Writes the first signing key and, if there was never a user, the first user. Returns whether the user was created.
+async fn write_root_records(node: &Node) -> Result<bool, AccountError> {
+    let accounts = node.authenticator();
+    let cluster_keys = accounts.cluster_keys().ok_or(AccountError::NoKey)?;
+    let (kid, public) = cluster_keys.first().ok_or(AccountError::NoKey)?;
+    let is_new = accounts.directory().is_new();
+    let (mut users, mut writes) = (Vec::new(), Vec::new());
+    for (record, version) in root_records(cluster_keys.cluster, kid, &public)? {
+        let place = AccountPath::parse(&record.key);
+        if is_new || matches!(place, Some(AccountPath::SigningKey(_))) {
+            users.push(matches!(place, Some(AccountPath::User(_))));
+            writes.push(Write { record, command: Command::Merge(version) });
+        }
+    }
+    let results = node.write(writes).await?;
+    let is_created =
+        |(is_user, result): (bool, _)| is_user && matches!(result, Ok(Applied::Committed(_)));
+    Ok(users.into_iter().zip(results).any(is_created))
+}
+
+/// Creates a token for the first user, with all scopes.
+async fn create_root_token(node: &Arc<Node>) -> Result<CreatedToken, AccountError> {
+    let longest = node.authenticator().lifetimes().max;
+    let new = NewToken {
+        user: ROOT_USER.parse().ok(),
+        scopes: Some(ScopeSet::everything()),
+        ttl: Some(ROOT_TOKEN_TTL.min(longest)),
+    };
+    AccountAdmin::for_node(node).create_token(new).await
+}
+
+/// Saves a token in a file that only its owner can read.
+fn save_token(path: &Path, token: &str) -> io::Result<()> {
+    let unfinished = path.with_extension("new");
+    let _absent = fs::remove_file(&unfinished);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished)?;
+    writeln!(file, "{token}")?;
+    file.sync_all()?;
+    fs::rename(unfinished, path)
+}

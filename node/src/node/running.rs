@@ -1,0 +1,208 @@
+//! Starts and stops a node.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_config::Settings;
+use kvs_core::Format;
+use kvs_core::members::MemberState;
+use kvs_system::data_dir::DataLock;
+use kvs_system::open_files::OpenFiles;
+use kvs_system::time::Clock;
+use thiserror::Error;
+
+use crate::auth::identities::Identities;
+use crate::auth::rate_limiter::RateLimiter;
+use crate::backup::start_over::{self, StartOverError};
+use crate::backup::storage::BackupStorageError;
+use crate::backup::{self, Backups};
+use crate::cluster::replication::stored_members;
+use crate::cluster::{self, ClusterError, ClusterSlot};
+use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
+use crate::node::Node;
+use crate::node::accounts;
+use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
+use crate::storage::writer::WriterThread;
+
+/// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its
+/// clients.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node that stops waits until another one has its last writes.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A node did not start. Nothing was changed.
+#[derive(Debug, Error)]
+pub enum StartError {
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// Only for a new node: one with data can still be read on a full disk.
+    #[error(
+        "the disk of {data_dir} is too small for a new node: {} MiB are free, and `disk_reserve` keeps \
+         {} MiB free; use a larger disk or set a smaller `disk_reserve`",
+        .room.free >> 20, .room.reserve >> 20, data_dir = .data_dir.display()
+    )]
+    NoRoom { data_dir: PathBuf, room: DiskSpace },
+    #[error("cannot start a thread")]
+    Thread(#[source] io::Error),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error(transparent)]
+    Backups(#[from] BackupStorageError),
+    #[error(transparent)]
+    StartOver(#[from] StartOverError),
+}
+
+/// A node that was started, and must be stopped by [`Running::stop`].
+#[derive(Debug)]
+pub struct Running {
+    pub node: Arc<Node>,
+    writer: WriterThread,
+    _lock: DataLock,
+}
+
+impl Running {
+    /// Call within a Tokio runtime.
+    pub fn start(settings: Settings, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
+        let client = SocketAddr::new(settings.bind_address, settings.port);
+        Self::start_at(settings, clock, client, Format::NEWEST)
+    }
+
+    /// `client` is the address for clients, and `newest` the newest format of versions that the node
+    /// may use.
+    pub fn start_at(
+        settings: Settings,
+        clock: Arc<dyn Clock>,
+        client: SocketAddr,
+        newest: Format,
+    ) -> Result<Self, StartError> {
+        OpenFiles::raise();
+        let lock = DataLock::take(&settings.data_dir).map_err(OpenError::from)?;
+        backup::prepare_for_node(&settings.data_dir)?;
+        check_room(&settings)?;
+        let store = Arc::new(RocksStore::open(&settings.data_dir, &rocks_options(&settings))?);
+        start_over::before_start(&store, &settings, clock.now(), newest)?;
+        let backups = Backups::new(&settings, Some(store.clone()))?;
+        Self::start_on(store, backups, lock, settings, clock, client, newest)
+    }
+
+    /// Starts with a store that is open, and whose directory is locked.
+    pub(crate) fn start_on(
+        store: Arc<dyn Store>,
+        backups: Backups,
+        lock: DataLock,
+        settings: Settings,
+        clock: Arc<dyn Clock>,
+        client: SocketAddr,
+        newest: Format,
+    ) -> Result<Self, StartError> {
+        let data_dir = settings.data_dir.clone();
+        let opened = Opened::new(store, &settings, clock.now(), newest)?;
+        let plan = cluster::plan(&settings, opened.store(), opened.identity())?;
+        let failed = |error: StoreError| OpenError::Failed {
+            path: data_dir.clone(),
+            reason: error.to_string(),
+        };
+        let (me, members) =
+            (opened.identity().node, stored_members(opened.store()).map_err(failed)?);
+        let is_only_node = plan.is_none() && members.joined().all(|member| member.node == me);
+        let (database, thread) = opened.start(settings, clock).map_err(|error| match error {
+            StartDatabaseError::Store(error) => failed(error).into(),
+            StartDatabaseError::Thread(error) => StartError::Thread(error),
+        })?;
+        // Before the first request, and also if clustering is switched off.
+        if members.get(me).is_some_and(|member| member.state == MemberState::Left) {
+            database.finish_leaving();
+        }
+        let slot = Arc::new(ClusterSlot::default());
+        let node = Arc::new(Node {
+            identities: Identities::new(database.settings(), &database.clock()),
+            rate_limiter: RateLimiter::new(database.settings(), database.clock()),
+            backups: Arc::new(backups),
+            is_clustered: plan.is_some(),
+            cluster: slot.clone(),
+            database: database.clone(),
+        });
+        let auth = database.settings().auth_enabled;
+        if auth && plan.is_none() {
+            let file = cluster::standalone_cluster_file(database.settings())?;
+            database.authenticator().set_cluster_file(&file);
+        }
+        if auth || plan.is_some() {
+            node.spawn(accounts::maintain(node.clone()));
+        }
+        let scheduled = node.clone();
+        // The newest backup in a shared target must not be one of old data.
+        let begin = move || !scheduled.admin().has_left() && scheduled.begin_backup().is_ok();
+        node.spawn(node.backups().clone().run_schedule(database.clone(), begin));
+        if let Some(plan) = plan {
+            cluster::start(&database, &slot, plan, client)?;
+        } else if is_only_node {
+            // With other members, clustering is only switched off: they still have to receive deletes.
+            database.spawn(purge_without_cluster(database.clone()));
+        }
+        Ok(Self { node, writer: thread, _lock: lock })
+    }
+
+    /// Waits until another node has the last writes, ends all tasks, commits accepted writes and closes the store.
+    /// The server for clients must have ended. After an error, the next start is one after a crash: no acknowledged
+    /// write is lost.
+    pub async fn stop(self) -> Result<(), StoreError> {
+        if let Some(cluster) = self.node.cluster.get() {
+            // A node that has left handed everything over before.
+            let is_handed_over = self.node.admin().has_left()
+                || cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await.is_some();
+            if !is_handed_over && !cluster.engine.latest().coverage.others_with_data.is_empty() {
+                tracing::info!(
+                    "no other member has confirmed the last writes of this node: keep its disk until it runs again"
+                );
+            }
+            cluster.announce_stop().await;
+        }
+        self.node.ending_tasks().cancel();
+        self.node.tasks().close();
+        with_timeout("tasks", self.node.tasks().wait()).await;
+        if let Some(cluster) = self.node.cluster.get() {
+            with_timeout("replication", cluster.stop()).await;
+        }
+        let Self { node, writer, _lock } = self;
+        let stopped = tokio::task::spawn_blocking(move || node.close(writer));
+        stopped.await.unwrap_or_else(|error| Err(StoreError::Failed(error.to_string())))
+    }
+}
+
+/// Gives up after [`STOP_TIMEOUT`]: a part that hangs must not keep the store from being closed. Once it
+/// is closed, that part cannot write any more.
+async fn with_timeout(part: &'static str, stopping: impl Future<Output = ()>) {
+    if tokio::time::timeout(STOP_TIMEOUT, stopping).await.is_err() {
+        tracing::error!(part, "not stopped within {STOP_TIMEOUT:?}: stopping without it");
+    }
+}
+
+/// Refuses to create a store on a disk that is too small for any value.
+fn check_room(settings: &Settings) -> Result<(), StartError> {
+    let (data_dir, reserve) = (&settings.data_dir, settings.disk_reserve.as_len() as u64);
+    if RocksStore::is_in(data_dir) {
+        return Ok(());
+    }
+    match DiskSpace::of(data_dir, reserve) {
+        Ok(room) if !room.allows_writes() => {
+            Err(StartError::NoRoom { data_dir: data_dir.clone(), room })
+        }
+        // If the free space is unknown, the first write finds out.
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+pub(crate) fn rocks_options(settings: &Settings) -> RocksOptions {
+    RocksOptions {
+        block_cache: settings.block_cache.as_len(),
+        write_buffer: settings.write_buffer.as_len(),
+        disk_reserve: settings.disk_reserve.as_len() as u64,
+    }
+}
+
+#[cfg(test)]
+mod tests;

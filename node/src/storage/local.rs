@@ -1,0 +1,394 @@
+//! What a node knows about itself: the rows of [`Column::Local`].
+
+pub mod backup;
+pub mod cluster;
+pub mod kept;
+mod reset;
+pub mod start_over;
+
+use std::path::Path;
+
+use kvs_core::digest::DigestKey;
+use kvs_core::seen::{Interval, Seen};
+use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use self::reset::{reset_if_scheduled, schedule_reset_to_join};
+use crate::storage::store::rows::{self, local};
+use crate::storage::store::{Batch, Column, Flush, OpenError, OwnedRow, Read, Store, StoreError};
+
+/// Values of [`local::MODE`].
+const READ_ONLY: &[u8] = b"read_only";
+const READ_WRITE: &[u8] = b"normal";
+
+/// Earlier epochs of the log that are remembered. Positions of older ones are invalid.
+const MAX_PAST_LOG_EPOCHS: usize = 64;
+
+/// A node's identity, created at its first start.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    pub node: NodeId,
+    /// When it first started.
+    pub first_started: UnixMillis,
+    /// The key of the digest tree. All nodes of a cluster have the same.
+    pub digest_key: DigestKey,
+    /// `None` before it is a member of a cluster.
+    pub cluster: Option<Uuid>,
+}
+
+/// What a node without data takes over when it becomes a member of a cluster.
+#[derive(Clone, Debug)]
+pub struct InitialState {
+    pub identity: Identity,
+    /// The node assigns only later timestamps.
+    pub clock: Timestamp,
+    /// Up to which the cluster purged tombstones.
+    pub purge_horizon: Timestamp,
+    /// The format that the cluster writes versions in.
+    pub format: Format,
+}
+
+impl Identity {
+    /// The origin of the versions that this node writes.
+    pub const fn origin(&self) -> Origin {
+        Origin { node: self.node, first_started: self.first_started }
+    }
+}
+
+/// Names for positions in [`Column::Log`]. A crash can lose the last commits, and their positions are then assigned
+/// again. So the log gets a new name at each start that does not follow a clean stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogEpochs {
+    pub current: u64,
+    /// Earlier names, newest first, each with its last position that survived.
+    past: Vec<(u64, u64)>,
+    /// Whether the last run saved what it accepted in [`local::ACCEPTED`]. Releases that do not drop this field.
+    #[serde(default)]
+    saves_accepted: bool,
+}
+
+impl LogEpochs {
+    /// Where a reader continues that has read up to `position` of `log_epoch`. `None` if that one is unknown.
+    pub fn resume(&self, log_epoch: u64, position: u64) -> Option<u64> {
+        if log_epoch == self.current {
+            return Some(position);
+        }
+        let (_, survived) = self.past.iter().find(|(name, _)| *name == log_epoch)?;
+        Some(position.min(*survived))
+    }
+
+    fn start_new(&mut self, name: u64, survived: u64) {
+        self.past.insert(0, (self.current, survived));
+        self.past.truncate(MAX_PAST_LOG_EPOCHS);
+        self.current = name;
+    }
+}
+
+/// What a node starts with.
+#[derive(Clone, Debug)]
+pub struct LocalState {
+    pub identity: Identity,
+    pub log_epochs: LogEpochs,
+    /// Upper bound of all timestamps that were assigned before.
+    pub clock_floor: Timestamp,
+    /// The timestamp of the last write that the node accepted.
+    pub last_accepted: Timestamp,
+    /// The sequence of the next commit.
+    pub next_sequence: u64,
+    /// Up to which tombstones were purged.
+    pub purge_horizon: Timestamp,
+    /// The format that versions are written in.
+    pub format: Format,
+}
+
+/// Written by a clean stop.
+#[derive(Serialize, Deserialize)]
+struct Clean {
+    next_sequence: u64,
+    clock: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct IdentityRow {
+    node: Uuid,
+    joined: u64,
+    digest_key: [u8; 32],
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cluster: Option<Uuid>,
+}
+
+impl From<&Identity> for IdentityRow {
+    fn from(identity: &Identity) -> Self {
+        Self {
+            node: identity.node.uuid(),
+            joined: identity.first_started.0,
+            digest_key: *identity.digest_key.bytes(),
+            cluster: identity.cluster,
+        }
+    }
+}
+
+impl From<IdentityRow> for Identity {
+    fn from(row: IdentityRow) -> Self {
+        Self {
+            node: NodeId::new(row.node),
+            first_started: UnixMillis(row.joined),
+            digest_key: DigestKey::new(row.digest_key),
+            cluster: row.cluster,
+        }
+    }
+}
+
+/// Reads the state of a store, creates it in a new one, and marks the store as in use.
+pub fn open(store: &dyn Store, path: &Path, now: UnixMillis) -> Result<LocalState, OpenError> {
+    open_up_to(store, path, now, Format::NEWEST)
+}
+
+/// Like [`open`], for a node that supports formats up to `newest`.
+pub fn open_up_to(
+    store: &dyn Store,
+    path: &Path,
+    now: UnixMillis,
+    newest: Format,
+) -> Result<LocalState, OpenError> {
+    reset_if_scheduled(store, path, newest)?;
+    read_or_create(store, now, newest)
+        .map_err(|error| OpenError::Failed { path: path.to_owned(), reason: error.to_string() })
+}
+
+fn check_format(store: &dyn Store, path: &Path, newest: Format) -> Result<(), OpenError> {
+    let supported = u64::from(newest.number());
+    let failed = |reason| OpenError::Failed { path: path.to_owned(), reason };
+    let row = store.get(Column::Local, local::FORMAT).map_err(|error| failed(error.to_string()))?;
+    match row.as_deref().map(number) {
+        None => Ok(()),
+        Some(Some(found)) if found <= supported => Ok(()),
+        Some(Some(found)) => Err(OpenError::Newer { path: path.to_owned(), found, supported }),
+        Some(None) => Err(failed("its format number is malformed".into())),
+    }
+}
+
+/// Whether an administrator made the node read-only.
+pub fn read_only(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::MODE)?.is_some_and(|mode| mode == READ_ONLY))
+}
+
+pub fn read_only_row(read_only: bool) -> OwnedRow {
+    let mode = if read_only { READ_ONLY } else { READ_WRITE };
+    (local::MODE.to_vec(), mode.to_vec())
+}
+
+/// Up to which tombstones were purged.
+pub fn purge_horizon(store: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
+    Ok(read_number(store, local::PURGE_HORIZON)?.map(Timestamp::from_bits))
+}
+
+pub fn purge_horizon_row(horizon: Timestamp) -> OwnedRow {
+    (local::PURGE_HORIZON.to_vec(), horizon.bits().to_be_bytes().to_vec())
+}
+
+pub fn format_row(format: Format) -> OwnedRow {
+    (local::FORMAT.to_vec(), u64::from(format.number()).to_be_bytes().to_vec())
+}
+
+/// The format that versions are written in. A new store begins with the newest, until its node joins a cluster that
+/// writes another one.
+fn read_format(store: &dyn Read, newest: Format) -> Result<Format, StoreError> {
+    let number = read_number(store, local::FORMAT)?.and_then(|number| u8::try_from(number).ok());
+    Ok(number.and_then(Format::of).unwrap_or(newest))
+}
+
+fn read_or_create(
+    store: &dyn Store,
+    now: UnixMillis,
+    newest: Format,
+) -> Result<LocalState, StoreError> {
+    let mut batch = Batch::default();
+    let clean: Option<Clean> = read_json(store, local::CLEAN)?;
+    // The last commit that reached the disk.
+    let survived = last_sequence(store)?;
+    let floor = read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits);
+    let identity = read_or_create_identity(store, now, &mut batch)?;
+    let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));
+    let seen = save_accepted(store, identity.node, clock_floor, &mut batch)?;
+    let state = LocalState {
+        last_accepted: seen.last_of(identity.node).unwrap_or(Timestamp::MIN),
+        identity,
+        log_epochs: next_log_epochs(store, clean.is_some(), survived)?,
+        clock_floor,
+        next_sequence: clean.as_ref().map_or(survived + 1, |clean| clean.next_sequence),
+        purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN),
+        format: read_format(store, newest)?,
+    };
+    let (name, format) = format_row(state.format);
+    batch.put(Column::Local, &name, &format);
+    put_json(&mut batch, local::LOG_EPOCHS, &state.log_epochs)?;
+    batch.delete(Column::Local, local::CLEAN);
+    store.write(&batch, Flush::Synced)?;
+    Ok(state)
+}
+
+/// Marks the store as cleanly stopped. If that fails, the next start is one as after a crash.
+pub fn close(store: &dyn Store, next_sequence: u64, clock: Timestamp) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    let clean = Clean { next_sequence, clock: clock.bits() };
+    put_json(&mut batch, local::CLEAN, &clean)?;
+    store.write(&batch, Flush::Synced)
+}
+
+/// The identity of the node that ran on a store. `None` if none did.
+pub fn identity(store: &dyn Read) -> Result<Option<Identity>, StoreError> {
+    Ok(read_json::<IdentityRow>(store, local::IDENTITY)?.map(Identity::from))
+}
+
+fn read_or_create_identity(
+    store: &dyn Store,
+    now: UnixMillis,
+    batch: &mut Batch,
+) -> Result<Identity, StoreError> {
+    if let Some(known) = identity(store)? {
+        return Ok(known);
+    }
+    let node = NodeId::new(Uuid::new_v4());
+    let digest_key = DigestKey::new(rand::random());
+    let identity = Identity { node, first_started: now, digest_key, cluster: None };
+    put_json(batch, local::IDENTITY, &IdentityRow::from(&identity))?;
+    Ok(identity)
+}
+
+fn next_log_epochs(store: &dyn Store, clean: bool, survived: u64) -> Result<LogEpochs, StoreError> {
+    let known: Option<LogEpochs> = read_json(store, local::LOG_EPOCHS)?;
+    let new = || LogEpochs { current: rand::random(), past: Vec::new(), saves_accepted: true };
+    let is_new = known.is_none();
+    let mut log_epochs = known.unwrap_or_else(new);
+    if !clean && !is_new {
+        log_epochs.start_new(rand::random(), survived);
+    }
+    log_epochs.saves_accepted = true;
+    Ok(log_epochs)
+}
+
+/// Adds what the node accepted in the last run to what it has seen. Each run is by itself: the disk may be an earlier
+/// copy, and what the node accepted between the two runs is then missing here.
+fn save_accepted(
+    store: &dyn Store,
+    node: NodeId,
+    clock_floor: Timestamp,
+    batch: &mut Batch,
+) -> Result<Seen, StoreError> {
+    let accepted = match read_json::<LogEpochs>(store, local::LOG_EPOCHS)? {
+        None => None,
+        Some(LogEpochs { saves_accepted: true, .. }) => {
+            store.get(Column::Local, local::ACCEPTED)?.as_deref().and_then(rows::read_accepted)
+        }
+        // The last run was of a release that saved nothing: all that it accepted is here.
+        Some(_) => Some(Interval { after: Timestamp::MIN, up_to: clock_floor }),
+    };
+    let mut seen: Seen = read_json(store, local::SEEN)?.unwrap_or_default();
+    if let Some(accepted) = accepted {
+        seen.add(node, accepted);
+        put_json(batch, local::SEEN, &seen)?;
+        batch.delete(Column::Local, local::ACCEPTED);
+    }
+    Ok(seen)
+}
+
+/// The last sequence in [`Column::Log`], 0 if it is empty. Later commits may have been purged.
+pub fn last_sequence(store: &dyn Read) -> Result<u64, StoreError> {
+    let last = store.last(Column::Log)?;
+    Ok(last.and_then(|(row, _)| rows::log_sequence(&row)).unwrap_or(0))
+}
+
+fn number(bytes: &[u8]) -> Option<u64> {
+    bytes.try_into().ok().map(u64::from_be_bytes)
+}
+
+fn read_number(store: &dyn Read, name: &[u8]) -> Result<Option<u64>, StoreError> {
+    let Some(bytes) = store.get(Column::Local, name)? else { return Ok(None) };
+    number(&bytes).map(Some).ok_or_else(|| malformed(name, "not a number"))
+}
+
+fn read_json<T: for<'a> Deserialize<'a>>(
+    store: &dyn Read,
+    name: &[u8],
+) -> Result<Option<T>, StoreError> {
+    let Some(bytes) = store.get(Column::Local, name)? else { return Ok(None) };
+    serde_json::from_slice(&bytes).map(Some).map_err(|error| malformed(name, &error.to_string()))
+}
+
+fn put_json(batch: &mut Batch, name: &[u8], value: &impl Serialize) -> Result<(), StoreError> {
+    let bytes = serde_json::to_vec(value).map_err(|error| malformed(name, &error.to_string()))?;
+    batch.put(Column::Local, name, &bytes);
+    Ok(())
+}
+
+fn json_row(name: Vec<u8>, value: &impl Serialize) -> OwnedRow {
+    // Structs of numbers, strings and lists always serialize.
+    (name, serde_json::to_vec(value).unwrap_or_default())
+}
+
+fn malformed(name: &[u8], why: &str) -> StoreError {
+    StoreError::Damaged(format!("row {} of local: {why}", name.escape_ascii()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::store::MemoryStore;
+
+    fn start(store: &MemoryStore) -> LocalState {
+        open(store, Path::new("memory"), UnixMillis(7)).unwrap()
+    }
+
+    #[test]
+    fn the_identity_is_created_once() {
+        let store = MemoryStore::default();
+        let first = start(&store).identity;
+        let again = start(&store).identity;
+        assert_eq!((first.node, first.first_started), (again.node, again.first_started));
+        assert_eq!(first.digest_key.bytes(), again.digest_key.bytes());
+    }
+
+    #[test]
+    fn a_crash_begins_a_new_log_epoch_and_a_clean_stop_does_not() {
+        let store = MemoryStore::default();
+        let first = start(&store).log_epochs;
+        close(&store, 5, Timestamp::from_bits(9)).unwrap();
+        let second = start(&store);
+        assert_eq!(first, second.log_epochs);
+        assert_eq!((second.next_sequence, second.clock_floor), (5, Timestamp::from_bits(9)));
+
+        let mut batch = Batch::default();
+        batch.put(Column::Log, &rows::log(6), b"");
+        store.write(&batch, Flush::Later).unwrap();
+        let third = start(&store);
+        assert_ne!(third.log_epochs.current, first.current);
+        assert_eq!(third.log_epochs.resume(first.current, 4), Some(4));
+        assert_eq!(third.log_epochs.resume(first.current, 99), Some(6));
+        assert_eq!(third.log_epochs.resume(first.current ^ 1, 4), None);
+        assert_eq!(third.next_sequence, 7);
+    }
+
+    #[test]
+    fn a_newer_format_is_refused_with_both_numbers() {
+        let store = MemoryStore::default();
+        let mut batch = Batch::default();
+        batch.put(Column::Local, local::FORMAT, &2u64.to_be_bytes());
+        store.write(&batch, Flush::Later).unwrap();
+        let open = |newest| open_up_to(&store, Path::new("memory"), UnixMillis(7), newest);
+        let error = open(Format::One).unwrap_err().to_string();
+        assert!(error.contains("format 2") && error.contains("up to 1"), "{error}");
+        assert_eq!(open(Format::Two).unwrap().format, Format::Two);
+    }
+
+    #[test]
+    fn a_store_keeps_the_format_that_it_began_with() {
+        let store = MemoryStore::default();
+        let format = |newest| {
+            let open = open_up_to(&store, Path::new("memory"), UnixMillis(7), newest);
+            open.unwrap().format
+        };
+        assert_eq!([Format::One, Format::Two].map(format), [Format::One; 2]);
+    }
+}

@@ -1,0 +1,140 @@
+//! What a backup has of a store, and how it becomes the store of a new node.
+
+use kvs_core::account::AccountPath;
+use kvs_core::members;
+use kvs_core::seen::Seen;
+use kvs_core::watermarks::SavedWatermarks;
+use kvs_core::{Format, Key, Kind, NodeId, Prefix, Timestamp, UnixMillis, codec};
+use uuid::Uuid;
+
+use super::cluster::{identity_row, seen_row, watermarks_row};
+use super::{Identity, IdentityRow, malformed, purge_horizon, read_format, read_json, read_number};
+use crate::storage::audit_log::layout as audit;
+use crate::storage::store::rows::{self, local};
+use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
+
+/// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
+const IN_BACKUP: [&[u8]; 11] = [
+    local::FORMAT,
+    local::IDENTITY,
+    local::CLOCK,
+    local::PURGE_HORIZON,
+    local::WATERMARKS,
+    local::START_OVER,
+    audit::END,
+    audit::BASE,
+    audit::HEAD,
+    audit::BROKEN,
+    audit::PUBLIC,
+];
+
+/// Rows that describe the data, not the node.
+const DATA_ROWS: [&[u8]; 3] = [local::FORMAT, local::CLOCK, local::PURGE_HORIZON];
+
+/// The state of the node that the backup was made of.
+#[derive(Clone, Debug)]
+pub struct BackupState {
+    pub identity: Identity,
+    /// Upper bound of all timestamps in the data.
+    pub clock: Timestamp,
+    /// The node had everything that its cluster wrote up to this.
+    pub replicated_up_to: Timestamp,
+    /// Up to which tombstones were purged.
+    pub purge_horizon: Timestamp,
+    /// The format that versions are written in.
+    pub format: Format,
+}
+
+/// Reads the state from a copy of the store.
+pub fn inspect(store: &dyn Read) -> Result<BackupState, StoreError> {
+    let identity: Option<IdentityRow> = read_json(store, local::IDENTITY)?;
+    let identity = identity.ok_or_else(|| malformed(local::IDENTITY, "it is missing"))?;
+    let saved: SavedWatermarks = read_json(store, local::WATERMARKS)?.unwrap_or_default();
+    Ok(BackupState {
+        identity: identity.into(),
+        clock: read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits),
+        replicated_up_to: saved.replicated_up_to,
+        purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN).max(saved.purge_horizon),
+        format: read_format(store, Format::NEWEST)?,
+    })
+}
+
+/// Deletes what does not belong into a backup.
+pub fn strip(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    delete_others(store, &IN_BACKUP, &mut batch)?;
+    store.write(&batch, Flush::Synced)
+}
+
+/// Turns a copy into the store of a new node, the first member of `cluster`. Deletes the members and the replication
+/// state of the old cluster and, if `cluster` is another one, also its tokens and signing keys. All changes are one
+/// batch, so that the indexes are correct even after a crash.
+///
+/// The node needs a new id, since other nodes may have read more of the old node's log than this copy has.
+pub fn convert_to_new_node(
+    store: &dyn Store,
+    cluster: Uuid,
+    may_share_file: bool,
+    now: UnixMillis,
+) -> Result<(), StoreError> {
+    let BackupState { identity, clock, purge_horizon, .. } = inspect(store)?;
+    let mut batch = Batch::default();
+    delete_others(store, &DATA_ROWS, &mut batch)?;
+    delete_records(store, members::PREFIX, &identity, &mut batch)?;
+    if identity.cluster != Some(cluster) {
+        // Anyone with the file of the old cluster could otherwise sign tokens for the new one.
+        for prefix in AccountPath::CLUSTER_BOUND {
+            delete_records(store, prefix, &identity, &mut batch)?;
+        }
+    }
+    let node = NodeId::new(Uuid::new_v4());
+    let identity = Identity { node, first_started: now, cluster: Some(cluster), ..identity };
+    // Tombstones before the horizon are gone, so a node that is behind it has missed deletes.
+    let saved = SavedWatermarks {
+        replicated_up_to: purge_horizon,
+        purge_horizon,
+        ..SavedWatermarks::default()
+    };
+    // The copy is all that the new cluster has of the old nodes' writes.
+    let mut seen = Seen::default();
+    seen.raise_complete_up_to(clock);
+    for (name, value) in [identity_row(&identity), watermarks_row(&saved), seen_row(&seen)] {
+        batch.put(Column::Local, &name, &value);
+    }
+    if may_share_file {
+        batch.put(Column::Local, local::MAY_SHARE_CLUSTER_FILE, &[1]);
+    }
+    store.write(&batch, Flush::Synced)
+}
+
+/// Deletes all rows of [`Column::Local`] except these.
+fn delete_others(store: &dyn Read, kept: &[&[u8]], batch: &mut Batch) -> Result<(), StoreError> {
+    let mut rows = store.scan(Column::Local, &[], &[0xff]);
+    while let Some((name, _)) = rows.next()? {
+        if !kept.contains(&name) {
+            batch.delete(Column::Local, name);
+        }
+    }
+    Ok(())
+}
+
+/// Deletes all system records below `prefix`.
+fn delete_records(
+    store: &dyn Read,
+    prefix: &str,
+    identity: &Identity,
+    batch: &mut Batch,
+) -> Result<(), StoreError> {
+    let prefix = Key::system(prefix).map_err(|error| StoreError::Failed(error.to_string()))?;
+    let (start, end) = Prefix::Under(prefix).range(Kind::Value);
+    let mut data = store.scan(Column::Data, &start, &end);
+    while let Some((row_key, value)) = data.next()? {
+        let named = |error| rows::damaged(Column::Data, row_key, error);
+        let (local_fields, head) = codec::decode_row_head(value).map_err(named)?;
+        batch.delete(Column::Data, row_key);
+        rows::delete_index(batch, row_key, &head, local_fields.sequence);
+        let position = identity.digest_key.position(row_key);
+        batch.delete(Column::DigestIndex, &rows::digest_index(position, row_key));
+    }
+    Ok(())
+}

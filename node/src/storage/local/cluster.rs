@@ -1,0 +1,164 @@
+//! State of the node as a member: how far it has replicated, and whether it may share the cluster file.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use kvs_core::account::AccountPath;
+use kvs_core::engine::{BootstrapProgress, LogPosition, PersistedState};
+use kvs_core::seen::Seen;
+use kvs_core::watermarks::SavedWatermarks;
+use kvs_core::{Head, NodeId, RecordId, Timestamp, codec, format, members};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Identity, IdentityRow, identity, json_row, number, put_json, read_json};
+use crate::storage::store::rows::{self, local};
+use crate::storage::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreError};
+
+/// The peer addresses that a node and the nodes that it knows had last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerAddresses {
+    pub own: Option<SocketAddr>,
+    pub peers: BTreeMap<NodeId, SocketAddr>,
+}
+
+/// What the last run saved.
+pub fn read(store: &dyn Read) -> Result<PersistedState, StoreError> {
+    Ok(PersistedState {
+        initialized: identity(store)?.is_some_and(|identity| identity.cluster.is_some()),
+        log_positions: log_positions(store)?,
+        watermarks: read_json(store, local::WATERMARKS)?.unwrap_or_default(),
+        bootstrap: read_json::<Option<_>>(store, local::BOOTSTRAP)?.flatten(),
+        seen: read_json(store, local::SEEN)?.unwrap_or_default(),
+        rejoining: read_json(store, local::REJOINING)?.unwrap_or_default(),
+    })
+}
+
+/// Whether the node has started over since it was last given a cluster file.
+pub fn has_started_over(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::REJOINING)?.is_some())
+}
+
+pub fn addresses(store: &dyn Read) -> Result<PeerAddresses, StoreError> {
+    Ok(read_json(store, local::ADDRESSES)?.unwrap_or_default())
+}
+
+pub fn save_addresses(store: &dyn Store, addresses: &PeerAddresses) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    put_json(&mut batch, local::ADDRESSES, addresses)?;
+    store.write(&batch, Flush::Later)
+}
+
+/// Deletes what would outlast a reset, but is wrong in a cluster with another file.
+pub fn forget_cluster(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    for row in [local::MAY_SHARE_CLUSTER_FILE, local::REJOINING, local::ADDRESSES] {
+        batch.delete(Column::Local, row);
+    }
+    store.write(&batch, Flush::Synced)
+}
+
+/// Increments the number of starts and returns it. It is on disk by then, since the failure detector must never see the
+/// same number twice.
+pub fn count_start(store: &dyn Store) -> Result<u64, StoreError> {
+    let before = store.get(Column::Local, local::STARTS)?;
+    let starts = before.as_deref().and_then(number).unwrap_or(0) + 1;
+    let mut batch = Batch::default();
+    batch.put(Column::Local, local::STARTS, &starts.to_be_bytes());
+    store.write(&batch, Flush::Synced)?;
+    Ok(starts)
+}
+
+/// Whether this node may send the cluster file to others on this machine: no administrator placed it there. The node
+/// created it, or got it from a seed on this machine.
+pub fn may_share_file(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::MAY_SHARE_CLUSTER_FILE)?.is_some())
+}
+
+/// Saves that no administrator placed the cluster file.
+pub fn allow_sharing_file(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    batch.put(Column::Local, local::MAY_SHARE_CLUSTER_FILE, &[1]);
+    store.write(&batch, Flush::Synced)
+}
+
+/// Whether the store has nothing that a client wrote, not even a delete.
+pub fn is_unused(store: &dyn Read) -> Result<bool, StoreError> {
+    let mut data = store.scan(Column::Data, &[], &[0xff]);
+    while let Some((row_key, value)) = data.next()? {
+        let named = |error| rows::damaged(Column::Data, row_key, error);
+        let (_, head) = codec::decode_row_head(value).map_err(named)?;
+        if !RecordId::decode(row_key).is_ok_and(|record| is_of_nodes(&record, &head)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether nodes write this by themselves: members, the format, and the first accounts with the first token. The record
+/// of any other token only lists it, and needs a user that a client created or is valid in every store of the cluster.
+fn is_of_nodes(record: &RecordId, head: &Head) -> bool {
+    let key = record.key.as_str();
+    match AccountPath::parse(&record.key) {
+        Some(AccountPath::Token(_)) => true,
+        Some(_) => head.timestamp == Timestamp::MIN.next(),
+        None => record.key.is_system() && (key.starts_with(members::PREFIX) || key == format::KEY),
+    }
+}
+
+pub fn identity_row(identity: &Identity) -> OwnedRow {
+    json_row(local::IDENTITY.to_vec(), &IdentityRow::from(identity))
+}
+
+/// How far the log of `node` was read.
+pub fn log_position_row(node: NodeId, position: &LogPosition) -> OwnedRow {
+    let mut name = local::CURSOR.to_vec();
+    name.extend(node.as_bytes());
+    json_row(name, position)
+}
+
+pub fn watermarks_row(saved: &SavedWatermarks) -> OwnedRow {
+    json_row(local::WATERMARKS.to_vec(), saved)
+}
+
+pub fn seen_row(seen: &Seen) -> OwnedRow {
+    json_row(local::SEEN.to_vec(), seen)
+}
+
+/// How much of its cluster's data a new node has copied. `None` once it has all.
+pub fn bootstrap_row(bootstrap: Option<&BootstrapProgress>) -> OwnedRow {
+    json_row(local::BOOTSTRAP.to_vec(), &bootstrap)
+}
+
+fn log_positions(store: &dyn Read) -> Result<BTreeMap<NodeId, LogPosition>, StoreError> {
+    // In ASCII, `0` follows `/`, so this range has all names with this prefix.
+    let mut rows = store.scan(Column::Local, local::CURSOR, b"cursor0");
+    let mut names = Vec::new();
+    while let Some((name, _)) = rows.next()? {
+        names.push(name.to_vec());
+    }
+    let position = |name: Vec<u8>| {
+        let node = Uuid::from_slice(&name[local::CURSOR.len()..]).ok().map(NodeId::new)?;
+        let position = read_json(store, &name);
+        Some(position.map(|position: Option<LogPosition>| (node, position.unwrap_or_default())))
+    };
+    names.into_iter().filter_map(position).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_keep_the_names_of_the_first_release() {
+        let position = LogPosition { log_epoch: 7, position: 3 };
+        let (_, row) = log_position_row(NodeId::new(Uuid::nil()), &position);
+        assert_eq!(String::from_utf8(row).unwrap(), r#"{"incarnation":7,"position":3}"#);
+        let (_, row) = watermarks_row(&SavedWatermarks::default());
+        let names = r#"{"list":0,"agreed":{},"held":0,"published":null,"horizon":0,"parted":{}}"#;
+        assert_eq!(String::from_utf8(row).unwrap(), names);
+        let (_, row) = bootstrap_row(Some(&BootstrapProgress::default()));
+        let names = r#"{"position":0,"versions":0,"members":[]}"#;
+        assert_eq!(String::from_utf8(row).unwrap(), names);
+    }
+}

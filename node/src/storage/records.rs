@@ -1,0 +1,185 @@
+//! Reads records for clients, with their permissions.
+
+mod acl;
+mod changes;
+mod changes_cursor;
+mod conflicts;
+mod listing;
+mod page;
+mod search;
+mod subtree;
+mod text_prefix;
+
+use std::cell::RefCell;
+use std::fmt;
+
+use bytes::Bytes;
+use kvs_core::codec::{self, LocalFields};
+use kvs_core::session::Session;
+use kvs_core::{
+    Absence, Body, Head, Key, Meta, RecordId, Superseded, Timestamp, UnixMillis, Version, VersionId,
+};
+
+pub use acl::{AclContext, MetaKeys};
+pub use changes::{Change, LocalPosition, Operation, TimePosition, TimeRange};
+pub use changes_cursor::{ChangesCursor, Present, Scan, encode_seen};
+pub use conflicts::ConflictPosition;
+pub use listing::{Child, Entry, ListPosition, Summary, TreeBounds};
+pub use page::{BadCursor, Cursor, Page};
+pub use search::SearchPosition;
+
+use self::changes::within;
+use crate::storage::caller::Caller;
+use crate::storage::store::{Column, Read, StoreError, rows};
+
+/// The records that a caller may read, at one instant of wall time.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    /// The store, or a snapshot of it.
+    pub read: &'a dyn Read,
+    pub caller: &'a Caller,
+    /// Which keys may have metadata.
+    pub metadata: &'a MetaKeys,
+    /// Values that expire by then are absent.
+    pub now: UnixMillis,
+    /// Rows that one call may read before it returns an incomplete page.
+    pub scan_keys: usize,
+    /// What the caller was shown, deleted keys included: another node must not answer with something older.
+    pub shown: &'a RefCell<Session>,
+}
+
+/// A version of a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Revision {
+    pub version: Version,
+    /// Why it is not the newest version. `None` if it is.
+    pub superseded: Option<Superseded>,
+}
+
+impl fmt::Debug for View<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "View({:?} at {})", self.caller, self.now)
+    }
+}
+
+impl View<'_> {
+    /// Adds a version to what the caller was shown.
+    pub fn note(&self, head: &Head) {
+        let mut shown = self.shown.borrow_mut();
+        for (node, timestamp) in head.writes() {
+            shown.add(node, timestamp);
+        }
+    }
+
+    /// The newest version of a value, which may be deleted or expired. `None` if the caller may not read it.
+    pub fn newest(&self, key: &Key) -> Result<Option<(LocalFields, Version)>, StoreError> {
+        let found = self.row(&RecordId::value(key.clone()))?;
+        let head = found.as_ref().map(|(_, version)| version.head());
+        let may_read = self.may_read(key, head.as_ref())?;
+        if let Some(head) = head.filter(|_| may_read) {
+            self.note(&head);
+        }
+        Ok(found.filter(|_| may_read))
+    }
+
+    /// The newest version of a record, which may be deleted or expired, without a check of permissions.
+    pub fn row(&self, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
+        row(self.read, record)
+    }
+
+    /// The current version of a value, or why there is none that the caller may read.
+    pub fn current(&self, key: &Key) -> Result<Result<Version, Absence>, StoreError> {
+        Ok(live(self.newest(key)?, self.now))
+    }
+
+    /// The metadata of exactly this key, with its version, without a check of permissions.
+    pub fn own_metadata(&self, key: &Key) -> Result<Option<(Version, Meta)>, StoreError> {
+        let newest = self.row(&RecordId::meta(key.clone()))?;
+        if let Some((_, version)) = &newest {
+            self.note(&version.head());
+        }
+        let current = live(newest, self.now);
+        Ok(current.ok().and_then(|version| match &version.body {
+            Body::Meta(meta) => Some((version.clone(), meta.clone())),
+            _ => None,
+        }))
+    }
+
+    /// The metadata that applies to a key, and the key or ancestor that it belongs to. Permissions are not checked.
+    pub fn governing_metadata(&self, key: &Key) -> Result<Option<(Key, Meta)>, StoreError> {
+        let own = |record: &RecordId| {
+            Ok::<_, StoreError>(self.own_metadata(&record.key)?.map(|(version, _)| version))
+        };
+        Ok(self.metadata.governing(key, own)?.and_then(|(key, version)| match version.body {
+            Body::Meta(meta) => Some((key, meta)),
+            _ => None,
+        }))
+    }
+
+    /// The newest version of a value, as [`Self::newest`], then the older ones, newest first. Without those from before
+    /// `oldest`, and those that the caller may not read by the current metadata.
+    pub fn history(&self, key: &Key, oldest: UnixMillis) -> Result<Vec<Revision>, StoreError> {
+        let Some((_, version)) = self.newest(key)? else { return Ok(Vec::new()) };
+        let acl = self.acl_context(key, Some(version.head()))?;
+        let mut history = vec![Revision { version, superseded: None }];
+        let (start, end) = rows::revisions_of(key);
+        let mut revisions = self.read.scan(Column::Revisions, &start, &end);
+        while let Some((row_key, value)) = revisions.next()? {
+            let (reason, version) = rows::read_revision(row_key, value.to_vec())?;
+            if version.timestamp >= Timestamp::at(oldest)
+                && self.may_read_revision(key, &acl, &version)
+            {
+                history.push(Revision { version, superseded: Some(reason) });
+            }
+        }
+        Ok(history)
+    }
+
+    /// A version of a value, from its [`Self::history`].
+    pub fn revision(
+        &self,
+        key: &Key,
+        uuid: VersionId,
+        oldest: UnixMillis,
+    ) -> Result<Option<Revision>, StoreError> {
+        let history = self.history(key, oldest)?;
+        Ok(history.into_iter().find(|revision| revision.version.uuid == uuid))
+    }
+}
+
+fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
+    let row_key = record.encode();
+    store.get(Column::Data, &row_key)?.map(|value| decode(&row_key, value)).transpose()
+}
+
+/// Decodes a row of [`Column::Data`] without its body.
+fn head_of(row_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
+    let named = |error| rows::damaged(Column::Data, row_key, error);
+    let (_, head) = codec::decode_row_head(value).map_err(named)?;
+    Ok(head)
+}
+
+/// Decodes a row of [`Column::Data`].
+pub fn decode(row_key: &[u8], value: Vec<u8>) -> Result<(LocalFields, Version), StoreError> {
+    let value = Bytes::from(value);
+    codec::decode_row_value(&value).map_err(|error| rows::damaged(Column::Data, row_key, error))
+}
+
+/// The version that clients see at `now`, or why they see none.
+pub fn live(newest: Option<(LocalFields, Version)>, now: UnixMillis) -> Result<Version, Absence> {
+    let (_, version) = newest.ok_or(Absence::NeverWritten)?;
+    match version.absence(now) {
+        Some(absence) => Err(absence),
+        None => Ok(version),
+    }
+}
+
+/// Decodes a key of [`Column::Data`].
+fn record_of(row_key: &[u8]) -> Result<RecordId, StoreError> {
+    RecordId::decode(row_key).map_err(|_key| {
+        rows::damaged(Column::Data, row_key, kvs_core::codec::DecodeError::Field("the key"))
+    })
+}
+
+#[cfg(test)]
+mod tests;

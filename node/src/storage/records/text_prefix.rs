@@ -1,0 +1,49 @@
+//! Reads for clients of Consul's API, where a prefix can end within a segment.
+
+use kvs_core::{Head, Key, Kind, RecordId};
+
+use super::{View, head_of, record_of};
+use crate::storage::store::{Column, StoreError, rows};
+
+impl View<'_> {
+    /// Calls `visit` with each value whose row begins with `prefix`, and with its row, until that returns false. Deleted
+    /// and expired values are included, values that the caller may not read are not.
+    pub fn visit_prefix(
+        &self,
+        prefix: &[u8],
+        mut visit: impl FnMut(Key, Head, (&[u8], &[u8])) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
+        // Rows are UTF-8 and separators, so none has this byte.
+        let end = [prefix, &[u8::MAX]].concat();
+        let mut values = self.read.scan(Column::Data, prefix, &end);
+        while let Some((row_key, value)) = values.next()? {
+            let key = record_of(row_key)?.key;
+            if key.is_system() {
+                // No key of a client begins with `_`.
+                values.seek(&[Kind::Value as u8, b'_' + 1]);
+                continue;
+            }
+            let head = head_of(row_key, value)?;
+            if !self.may_read(&key, Some(&head))? {
+                continue;
+            }
+            self.note(&head);
+            if !visit(key, head, (row_key, value))? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The records that were committed after a position, without those of the system.
+    pub fn committed_after(&self, sequence: u64) -> Result<Vec<RecordId>, StoreError> {
+        let start = rows::log(sequence.saturating_add(1));
+        let mut log = self.read.scan(Column::Log, &start, &[u8::MAX; 9]);
+        let mut records = Vec::new();
+        while let Some((_, record)) = log.next()? {
+            records.push(record_of(record)?);
+        }
+        records.retain(|record| !record.key.is_system());
+        Ok(records)
+    }
+}

@@ -1,0 +1,172 @@
+//! The storage layer: columns of rows in key order, written in atomic batches.
+//!
+//! [`Store`] has two implementations, [`RocksStore`] on disk and [`MemoryStore`] for tests and simulations, and one
+//! test suite for both (`store/contract.rs`). It knows nothing about versions: [`crate::storage::writer`] writes them and
+//! [`crate::storage::records`] reads them.
+
+mod batch;
+#[cfg(test)]
+mod contract;
+mod disk_space;
+#[cfg(test)]
+mod faulty;
+mod memory;
+mod rocks;
+pub mod rows;
+mod wal;
+
+use std::fmt;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use kvs_core::codec::DecodeError;
+use kvs_system::data_dir::LockError;
+use thiserror::Error;
+
+pub(crate) use batch::delete_range;
+pub use batch::{Batch, Change};
+pub use disk_space::DiskSpace;
+pub(crate) use disk_space::free_space;
+#[cfg(test)]
+pub(crate) use faulty::FaultyStore;
+pub use memory::{MemoryStore, Replaced};
+pub use rocks::{RocksOptions, RocksStore};
+pub use rows::Column;
+
+/// Key and value of a row.
+pub type Row<'a> = (&'a [u8], &'a [u8]);
+
+/// Key and value of a row.
+pub type OwnedRow = (Vec<u8>, Vec<u8>);
+
+/// Reads a store, or a snapshot of it.
+pub trait Read {
+    fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
+
+    /// The rows with `start <= key < end`, in the order of their keys' bytes.
+    fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a>;
+
+    /// The row with the greatest key.
+    fn last(&self, column: Column) -> Result<Option<OwnedRow>, StoreError>;
+}
+
+/// An iterator that lends its rows instead of copying them.
+pub trait RowIterator {
+    fn next(&mut self) -> Result<Option<Row<'_>>, StoreError>;
+
+    /// Continues at the first row in range whose key is `key` or greater.
+    fn seek(&mut self, key: &[u8]);
+}
+
+/// The result of a read that does not wait for the disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cached {
+    /// The row's value, or that there is no such row.
+    Known(Option<Bytes>),
+    /// It takes a read from disk.
+    OnDisk,
+}
+
+/// Whether a batch is on disk when [`Store::write`] returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flush {
+    Synced,
+    /// After the next [`Store::sync`]. Reads see it at once.
+    Later,
+}
+
+/// A set of columns. Guarantees, each tested in `contract.rs`: readers see all changes of a batch or none, applied in
+/// their order; snapshots never change.
+pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
+    /// Free space on the disk. Callers check it before they write records; the store's own rows and purges may use
+    /// the reserve.
+    fn disk_space(&self) -> Result<DiskSpace, StoreError> {
+        Ok(DiskSpace::UNLIMITED)
+    }
+
+    /// Applies all changes of a batch.
+    ///
+    /// # Errors
+    ///
+    /// After [`StoreError::Full`] nothing was written. After other errors, this is only known once the store was reopened.
+    fn write(&self, batch: &Batch, flush: Flush) -> Result<(), StoreError>;
+
+    /// Flushes everything written so far to disk.
+    fn sync(&self) -> Result<(), StoreError>;
+
+    /// Frees the space of deleted data now, instead of with later writes. Blocks, until soon after `stopped` returns
+    /// true at the latest.
+    fn reclaim(&self, _stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Whether all writes fail until the store is reopened. Reads still work, and acknowledged writes are safe.
+    fn has_failed(&self) -> bool {
+        false
+    }
+
+    /// Detects errors of background work before a write fails because of them. Blocks.
+    fn check_health(&self) {}
+
+    fn snapshot(&self) -> Box<dyn Read + '_>;
+
+    /// Reads a row without waiting for the disk.
+    fn get_cached(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError>;
+
+    /// Adjusts the size of compactions to the free space. Blocks.
+    fn tune_compactions(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// A number that grows with every change and survives a restart.
+    fn sequence(&self) -> u64;
+
+    /// Memory and disk usage for the metrics, in bytes.
+    fn sizes(&self) -> Vec<(&'static str, u64)>;
+}
+
+#[derive(Clone, Debug, Error)]
+pub enum StoreError {
+    /// Nothing was written. Reads still work.
+    #[error(
+        "the disk is full: {} MiB are free, and `disk_reserve` keeps {} MiB", .free >> 20, .reserve >> 20
+    )]
+    Full { free: u64, reserve: u64 },
+    #[error("damaged data: {0}")]
+    Damaged(String),
+    /// One row cannot be decoded.
+    #[error("damaged data: row {row} of {column}: {source}")]
+    Row {
+        column: &'static str,
+        /// The row's key, with unprintable bytes escaped.
+        row: String,
+        source: DecodeError,
+    },
+    /// After a write it is unknown whether the batch is on disk.
+    #[error("the store failed: {0}")]
+    Failed(String),
+}
+
+impl StoreError {
+    /// Whether single rows are damaged, while others can be read and written.
+    pub const fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged(_) | Self::Row { .. })
+    }
+}
+
+/// Why a store cannot be opened. Nothing was changed.
+#[derive(Debug, Error)]
+pub enum OpenError {
+    #[error(transparent)]
+    Locked(#[from] LockError),
+    #[error("{path} has store format {found}, which is newer than this program, which reads up to {supported}; run the release that wrote it, or a later one", path = .path.display())]
+    Newer { path: PathBuf, found: u64, supported: u64 },
+    #[error("{path} is damaged: {reason}; restore it from a backup or a peer, the files were left as they are", path = .path.display())]
+    Damaged {
+        /// The damaged file, or the folder of the store.
+        path: PathBuf,
+        reason: String,
+    },
+    #[error("cannot open the store in {path}: {reason}", path = .path.display())]
+    Failed { path: PathBuf, reason: String },
+}

@@ -1,0 +1,429 @@
+//! Applies a group of writes to the store. Everything that changes versions goes through here: the writer thread, tests
+//! and simulations. Time is an argument, and there are no threads.
+
+mod conflicts;
+mod outcome;
+mod purge;
+mod scrub;
+mod staging;
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use kvs_core::account::AccountPath;
+use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
+use kvs_core::conflict::Conflict;
+use kvs_core::decide::{WriteContext, merge_fields};
+use kvs_core::digest::DigestKey;
+use kvs_core::seen::Interval;
+use kvs_core::version_vector::VersionVector;
+use kvs_core::{
+    Body, BodyKind, Command, Decision, Format, Head, HybridClock, Kind, Origin, RecordId,
+    Timestamp, UnixMillis, Version, decide, format,
+};
+
+pub use outcome::{
+    AcceptedVersion, Applied, Outcome, Receipt, RevisionLimits, Write, WriteError, WriteResult,
+};
+pub use purge::Purged;
+pub use scrub::{ScrubPosition, Scrubbed};
+
+use self::staging::Current;
+use crate::storage::audit_log::{Appender, AuditEvent, EntryContent};
+use crate::storage::local::{self, InitialState, LocalState};
+use crate::storage::store::{
+    Batch, Column, DiskSpace, Flush, OwnedRow, Read, Store, StoreError, rows,
+};
+
+/// How far ahead the clock's floor is written, so that not every group has to write it.
+const CLOCK_STEP: Duration = Duration::from_secs(1);
+
+/// Size of the rows of a small overwrite, for the initial capacity of a batch.
+const TYPICAL_ROWS_BYTES: usize = 1_024;
+
+/// Turns commands into rows.
+#[derive(Debug)]
+pub struct Applier {
+    origin: Origin,
+    digest_key: DigestKey,
+    key_hasher: KeyHasher,
+    revision_limits: RevisionLimits,
+    clock: HybridClock,
+    /// The upper bound of all timestamps so far, as it is on disk. After a crash, the clock continues from there.
+    clock_floor: Timestamp,
+    next_sequence: u64,
+    purge_horizon: Timestamp,
+    /// The format that versions are written in.
+    format: Format,
+    /// What this node has accepted since its start.
+    accepted: Option<Interval>,
+    /// Room for the next accepted versions.
+    chunk: BytesMut,
+    /// `None` while the tamper-evident log is disabled.
+    audit: Option<Appender>,
+}
+
+/// A group of writes while it is applied.
+struct Group<'a> {
+    store: &'a dyn Read,
+    now: UnixMillis,
+    space: DiskSpace,
+    batch: Batch,
+    /// Current versions as earlier writes of this group left them. The store does not have them yet.
+    overlay: HashMap<Vec<u8>, Option<Current>>,
+    /// Conflicts that have no records yet, by the record that they concern.
+    conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
+    outcome: Outcome,
+    audit: Option<Appender>,
+    /// The author of the write that is being applied.
+    author: Subject,
+}
+
+impl Applier {
+    pub fn new(state: &LocalState, revision_limits: RevisionLimits) -> Self {
+        Self {
+            origin: state.identity.origin(),
+            digest_key: state.identity.digest_key.clone(),
+            key_hasher: KeyHasher::new(state.identity.digest_key.bytes()),
+            revision_limits,
+            clock: HybridClock::after(state.clock_floor),
+            clock_floor: state.clock_floor,
+            next_sequence: state.next_sequence,
+            purge_horizon: state.purge_horizon,
+            format: state.format,
+            accepted: None,
+            chunk: BytesMut::new(),
+            audit: None,
+        }
+    }
+
+    /// Also writes the tamper-evident log.
+    #[must_use]
+    pub fn audited(self, audit: Appender) -> Self {
+        Self { audit: Some(audit), ..self }
+    }
+
+    /// The sequence of the last commit.
+    pub const fn last_sequence(&self) -> u64 {
+        self.next_sequence - 1
+    }
+
+    /// The last timestamp that was assigned, or the floor that the clock started from.
+    pub const fn last_timestamp(&self) -> Timestamp {
+        self.clock.last()
+    }
+
+    /// The format that versions are written in.
+    pub const fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Records that were deleted or expired before this were purged.
+    pub const fn purge_horizon(&self) -> Timestamp {
+        self.purge_horizon
+    }
+
+    /// Advances the clock to `to` at least, so that all later writes get later timestamps. `now` is the wall clock.
+    ///
+    /// # Errors
+    ///
+    /// The clock did not change.
+    pub fn raise_clock(
+        &mut self,
+        store: &dyn Store,
+        to: Timestamp,
+        now: UnixMillis,
+    ) -> Result<Timestamp, StoreError> {
+        let raised = HybridClock::after(self.clock.last().max(to));
+        let before = std::mem::replace(&mut self.clock, raised);
+        let mut batch = Batch::default();
+        let floor = self.raised_clock_floor(&mut batch, now);
+        if !batch.is_empty()
+            && let Err(error) = store.write(&batch, Flush::Later)
+        {
+            self.clock = before;
+            return Err(error);
+        }
+        self.clock_floor = floor;
+        Ok(self.clock.last())
+    }
+
+    /// Continues in an empty store as a member of a cluster.
+    pub fn adopt(&mut self, state: &InitialState) {
+        self.origin = state.identity.origin();
+        self.digest_key = state.identity.digest_key.clone();
+        self.key_hasher = KeyHasher::new(self.digest_key.bytes());
+        self.clock = HybridClock::after(self.clock.last().max(state.clock));
+        self.purge_horizon = self.purge_horizon.max(state.purge_horizon);
+        self.format = state.format;
+    }
+
+    /// Applies the node's own writes as one batch, together with rows of [`Column::Local`]. Damage to one record fails
+    /// only the writes to it.
+    pub fn apply(
+        &mut self,
+        store: &dyn Store,
+        writes: impl IntoIterator<Item = Write>,
+        local: &[OwnedRow],
+        now: UnixMillis,
+        flush: Flush,
+    ) -> Result<Outcome, StoreError> {
+        let writes = writes.into_iter().map(|write| (write, Subject::Node));
+        self.apply_for(store, DiskSpace::UNLIMITED, writes, (local, &[]), now, flush)
+    }
+
+    /// Like [`Self::apply`], for writes with an author, and with further events for the tamper-evident log. On a full
+    /// disk, each write of a client is refused or applied by itself.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Full`] also means that there is no space for any of the writes, for a version of a peer, or for
+    /// the events. Nothing was written then.
+    pub fn apply_for(
+        &mut self,
+        store: &dyn Store,
+        space: DiskSpace,
+        writes: impl IntoIterator<Item = (Write, Subject)>,
+        (local_rows, events): (&[OwnedRow], &[AuditEvent]),
+        now: UnixMillis,
+        flush: Flush,
+    ) -> Result<Outcome, StoreError> {
+        if !events.is_empty() && !space.allows_writes() {
+            return Err(space.error());
+        }
+        let writes = writes.into_iter();
+        let (count, _) = writes.size_hint();
+        let mut batch = Batch::with_capacity(count * TYPICAL_ROWS_BYTES);
+        for (name, value) in local_rows {
+            batch.put(Column::Local, name, value);
+        }
+        let mut group = Group { space, ..self.group(store, now, batch) };
+        group.overlay.reserve(count);
+        for event in events {
+            self.log_event(&mut group, event);
+        }
+        for (write, author) in writes {
+            group.author = author;
+            let result = match self.write(&mut group, write) {
+                Err(error) if error.is_damage() => {
+                    tracing::error!(%error, "a write failed, because the version that it replaces is damaged");
+                    Err(WriteError::Damaged)
+                }
+                result => result?,
+            };
+            group.outcome.results.push(result);
+        }
+        let results = &group.outcome.results;
+        if !results.is_empty() && results.iter().all(|result| *result == Err(WriteError::Full)) {
+            return Err(space.error());
+        }
+        // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
+        // timestamp again, and cursors that include the first record would skip the second.
+        let flush = if self.record_conflicts(&mut group)? { Flush::Synced } else { flush };
+        self.commit(store, group, flush)
+    }
+
+    fn group<'a>(&self, store: &'a dyn Read, now: UnixMillis, batch: Batch) -> Group<'a> {
+        Group {
+            store,
+            now,
+            space: DiskSpace::UNLIMITED,
+            batch,
+            overlay: HashMap::new(),
+            conflicts: BTreeMap::new(),
+            outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
+            audit: self.audit.clone(),
+            author: Subject::Node,
+        }
+    }
+
+    /// Writes the group as one batch.
+    fn commit(
+        &mut self,
+        store: &dyn Store,
+        mut group: Group<'_>,
+        flush: Flush,
+    ) -> Result<Outcome, StoreError> {
+        if group.batch.is_empty() {
+            return Ok(group.outcome);
+        }
+        let (before, after) = (&self.audit, &group.audit);
+        if let Some(audit) = after
+            && before.as_ref().map(Appender::size) != Some(audit.size())
+        {
+            audit.finish(&mut group.batch);
+        }
+        let clock_floor = self.raised_clock_floor(&mut group.batch, group.now);
+        let accepted = group.outcome.accepted_interval;
+        if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
+            group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
+        }
+        store.write(&group.batch, flush)?;
+        self.clock_floor = clock_floor;
+        self.accepted = accepted;
+        self.audit = group.audit;
+        Ok(group.outcome)
+    }
+
+    fn log_event(&self, group: &mut Group<'_>, event: &AuditEvent) {
+        let AuditEvent { event, subject, ref record, outcome } = *event;
+        let key = record.as_ref().map(|record| self.key_hasher.hash(record));
+        group.log(EntryContent { event, subject, key, outcome });
+    }
+
+    /// Logs a committed version if the tamper-evident log is to have it: one that a client wrote here, or a peer's
+    /// version of an account.
+    fn log_commit(&self, group: &mut Group<'_>, record: &RecordId, from_peer: bool, head: &Head) {
+        if group.audit.is_none() {
+            return;
+        }
+        let (event, subject) = match (from_peer, head.body, record.kind) {
+            (false, _, Kind::Meta) => (Event::Metadata(head.uuid), group.author),
+            (false, BodyKind::Tombstone, _) => (Event::Delete(head.uuid), group.author),
+            (false, ..) => (Event::Write(head.uuid), group.author),
+            (true, ..) if AccountPath::parse(&record.key).is_some() => {
+                (Event::AccountApplied(head.uuid), Subject::Peer(head.origin.node))
+            }
+            (true, ..) => return,
+        };
+        let key = Some(self.key_hasher.hash(record));
+        group.log(EntryContent { event, subject, key, outcome: AuditOutcome::Done });
+    }
+
+    /// Returns the clock's floor after `batch` is written: one step ahead of the last timestamp, and at most that far
+    /// ahead of the wall clock. Otherwise each crash would advance the clock by a step, and a node that crashes again
+    /// and again would reach timestamps that other nodes refuse. A wall clock that is ahead of the last timestamp has
+    /// no influence, since it may be wrong.
+    fn raised_clock_floor(&self, batch: &mut Batch, now: UnixMillis) -> Timestamp {
+        if self.clock.last() <= self.clock_floor {
+            return self.clock_floor;
+        }
+        let last = self.clock.last();
+        let floor = last.max(Timestamp::at(last.millis().min(now).after(CLOCK_STEP)));
+        batch.put(Column::Local, rows::local::CLOCK, &floor.bits().to_be_bytes());
+        floor
+    }
+
+    /// Adds a write to the group. After an error, nothing was added.
+    fn write(&mut self, group: &mut Group<'_>, write: Write) -> Result<WriteResult, StoreError> {
+        let key = write.record.encode();
+        let current = group.take_current(&key)?;
+        let head = current.as_ref().map(|current| &current.head);
+        // The clock itself advances only if the write is committed.
+        let mut clock = self.clock.clone();
+        let timestamp = clock.tick(group.now, head.map(|head| head.timestamp));
+        let (known, command) = match write.command {
+            Command::Knowing(known, command) => (known, *command),
+            command => (VersionVector::new(), command),
+        };
+        let context = WriteContext {
+            now: group.now,
+            timestamp,
+            origin: self.origin,
+            purge_horizon: self.purge_horizon,
+            known: &known,
+            format: self.format,
+        };
+        let absent = head.is_none_or(|head| head.absence(group.now).is_some());
+        let mut received = None;
+        if let Command::Merge(version) = &command {
+            received = Some(version.rank());
+            if let Some(current) = &current {
+                self.note_conflicts(group, (&write.record, &key), current, version);
+            }
+        }
+        let from_peer = received.is_some();
+        let last_received = received.max(current.as_ref().and_then(|found| found.last_received));
+        let decision = decide_on(&write.record, current.as_ref(), command, &context);
+        if let Decision::Commit { version, .. } | Decision::Lost { version, .. } = &decision
+            && !fits(group.space, &write.record, current.as_ref(), version)
+        {
+            group.overlay.insert(key, current);
+            // A peer sends its versions in order, and repeats them all if one is refused.
+            return if from_peer { Err(group.space.error()) } else { Ok(Err(WriteError::Full)) };
+        }
+        let (result, current) = match decision {
+            Decision::Commit { version, superseded } => {
+                // Versions of this node have the new timestamp. Those of peers may have an older one.
+                self.clock = HybridClock::after(self.clock.last().max(version.timestamp));
+                let Version { uuid, timestamp, expires_at, .. } = version;
+                let receipt = Receipt { uuid, timestamp, created: absent, expires_at };
+                let replaced = current.zip(superseded);
+                let current = self.stage_version(group, &write.record, &key, &version, replaced);
+                if version.origin == self.origin {
+                    self.list_accepted(group, &key, &current, from_peer);
+                }
+                self.log_commit(group, &write.record, from_peer, &current.head);
+                (Ok(Applied::Committed(receipt)), Some(current))
+            }
+            Decision::Lost { version, reason } => {
+                let current = current.map(|current| {
+                    self.keep_superseded(group, &write.record, &key, current, &version, reason)
+                });
+                (Ok(Applied::Lost(reason)), current.transpose()?)
+            }
+            Decision::Known => (Ok(Applied::Known), current),
+            Decision::Reject(rejection) => (Err(rejection.into()), current),
+        };
+        group.overlay.insert(key, current.map(|current| Current { last_received, ..current }));
+        Ok(result)
+    }
+
+    /// Writes a newer format from now on, if this version is the cluster's decision to do so.
+    fn follow_format(&mut self, group: &mut Group<'_>, record: &RecordId, version: &Version) {
+        if !record.key.is_system() || record.key.as_str() != format::KEY {
+            return;
+        }
+        let Body::Value(value) = &version.body else { return };
+        let Some(raised) = value.bytes().ok().and_then(|json| Format::parse(&json)) else { return };
+        if raised > self.format {
+            self.format = raised;
+            let (name, format) = local::format_row(raised);
+            group.batch.put(Column::Local, &name, &format);
+        }
+    }
+}
+
+/// Decodes the current version only if it is merged field by field. If it is damaged, the later version wins as a
+/// whole: replication must go on.
+fn decide_on(
+    record: &RecordId,
+    current: Option<&Current>,
+    command: Command,
+    context: &WriteContext<'_>,
+) -> Decision {
+    let head = current.map(|current| &current.head);
+    let Command::Merge(received) = command else { return decide(head, command, context) };
+    let has_fields =
+        |current: &&Current| current.head.fields.is_some() || received.fields.is_some();
+    match current.filter(has_fields).and_then(Current::version) {
+        Some(current) => merge_fields(record, &current, received),
+        None => decide(head, Command::Merge(received), context),
+    }
+}
+
+/// Whether there is space for `version` in place of `current`. System records are small and always fit: without them,
+/// tokens could not be revoked and members could not leave.
+fn fits(space: DiskSpace, record: &RecordId, current: Option<&Current>, version: &Version) -> bool {
+    space.allows_writes()
+        || record.key.is_system()
+        || space.allows_deletes() && frees_space(current, version)
+}
+
+/// Whether the record takes less space after the purge of its tombstone or expired value.
+fn frees_space(current: Option<&Current>, version: &Version) -> bool {
+    let value = match &version.body {
+        Body::Tombstone => return true,
+        Body::Meta(_) => return false,
+        Body::Value(value) => value,
+    };
+    let (Some(current), Some(expiry)) = (current, version.head().absent_from()) else {
+        return false;
+    };
+    let expires_sooner = current.head.absent_from().is_none_or(|before| expiry < before);
+    expires_sooner && value.stored_len() <= current.value.len()
+}
+
+#[cfg(test)]
+mod tests;

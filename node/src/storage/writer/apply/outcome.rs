@@ -1,0 +1,136 @@
+//! Writes and their results.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvs_core::codec::{self, RevisionId};
+use kvs_core::digest::DigestItem;
+use kvs_core::seen::Interval;
+use kvs_core::{
+    Command, Key, Kind, RecordId, Rejection, Superseded, Timestamp, UnixMillis, Version, VersionId,
+};
+use thiserror::Error;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Write {
+    pub record: RecordId,
+    pub command: Command,
+}
+
+impl Write {
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        let mut command = &self.command;
+        while let Command::Guarded(_, inner)
+        | Command::Knowing(_, inner)
+        | Command::Edit(_, inner) = command
+        {
+            command = inner;
+        }
+        let (Command::Put { body, .. } | Command::Merge(Version { body, .. })) = command else {
+            return 256;
+        };
+        match body {
+            kvs_core::Body::Value(value) => 256 + value.stored_len(),
+            _ => 256,
+        }
+    }
+}
+
+pub type WriteResult = Result<Applied, WriteError>;
+
+/// Why one write failed, while others of its group may have succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum WriteError {
+    /// The current version does not meet the command's condition.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    #[error("the current version is damaged")]
+    Damaged,
+    #[error("the disk is full")]
+    Full,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Applied {
+    /// The version is the current one now.
+    Committed(Receipt),
+    /// The version lost against the current one.
+    Lost(Superseded),
+    /// The version was the current one already.
+    Known,
+}
+
+/// A committed version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Receipt {
+    pub uuid: VersionId,
+    pub timestamp: Timestamp,
+    /// Whether the record was absent before.
+    pub created: bool,
+    pub expires_at: Option<UnixMillis>,
+}
+
+/// What a group of writes did.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// A result for each write, in their order.
+    pub results: Vec<WriteResult>,
+    /// Why versions were superseded, one reason for each.
+    pub superseded: Vec<Superseded>,
+    /// Why versions of this node lost against concurrent ones, one reason for each.
+    pub conflicts: Vec<Superseded>,
+    /// Items to remove from the digest tree.
+    pub removed: Vec<DigestItem>,
+    /// Items to add to the digest tree.
+    pub added: Vec<DigestItem>,
+    /// Versions that this node accepted from clients, in commit order.
+    pub accepted: Vec<AcceptedVersion>,
+    /// What this node has accepted since its start, with these writes.
+    pub accepted_interval: Option<Interval>,
+    /// New versions of system records.
+    pub system: Vec<(Key, Version)>,
+    /// Keys with new metadata.
+    pub metadata: Vec<Key>,
+}
+
+impl Outcome {
+    /// Lists the version if it influences permissions, which are updated at once.
+    pub(super) fn list_permission_change(&mut self, record: &RecordId, version: &Version) {
+        if record.kind == Kind::Meta {
+            self.metadata.push(record.key.clone());
+        } else if record.key.is_system() {
+            self.system.push((record.key.clone(), version.clone()));
+        }
+    }
+}
+
+/// A version that this node accepted from a client, encoded for other nodes.
+#[derive(Clone, Debug)]
+pub struct AcceptedVersion {
+    /// Its position in [`Column::Log`](crate::storage::store::Column::Log).
+    pub sequence: u64,
+    pub record: Bytes,
+    pub version: Bytes,
+    /// Nothing if the node had lost the version and got it back from a peer: only those that a client wrote now are in
+    /// the order of their timestamps.
+    pub timestamp: Option<Timestamp>,
+}
+
+/// Which older versions of a value are kept in its history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RevisionLimits {
+    /// Maximum per key. 0 disables the history.
+    pub count: usize,
+    /// Older ones are hidden, and deleted by the next write to their key.
+    pub max_age: Option<Duration>,
+}
+
+impl RevisionLimits {
+    /// How many of `revisions`, which are sorted newest first, are kept.
+    pub(super) fn keeps(&self, revisions: &[RevisionId], now: UnixMillis) -> usize {
+        let oldest = self.max_age.map_or(Timestamp::MIN, |age| Timestamp::at(now.before(age)));
+        let young = revisions.partition_point(|revision| revision.timestamp >= oldest);
+        young.min(self.count).min(codec::MAX_REVISIONS)
+    }
+}

@@ -1,0 +1,200 @@
+//! The rows that a committed version adds, and those that it replaces.
+
+use bytes::{Bytes, BytesMut};
+use kvs_core::codec::{self, LocalFields, RevisionId};
+use kvs_core::digest::{DigestItem, VersionRef};
+use kvs_core::seen::Interval;
+use kvs_core::{Head, Kind, Rank, RecordId, Superseded, Version};
+
+use super::{AcceptedVersion, Applier, Group};
+use crate::storage::audit_log::EntryContent;
+use crate::storage::store::{Column, StoreError, rows};
+
+/// Size of an allocation for accepted versions.
+const CHUNK_BYTES: usize = 32 << 10;
+
+/// The current version of a record.
+pub(super) struct Current {
+    pub(super) head: Head,
+    pub(super) local_fields: LocalFields,
+    /// The value in [`Column::Data`].
+    pub(super) value: Vec<u8>,
+    /// The latest version of the record that a peer has sent in this group.
+    pub(super) last_received: Option<Rank>,
+}
+
+impl Current {
+    /// The version with its body; nothing if that is damaged.
+    pub(super) fn version(&self) -> Option<Version> {
+        codec::decode_row_version(&Bytes::copy_from_slice(&self.value)).ok()
+    }
+}
+
+impl Applier {
+    /// Makes `version` the record's current one.
+    pub(super) fn stage_version(
+        &mut self,
+        group: &mut Group<'_>,
+        record: &RecordId,
+        key: &[u8],
+        version: &Version,
+        replaced: Option<(Current, Superseded)>,
+    ) -> Current {
+        let head = version.head();
+        let item = self.digest_item(key, &head);
+        let mut revisions = Vec::new();
+        if let Some((old, reason)) = replaced {
+            rows::delete_index(&mut group.batch, key, &old.head, old.local_fields.sequence);
+            let hash = self.digest_key.item_hash(key, &VersionRef::from(&old.head));
+            group.outcome.removed.push(DigestItem { hash, ..item });
+            group.outcome.superseded.push(reason);
+            if group.space.allows_writes() {
+                revisions = old.local_fields.revisions;
+                let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
+                let encoded = codec::version_parts(&old.value);
+                self.add_revision(group, record, &mut revisions, id, reason, encoded);
+            } else {
+                // On a full disk, writes are only accepted to free space. The history would take it again.
+                group.delete_revisions(record, &old.local_fields);
+            }
+        }
+        group.outcome.list_permission_change(record, version);
+        let local_fields = LocalFields { sequence: self.next_sequence, revisions };
+        self.next_sequence += 1;
+        rows::put_index(&mut group.batch, key, &head, local_fields.sequence);
+        rows::put_digest_index(&mut group.batch, item.position, key, VersionRef::from(&head));
+        group.outcome.added.push(item);
+        let value = codec::encode_row_value(&local_fields, version, self.format);
+        group.batch.put(Column::Data, key, &value);
+        self.follow_format(group, record, version);
+        Current { head, local_fields, value, last_received: None }
+    }
+
+    /// Adds a committed version that this node accepted to the outcome. With `from_peer`, the node had lost the version
+    /// and got it back.
+    pub(super) fn list_accepted(
+        &mut self,
+        group: &mut Group<'_>,
+        key: &[u8],
+        current: &Current,
+        from_peer: bool,
+    ) {
+        let timestamp = (!from_peer).then_some(current.head.timestamp);
+        if let Some(timestamp) = timestamp {
+            let interval = group.outcome.accepted_interval.get_or_insert(Interval::of(timestamp));
+            interval.up_to = timestamp;
+        }
+        let version = codec::version_parts(&current.value).unwrap_or_default();
+        group.outcome.accepted.push(AcceptedVersion {
+            sequence: current.local_fields.sequence,
+            record: self.copy_to_chunk(&[key]),
+            version: self.copy_to_chunk(&version),
+            timestamp,
+        });
+    }
+
+    /// Concatenates the parts behind the previous copy. Accepted versions are freed in the order of their commits, so they
+    /// can share an allocation.
+    fn copy_to_chunk(&mut self, parts: &[&[u8]]) -> Bytes {
+        let length = parts.iter().map(|part| part.len()).sum();
+        if self.chunk.capacity() < length {
+            self.chunk = BytesMut::with_capacity(CHUNK_BYTES.max(length));
+        }
+        for part in parts {
+            self.chunk.extend_from_slice(part);
+        }
+        self.chunk.split().freeze()
+    }
+
+    /// Keeps a version that lost against the current one as a revision of it.
+    pub(super) fn keep_superseded(
+        &self,
+        group: &mut Group<'_>,
+        record: &RecordId,
+        key: &[u8],
+        mut current: Current,
+        lost: &Version,
+        reason: Superseded,
+    ) -> Result<Current, StoreError> {
+        let id = RevisionId { timestamp: lost.timestamp, uuid: lost.uuid };
+        if current.local_fields.revisions.contains(&id) {
+            group.outcome.superseded.push(reason);
+            return Ok(current);
+        }
+        let named = |error| rows::damaged(Column::Data, key, error);
+        let (_, version) =
+            codec::decode_row_value(&Bytes::from(current.value.clone())).map_err(named)?;
+        group.outcome.superseded.push(reason);
+        let mut revisions = current.local_fields.revisions.clone();
+        let encoded = codec::encode(lost, self.format);
+        self.add_revision(group, record, &mut revisions, id, reason, Some([&encoded, &[]]));
+        if revisions != current.local_fields.revisions {
+            current.local_fields.revisions = revisions;
+            current.value = codec::encode_row_value(&current.local_fields, &version, self.format);
+            group.batch.put(Column::Data, key, &current.value);
+        }
+        Ok(current)
+    }
+
+    /// Adds an older version to `revisions`, newest first, and deletes those beyond the limits. The row of
+    /// the current version lists all revisions, so none of them is read. The list is local and not replicated.
+    fn add_revision(
+        &self,
+        group: &mut Group<'_>,
+        record: &RecordId,
+        revisions: &mut Vec<RevisionId>,
+        id: RevisionId,
+        reason: Superseded,
+        encoded: Option<[&[u8]; 2]>,
+    ) {
+        if record.kind != Kind::Value || record.key.is_system() {
+            return;
+        }
+        let at =
+            revisions.partition_point(|kept| (kept.timestamp, kept.uuid) > (id.timestamp, id.uuid));
+        revisions.insert(at, id);
+        let kept = self.revision_limits.keeps(revisions, group.now);
+        if at < kept
+            && let Some(version) = encoded
+        {
+            let key = rows::revision(&record.key, id.timestamp, id.uuid);
+            rows::put_revision(&mut group.batch, &key, reason, version);
+        }
+        for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id) {
+            let key = rows::revision(&record.key, dropped.timestamp, dropped.uuid);
+            group.batch.delete(Column::Revisions, &key);
+        }
+    }
+
+    pub(super) fn digest_item(&self, key: &[u8], head: &Head) -> DigestItem {
+        let position = self.digest_key.position(key);
+        DigestItem { position, hash: self.digest_key.item_hash(key, &VersionRef::from(head)) }
+    }
+}
+
+impl Group<'_> {
+    /// Adds an entry to the tamper-evident log, if it is enabled.
+    pub(super) fn log(&mut self, entry: EntryContent) {
+        if let Some(audit) = &mut self.audit {
+            audit.append(&mut self.batch, self.now, entry);
+        }
+    }
+
+    /// Takes the record's current version out of the overlay, or reads it. The caller puts it back.
+    pub(super) fn take_current(&mut self, key: &[u8]) -> Result<Option<Current>, StoreError> {
+        if let Some(current) = self.overlay.remove(key) {
+            return Ok(current);
+        }
+        let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
+        let named = |error| rows::damaged(Column::Data, key, error);
+        let (local_fields, head) = codec::decode_row_head(&value).map_err(named)?;
+        Ok(Some(Current { head, local_fields, value, last_received: None }))
+    }
+
+    pub(super) fn delete_revisions(&mut self, record: &RecordId, local_fields: &LocalFields) {
+        for revision in &local_fields.revisions {
+            let key = rows::revision(&record.key, revision.timestamp, revision.uuid);
+            self.batch.delete(Column::Revisions, &key);
+        }
+    }
+}

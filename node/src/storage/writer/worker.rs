@@ -1,0 +1,352 @@
+//! The writer thread: takes requests from the queue and commits waiting writes in groups. Writes that arrive during a
+//! sync to disk form the next group, which [may wait](super::pacing) for more.
+
+use std::mem::{Discriminant, discriminant};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Instant;
+
+use kvs_core::audit::Subject;
+use kvs_core::{Superseded, Timestamp};
+use kvs_system::log_throttle::LogThrottle;
+use kvs_system::time::monotonic;
+use tokio::sync::{oneshot, watch};
+
+use super::pacing::Pacer;
+use super::{
+    Applier, Durability, Outcome, ScrubPosition, Scrubbed, Write, WriteResult, WriterMetrics,
+    WriterParts,
+};
+use crate::storage::audit_log::AuditEvent;
+use crate::storage::local::InitialState;
+use crate::storage::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
+
+/// A group with this many writes takes no more.
+const GROUP_WRITES: usize = 1_024;
+/// A group of this size takes no more writes.
+const GROUP_BYTES: usize = 4 << 20;
+/// Records purged at once, so that purging never delays writes for long.
+pub(super) const PURGE_STEP: usize = 512;
+/// Approximate size of an event for the tamper-evident log while it waits.
+const EVENT_BYTES: usize = 256;
+
+#[derive(Debug)]
+pub(super) enum Request {
+    Write(Submission, oneshot::Sender<WriteReply>),
+    /// Purges some records. `from` is where the last step ended.
+    Purge {
+        horizon: Timestamp,
+        from: Vec<u8>,
+        reply: oneshot::Sender<PurgeReply>,
+    },
+    Scrub {
+        at: ScrubPosition,
+        reply: oneshot::Sender<ScrubReply>,
+    },
+    RaiseClock {
+        to: Timestamp,
+        reply: oneshot::Sender<Result<Timestamp, StoreError>>,
+    },
+    Adopt {
+        state: InitialState,
+        reply: oneshot::Sender<()>,
+    },
+    WriteBatch {
+        batch: Batch,
+        flush: Flush,
+        reply: oneshot::Sender<Result<(), StoreError>>,
+    },
+    /// Flushes the writes so far. The reply is whether they are on disk.
+    Sync(oneshot::Sender<bool>),
+    Stop,
+}
+
+pub(super) type WriteReply = Result<Vec<WriteResult>, StoreError>;
+
+/// What was found, and where the next step begins.
+pub(super) type ScrubReply = Result<(Scrubbed, ScrubPosition), StoreError>;
+
+/// Number of purged records, and where the next step begins if there are more.
+pub(super) type PurgeReply = Result<(u64, Option<Vec<u8>>), StoreError>;
+
+/// Writes that are answered together, and what else belongs into their batch.
+#[derive(Debug)]
+pub(super) struct Submission {
+    pub(super) writes: Vec<Write>,
+    pub(super) author: Subject,
+    /// Rows of [`Column::Local`](crate::storage::store::Column::Local).
+    pub(super) local_rows: Vec<OwnedRow>,
+    /// Events for the tamper-evident log. The writes themselves are logged anyway.
+    pub(super) events: Vec<AuditEvent>,
+    pub(super) flush: Flush,
+}
+
+impl Submission {
+    pub(super) const fn new(author: Subject, writes: Vec<Write>, flush: Flush) -> Self {
+        Self { writes, author, local_rows: Vec::new(), events: Vec::new(), flush }
+    }
+
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.writes.iter().map(Write::bytes).sum::<usize>() + self.events.len() * EVENT_BYTES
+    }
+}
+
+pub(super) struct Worker {
+    parts: WriterParts,
+    requests: Receiver<Request>,
+    /// A request that was taken from the queue too early.
+    next: Option<Request>,
+    pacer: Arc<Pacer>,
+    metrics: Arc<WriterMetrics>,
+    committed: watch::Sender<u64>,
+    /// When the next sync is due, if any write needs one.
+    next_sync_at: Option<Instant>,
+}
+
+/// Submissions that are committed as one group.
+#[derive(Default)]
+struct Pending {
+    writes: Vec<(Write, Subject)>,
+    local_rows: Vec<OwnedRow>,
+    events: Vec<AuditEvent>,
+    /// Whether any submission has to be flushed.
+    needs_sync: bool,
+    /// The number of writes of each submission, and where their results go.
+    replies: Vec<(usize, oneshot::Sender<WriteReply>)>,
+    bytes: usize,
+}
+
+impl Pending {
+    fn add(&mut self, submission: Submission, reply: oneshot::Sender<WriteReply>) {
+        self.bytes += submission.bytes();
+        self.needs_sync |= submission.flush == Flush::Synced;
+        self.replies.push((submission.writes.len(), reply));
+        let author = submission.author;
+        self.writes.extend(submission.writes.into_iter().map(|write| (write, author)));
+        self.local_rows.extend(submission.local_rows);
+        self.events.extend(submission.events);
+    }
+
+    fn is_full(&self) -> bool {
+        self.writes.len() >= GROUP_WRITES || self.bytes >= GROUP_BYTES
+    }
+}
+
+impl Worker {
+    pub(super) fn new(
+        parts: WriterParts,
+        requests: Receiver<Request>,
+        pacer: Arc<Pacer>,
+        metrics: Arc<WriterMetrics>,
+        committed: watch::Sender<u64>,
+    ) -> Self {
+        let worker =
+            Self { parts, requests, next: None, pacer, metrics, committed, next_sync_at: None };
+        worker.publish_applier();
+        worker
+    }
+
+    pub(super) fn run(mut self) -> Applier {
+        loop {
+            self.sync_if_due();
+            match self.next_request() {
+                Ok(request) => {
+                    if self.handle(request).is_break() {
+                        break;
+                    }
+                }
+                // The next sync is due.
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        self.sync();
+        self.parts.applier
+    }
+
+    fn next_request(&mut self) -> Result<Request, RecvTimeoutError> {
+        if let Some(request) = self.next.take() {
+            return Ok(request);
+        }
+        match self.next_sync_at {
+            None => self.requests.recv().map_err(|_disconnected| RecvTimeoutError::Disconnected),
+            Some(at) => self.requests.recv_timeout(at.saturating_duration_since(monotonic())),
+        }
+    }
+
+    /// Breaks at [`Request::Stop`]. Replies are sent even if nobody waits for them any more.
+    fn handle(&mut self, request: Request) -> ControlFlow<()> {
+        match request {
+            Request::Write(submission, reply) => self.write_group(submission, reply),
+            Request::Purge { horizon, from, reply } => {
+                let _ = reply.send(self.purge(horizon, &from));
+            }
+            Request::Scrub { at, reply } => {
+                let WriterParts { store, digest, applier, .. } = &self.parts;
+                let _ = reply.send(applier.scrub(&**store, digest, at));
+            }
+            Request::RaiseClock { to, reply } => {
+                let WriterParts { store, applier, clock, .. } = &mut self.parts;
+                let raised = applier.raise_clock(&**store, to, clock.now());
+                self.publish_applier();
+                let _ = reply.send(raised);
+            }
+            Request::Adopt { state, reply } => {
+                self.parts.applier.adopt(&state);
+                self.publish_applier();
+                let _ = reply.send(());
+            }
+            Request::WriteBatch { batch, flush, reply } => {
+                let _ = reply.send(self.parts.store.write(&batch, flush));
+            }
+            Request::Sync(reply) => {
+                self.sync();
+                let _ = reply.send(self.next_sync_at.is_none());
+            }
+            Request::Stop => {
+                self.write_queued();
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Applies the writes that were queued before the stop.
+    fn write_queued(&mut self) {
+        while let Ok(request) = self.requests.try_recv() {
+            if let Request::Write(submission, reply) = request {
+                self.write_group(submission, reply);
+            }
+        }
+    }
+
+    /// Commits a submission, together with others that wait.
+    fn write_group(&mut self, submission: Submission, reply: oneshot::Sender<WriteReply>) {
+        if submission.flush == Flush::Synced {
+            self.pacer.wait_for_group();
+        }
+        let space = self.parts.store.disk_space();
+        let mut pending = Pending::default();
+        pending.add(submission, reply);
+        // On a full disk, each submission is refused or applied by itself.
+        if space.as_ref().is_ok_and(|space| space.allows_writes()) {
+            while !pending.is_full()
+                && let Ok(request) = self.requests.try_recv()
+            {
+                match request {
+                    Request::Write(submission, reply) => pending.add(submission, reply),
+                    request => {
+                        self.next = Some(request);
+                        break;
+                    }
+                }
+            }
+        }
+        self.commit(pending, space);
+    }
+
+    fn commit(&mut self, pending: Pending, space: Result<DiskSpace, StoreError>) {
+        let Pending { writes, local_rows, events, needs_sync, replies, bytes } = pending;
+        let flush = if needs_sync { Flush::Synced } else { Flush::Later };
+        let WriterParts { store, applier, clock, .. } = &mut self.parts;
+        let result = space.and_then(|space| {
+            let extra = (&local_rows[..], &events[..]);
+            applier.apply_for(&**store, space, writes, extra, clock.now(), flush)
+        });
+        self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        self.pacer.committed(replies.len(), bytes);
+        match result {
+            Ok(mut outcome) => {
+                self.publish(&mut outcome);
+                let mut results = outcome.results.into_iter();
+                for (count, reply) in replies {
+                    // Fails if the client has disconnected, which does not undo its write.
+                    let _ = reply.send(Ok(results.by_ref().take(count).collect()));
+                }
+            }
+            Err(error) => {
+                self.metrics.unrecorded.fetch_add(events.len() as u64, Ordering::Relaxed);
+                fail(&error, replies);
+            }
+        }
+    }
+
+    /// Updates everything that depends on committed versions. Must precede the replies.
+    fn publish(&mut self, outcome: &mut Outcome) {
+        self.parts.digest.update(&outcome.removed, &outcome.added);
+        for observer in &self.parts.observers {
+            observer.committed(outcome);
+        }
+        self.metrics.groups.fetch_add(1, Ordering::Relaxed);
+        self.metrics.versions.fetch_add(outcome.added.len() as u64, Ordering::Relaxed);
+        let counted = [
+            (&outcome.superseded, &self.metrics.superseded),
+            (&outcome.conflicts, &self.metrics.conflicts),
+        ];
+        for (reasons, counters) in counted {
+            for reason in reasons {
+                let at = Superseded::ALL.iter().position(|known| known == reason).unwrap_or(0);
+                counters[at].fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        self.publish_applier();
+        if !outcome.added.is_empty() {
+            let last = self.parts.applier.last_sequence();
+            self.parts.tail.extend(outcome, last);
+            self.committed.send_replace(last);
+        }
+        if let Durability::Async(within) = self.parts.durability {
+            // The sync must have ended within that time, so it begins after half of it.
+            self.next_sync_at.get_or_insert_with(|| monotonic() + within / 2);
+        }
+    }
+
+    fn publish_applier(&self) {
+        let applier = &self.parts.applier;
+        self.metrics.last_timestamp.store(applier.last_timestamp().bits(), Ordering::Release);
+        self.metrics.format.store(applier.format().number(), Ordering::Release);
+    }
+
+    fn purge(&mut self, horizon: Timestamp, from: &[u8]) -> PurgeReply {
+        let store = self.parts.store.clone();
+        let step = self.parts.applier.purge(&*store, horizon, from, PURGE_STEP)?;
+        self.parts.digest.update(&step.outcome.removed, &step.outcome.added);
+        let count = step.outcome.removed.len() as u64;
+        self.metrics.purged.fetch_add(count, Ordering::Relaxed);
+        Ok((count, step.next))
+    }
+
+    fn sync_if_due(&mut self) {
+        if self.next_sync_at.is_some_and(|at| at <= monotonic()) {
+            self.sync();
+        }
+    }
+
+    /// Flushes what is not on disk yet. After an error it is tried again.
+    fn sync(&mut self) {
+        let Durability::Async(within) = self.parts.durability else { return };
+        if self.next_sync_at.take().is_some()
+            && let Err(error) = self.parts.store.sync()
+        {
+            static FAILURES: LogThrottle<()> = LogThrottle::new();
+            if let Some(withheld) = FAILURES.admit(()) {
+                tracing::error!(%error, withheld, "acknowledged writes are not on disk yet");
+            }
+            self.next_sync_at = Some(monotonic() + within);
+        }
+    }
+}
+
+fn fail(error: &StoreError, replies: Vec<(usize, oneshot::Sender<WriteReply>)>) {
+    static FAILURES: LogThrottle<Discriminant<StoreError>> = LogThrottle::new();
+    if let Some(withheld) = FAILURES.admit(discriminant(error)) {
+        let requests = replies.len();
+        tracing::error!(%error, requests, withheld, "a group of writes failed");
+    }
+    for (_, reply) in replies {
+        let _ = reply.send(Err(error.clone()));
+    }
+}
