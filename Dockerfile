@@ -1,10 +1,10 @@
 # Three images with nothing in them but one static program and the certificates of public authorities:
 #
-#   docker build --target node -t kvs:0.1.0 .                the node
-#   docker build --target operator -t kvs-operator:0.1.0 .   the operator on Kubernetes
-#   docker build --target e2e -t kvs-e2e:0.1.0 .             load and checks of the scenarios in e2e/
+#   docker build --target node -t kvs:0.2.0 .                the node
+#   docker build --target operator -t kvs-operator:0.2.0 .   the operator on Kubernetes
+#   docker build --target e2e -t kvs-e2e:0.2.0 .             load and checks of the scenarios in e2e/
 #
-# With --build-arg VERSION=0.1.0 --build-arg REVISION=$(git rev-parse HEAD) they say what they are of.
+# With --build-arg VERSION=0.2.0 --build-arg REVISION=$(git rev-parse HEAD) they say what they are of.
 #
 # `make image` makes the same from programs that were built on this machine, without a registry.
 FROM rust:1.95-bookworm AS build
@@ -22,7 +22,6 @@ COPY --from=build /src/dist/stage/certificates /etc/ssl/certs
 COPY --from=build /src/dist/stage/kvs-operator /usr/local/bin/kvs-operator
 LABEL org.opencontainers.image.title="Kalzu KVS operator" \
       org.opencontainers.image.description="Runs clusters of the key-value store Kalzu KVS on Kubernetes, and changes them safely" \
-      org.opencontainers.image.source="https://github.com/kvs-project/kvs" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$REVISION" \
       org.opencontainers.image.licenses="Apache-2.0 OR MIT"
@@ -37,7 +36,6 @@ COPY --from=build /src/dist/stage/certificates /etc/ssl/certs
 COPY --from=build /src/dist/stage/kvs-e2e /usr/local/bin/kvs-e2e
 LABEL org.opencontainers.image.title="Kalzu KVS end-to-end tests" \
       org.opencontainers.image.description="Load and checks from within a Kubernetes cluster" \
-      org.opencontainers.image.source="https://github.com/kvs-project/kvs" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$REVISION" \
       org.opencontainers.image.licenses="Apache-2.0 OR MIT"
@@ -54,7 +52,6 @@ COPY --from=build /src/dist/stage/kvs /usr/local/bin/kvs
 COPY --from=build --chown=65532:65532 /src/dist/stage/data /data
 LABEL org.opencontainers.image.title="Kalzu KVS" \
       org.opencontainers.image.description="A distributed, eventually consistent key-value store for JSON, with an HTTP API" \
-      org.opencontainers.image.source="https://github.com/kvs-project/kvs" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$REVISION" \
       org.opencontainers.image.licenses="Apache-2.0 OR MIT"

@@ -99,7 +99,6 @@ impl Unit {
             "\
 [Unit]
 Description=KVS node {name}
-Documentation=https://github.com/kvs-project/kvs
 Wants=network-online.target
 After=network-online.target remote-fs.target
 # The node must not start with an empty folder because its disk is mounted late.
