@@ -1,8 +1,10 @@
-# Entry point for people and CI: `make` lists the targets. The scripts are in scripts/.
+# The entry point for people and CI. `make` lists the targets.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
+# Targets share the build folder, ports and the processor, and tests have deadlines.
+.NOTPARALLEL:
 
 # One target folder for all clones on this machine, outside of them.
 KVS_CACHE ?= $(HOME)/.cache/kvs
@@ -11,22 +13,22 @@ export KVS_CACHE CARGO_TARGET_DIR
 
 # cargo with this machine's RocksDB library, which is built if it is missing.
 CARGO := scripts/cargo
+# No test may find the Kubernetes cluster of the person who runs it.
+TEST := env KUBECONFIG=/dev/null $(CARGO) test --locked --workspace
 
 MINUTES ?= 60
 SECONDS ?= 600
-BAR ?=
 
-.PHONY: help run cluster cluster-stop cluster-wipe build test fmt lint clippy check-generated demo \
-  release walkthrough bench prove evidence soak fuzz schemathesis deny setup rocksdb install-tools \
-  image manifests charts e2e e2e-gate released
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
+help:
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
 
-run: ## install missing packages, build a node and run it here in the foreground
-	@cargo fetch --locked --quiet & $(MAKE) setup && wait # Downloads crates while packages are installed.
+##@ Try it
+
+run: setup ## build a node and run it here in the foreground
 	@echo "Building the node: minutes the first time on a machine, seconds after that" >&2
-	@KVS_TRIAL=1 $(CARGO) build --locked --profile trial -p kvs-node --bin kvs
+	@$(CARGO) build --locked --profile trial -p kvs-node --bin kvs
 	@exec "$(CARGO_TARGET_DIR)/trial/kvs" run config.yaml
 
 cluster: ## start a cluster of three nodes on this machine
@@ -38,92 +40,110 @@ cluster-stop: ## stop that cluster and keep its data
 cluster-wipe: ## stop that cluster and delete its files
 	@scripts/cluster wipe
 
+demo: ## import, list, export and compare every record of Debian's iso-codes
+	@scripts/setup interop
+	@e2e/interop/iso-codes/run
+
+##@ Change it
+
+setup: ## install the compilers, if they are missing
+	@scripts/setup build
+
+test: setup ## run the tests of the workspace, which need nothing but compilers
+	@$(TEST) --no-fail-fast
+
+lint: ## run the linters and type checkers of all languages
+	@scripts/setup lint
+	@scripts/lint
+
+fmt: ## format all Rust code
+	@for folder in . node/fuzz bench; do cargo fmt --all --manifest-path $$folder/Cargo.toml; done
+
+manifests: setup ## write the generated files: the OpenAPI document, reference pages, crds/, install.yaml and charts
+	@KVS_UPDATE=1 $(TEST) --quiet --tests generated
+
+##@ Test more (these install what they need, and most need root)
+
+test-all: test lint test-system test-docs test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run `test`, `lint`, and all targets of this group
+
+test-system: ## run the tests that need root or a server: partitions, full disks, S3, the rolling upgrade
+	@scripts/setup system
+	@node/tests/power/selftest
+	@released=$$(scripts/released-program); KVS_RELEASED=$$released e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
+
+test-docs: ## run the commands and the example programs of the docs
+	@scripts/setup clients
+	@program=$$(scripts/debug-program); KVS_BIN=$$program e2e/interop/walkthrough
+	@e2e/interop/clients
+
+test-console: ## test the web console in a browser
+	@scripts/setup browser
+	@scripts/console test
+
+# Schemathesis has a fixed seed here, so that a commit always has the same result.
+test-interop: demo ## test with Consul's clients, nginx, Envoy, a second S3 server, systemd and Schemathesis
+	@e2e/interop/consul/run
+	@e2e/interop/proxy
+	@e2e/interop/with-s3 versitygw $(TEST) --tests backup_s3 -- --ignored
+	@e2e/interop/systemd
+	@SEED=1 e2e/interop/schemathesis/run
+
+test-fuzz: setup ## run each fuzz target on its corpus, and for 10 seconds on new inputs
+	@node/fuzz/run 10
+
+test-bench: ## test the benchmark's own code
+	@scripts/setup bench
+	@bench/run test
+	@program=$$(scripts/debug-program); KVS_BIN=$$program bench/run smoke
+
+charts: ## check charts and alerts with Helm, promtool, kube-linter and kube-score
+	@scripts/setup charts
+	@scripts/charts
+
+deny: ## check the licences, sources and duplicates of dependencies
+	@source scripts/lib.bash; "$$(cargo_tool cargo-deny 0.19.0)" check bans licenses sources
+
+e2e-gate: ## run the short scenarios on a real Kubernetes cluster
+	@e2e/kubernetes/run --gate
+
+# It builds the same four programs as the gate. With fewer, cargo would select other features and build them again.
+test-release: export DIST := $(CURDIR)/dist/quick
+test-release: export PROFILE := quick
+test-release: ## build a release, install it on a bare Debian, and publish it to a local registry
+	@scripts/dist kvs kvs-operator kubectl-kvs kvs-e2e
+	@BUILT=1 scripts/release
+	@e2e/interop/package
+	@scripts/publish --try
+
+##@ Long runs
+
+e2e: ## run all scenarios on a real Kubernetes cluster
+	@e2e/kubernetes/run
+
+soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINUTES=60
+	@scripts/setup system
+	@scripts/soak $(MINUTES)
+
+fuzz: setup ## fuzz the codecs and parsers: make fuzz SECONDS=600 (per target)
+	@node/fuzz/run $(SECONDS)
+
+bench: ## compare KVS with etcd, Redis and NATS, and write docs/benchmarks.md
+	@scripts/setup bench
+	@bench/peers/install.sh
+	@bench/run
+
+##@ Release it
+
 build: setup ## build static release binaries into dist/
 	@scripts/dist
 
-release: ## build all files of a release into dist/release/, without a registry
-	@scripts/release
-
-test: ## install dependencies of the tests and run all tests
-	@scripts/test
-
-image: ## build images of node, operator and e2e into dist/images/, without a registry
+image: ## build the images of node, operator and scenarios into dist/images/, without a registry
 	@scripts/setup image
 	@scripts/dist kvs kvs-operator kubectl-kvs kvs-e2e
 	@scripts/image
 
-manifests: setup ## generate crds/, install.yaml and parts of the charts from the code
-	@KVS_UPDATE=1 $(CARGO) test --locked -q -p kvs-operator-core generated
+release: ## build all files of a release into dist/release/, without a registry
+	@scripts/release
 
-charts: ## check charts and alerts with Helm, promtool, kube-linter and kube-score
-	@scripts/charts
-
-e2e: ## run all scenarios on a real Kubernetes cluster and write docs/contributing/e2e.md
-	@scripts/e2e
-
-e2e-gate: ## run the short scenarios, which `make test` includes
-	@scripts/e2e --gate
-
-fmt: ## format all code
-	@cargo fmt --all
-	@for dir in fuzz bench; do test ! -f $$dir/Cargo.toml || cargo fmt --manifest-path $$dir/Cargo.toml; done
-
-lint: ## check the formatting of Rust, and run clippy and scripts/lint
-	@scripts/setup test
-	@cargo fmt --all --check
-	@$(MAKE) clippy
-	@scripts/lint
-
-clippy: setup ## check only Rust, with clippy
-	@$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-
-check-generated: setup ## check that generated files such as docs/openapi.json match the code
-	@$(CARGO) test --locked --workspace generated
-
-demo: ## import, list, export and compare every record of Debian's iso-codes
-	@scripts/setup test
-	@scripts/demo
-
-walkthrough: ## run the commands in the docs and compare their output
-	@scripts/setup test
-	@scripts/walkthrough
-
-bench: ## benchmark KVS, etcd, Redis and NATS, and write docs/contributing/benchmarks.md
-	@scripts/setup bench
-	@bench/peers/install.sh
-	@scripts/bench run --baseline "$$(scripts/released-program)"
-
-prove: ## measure one bar and write evidence/BAR.json: make prove BAR=crash
-	@scripts/setup test
-	@scripts/evidence prove "$(BAR)"
-
-evidence: ## list evidence, and how much of its code has changed since
-	@scripts/evidence status
-
-released: setup ## save data and interfaces of the current version, for tests of later ones
-	@KVS_TRIAL=1 $(CARGO) build --locked --profile trial -p kvs-node --bin kvs
-	@scripts/released
-
-soak: ## run crash tests and fuzzing for some time: make soak MINUTES=60
-	@scripts/setup test
-	@scripts/soak $(MINUTES)
-
-fuzz: setup ## fuzz the codecs and parsers: make fuzz SECONDS=600 (per target)
-	@scripts/fuzz $(SECONDS)
-
-schemathesis: ## fuzz a running node with its OpenAPI document
-	@scripts/setup test
-	@scripts/schemathesis
-
-deny: ## check licences and dependencies with cargo-deny, if it is installed
-	@if command -v cargo-deny >/dev/null; then cargo deny check; \
-	else echo "cargo-deny is not installed (make install-tools takes about 5 minutes)"; fi
-
-setup: ## install the Debian packages that builds require
-	@scripts/setup build
-
-rocksdb: setup ## build this machine's RocksDB library and print its folder
-	@scripts/rocksdb
-
-install-tools: ## install optional tools for developers: cargo-deny
-	cargo install --locked cargo-deny
+released: setup ## save the data and interfaces of this version, for tests of later ones
+	@program=$$(scripts/debug-program); KVS_BIN=$$program scripts/released

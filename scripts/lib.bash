@@ -1,4 +1,4 @@
-# Shared by the scripts in this folder: source it, do not run it.
+# Shared by the scripts of this repository: source it, do not run it.
 # Progress and errors go to stderr, so that other scripts can read results from stdout.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -21,6 +21,31 @@ elapsed() { if (($1 >= 60)); then printf '%d min %02d s' $(($1 / 60)) $(($1 % 60
 
 # All builds share this folder and the cache; both can be set from outside.
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
+
+# python_env NAME PIP_ARGUMENT…: prints the bin folder of a Python environment with these packages, which is created once
+# per machine.
+python_env() {
+  local venv
+  venv=$cache/venv/$1-$({ echo "${*:2}"; /usr/bin/python3 --version; } | sha256sum | cut -c1-12)
+  if [[ ! -f $venv/ready ]]; then
+    say "Installing $1 (once)"
+    rm -rf "$venv"
+    { /usr/bin/python3 -m venv "$venv" && "$venv/bin/pip" install --quiet --disable-pip-version-check "${@:2}"; } >&2 ||
+      die "$1 could not be installed, see above"
+    touch "$venv/ready"
+  fi
+  printf '%s\n' "$venv/bin"
+}
+
+# cargo_tool NAME VERSION: prints the path of a tool: an installed one, or one that is built once per machine. That build
+# is not optimized, since these tools run for seconds.
+cargo_tool() {
+  command -v "$1" && return
+  local folder=$cache/tools/$1-$2
+  [[ -x $folder/bin/$1 ]] || env -u CARGO_TARGET_DIR cargo install --locked --debug --root "$folder" "$1@$2" >&2 ||
+    die "$1 could not be built, see above"
+  printf '%s\n' "$folder/bin/$1"
+}
 
 # go_tool NAME MODULE VERSION [PACKAGE]: prints the path of a tool: an installed one, or one that is built once per
 # machine from MODULE/PACKAGE (default: cmd/NAME).

@@ -1,5 +1,5 @@
-# Publishes a release for a tag such as v0.1.0: what `make release` makes, for x86-64 and ARM, and the images and
-# charts in the registry of this repository, signed by this workflow's identity.
+# Publishes a release for a tag such as v0.2.0: the files of `make release` for x86-64 and ARM, the clients for macOS,
+# and the images and charts in the registry of this repository, signed by this workflow's identity.
 name: release
 on:
   push: { tags: ["v*"] }
@@ -21,8 +21,29 @@ jobs:
       - run: sudo --preserve-env=HOME,PATH e2e/interop/package
       - uses: actions/upload-artifact@v4
         with: { name: "${{ matrix.runner }}", path: dist/release }
+  macos:
+    strategy:
+      matrix:
+        include: [{ runner: macos-15, processor: arm64 }, { runner: macos-15-intel, processor: amd64 }]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - run: cargo build --locked --release -p kvs-node --bin kvs -p kvs-operator --bin kubectl-kvs
+      - name: pack each program with the licences
+        run: |
+          mkdir archives
+          for program in kvs kubectl-kvs; do
+            name=$program-${GITHUB_REF_NAME#v}-macos-${{ matrix.processor }}
+            mkdir "$name"
+            cp "target/release/$program" LICENSE-APACHE LICENSE-MIT "$name/"
+            "$name/$program" --version
+            tar -czf "archives/$name.tar.gz" "$name"
+          done
+      - uses: actions/upload-artifact@v4
+        with: { name: "${{ matrix.runner }}", path: archives }
   publish:
-    needs: build
+    needs: [build, macos]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions: { contents: write, packages: write, id-token: write }
@@ -40,7 +61,8 @@ jobs:
           done
       - name: publish and sign
         run: |
-          scripts/publish built/* >pushed
+          cp built/macos-*/* built/ubuntu-24.04/
+          scripts/publish built/ubuntu-* >pushed
           xargs -n 1 cosign sign --yes <pushed
           cosign sign-blob --yes --bundle dist/publish/SHA256SUMS.sigstore.json dist/publish/SHA256SUMS
       - env: { GH_TOKEN: "${{ github.token }}" }

@@ -102,6 +102,16 @@ def build():
     return os.path.join(os.environ.get("CARGO_TARGET_DIR", f"{cache}/target"), "release/kvs")
 
 
+def debug_program() -> pathlib.Path:
+    """Path of the program in KVS_BIN, or of a debug build."""
+    return pathlib.Path(subprocess.check_output([ROOT / "scripts/debug-program"], text=True).strip())
+
+
+def tool(call: str) -> pathlib.Path:
+    """Installs a tool with a function of scripts/lib.bash, and returns the path that it prints."""
+    return pathlib.Path(subprocess.check_output(["bash", "-euc", f"source scripts/lib.bash; {call}"], cwd=ROOT, text=True).strip())
+
+
 def kill_all():
     for process in PROCESSES:
         process.kill()

@@ -1,18 +1,12 @@
 # Runs a container that boots systemd (systemd-nspawn), for scripts that test a service: source it after lib.bash.
 # The container ends with the script, and cannot reach this machine's mounts, services or network.
 
-# Prints why no container can run here; fails if one can.
-container_obstacle() {
-  if ((EUID != 0)); then echo "it needs root"
-  elif ! command -v apt-get >/dev/null && ! command -v systemd-nspawn >/dev/null; then echo "systemd-nspawn is not installed"
-  elif ! unshare --mount true 2>/dev/null; then echo "mounting is not permitted here"
-  elif [[ -z $(findmnt -nt cgroup2 -o TARGET) ]]; then echo "no cgroup2 is mounted"
-  else return 1; fi
-}
-
 # Creates $work, with the container's root in $tree. Later mounts end with the script.
 prepare_container() {
   if [[ ${1:-} != --unshared ]]; then
+    ((EUID == 0)) || die "a container needs root"
+    unshare --mount true || die "mounting is not permitted here"
+    [[ $(findmnt -nt cgroup2 -o TARGET) ]] || die "a container needs a mounted cgroup2"
     "$root/scripts/setup" systemd
     exec unshare --mount --propagation private "$0" --unshared
   fi

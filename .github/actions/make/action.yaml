@@ -1,0 +1,31 @@
+name: make
+description: Runs a target of the Makefile, with a cache of its builds and the tools that no script installs.
+inputs:
+  target: { description: The target and its variables, required: true }
+  root: { description: Whether it runs as root, default: "false" }
+runs:
+  using: composite
+  steps:
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/kvs
+        key: ${{ inputs.target }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+    - uses: actions/setup-go@v6
+      with: { go-version: stable, cache: false }
+    - if: inputs.target == 'test-interop'
+      uses: mamba-org/setup-micromamba@v2
+    - if: startsWith(inputs.target, 'e2e')
+      uses: helm/kind-action@v1
+      # Earlier versions cannot load images into a node of Kubernetes 1.36.
+      with: { install_only: true, version: v0.32.0 }
+    - shell: bash
+      env: { TARGET: "${{ inputs.target }}", ROOT: "${{ inputs.root }}" }
+      run: |
+        read -ra command <<<"make $TARGET"
+        if [[ $ROOT == true ]]; then
+          # The cache is saved without root.
+          trap 'sudo chown -R "$USER" ~/.cache/kvs' EXIT
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" "${command[@]}"
+        else
+          "${command[@]}"
+        fi
