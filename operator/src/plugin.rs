@@ -192,7 +192,8 @@ impl Command {
         let connection = Connection::new(&self.args).await?;
         match self.command {
             PluginCommand::Status { name: None, all_namespaces } => {
-                status::all(&connection, all_namespaces, out).await
+                let namespace = (!all_namespaces).then_some(connection.namespace.as_str());
+                status::all(&connection, namespace, out).await
             }
             PluginCommand::Status { name: Some(name), .. } => {
                 status::one(&connection, &name, out).await

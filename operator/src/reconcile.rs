@@ -1,5 +1,6 @@
 //! Reconciles a `KvsCluster`: observes it, and carries out at most one step.
 
+mod planner;
 mod step;
 mod supporting_objects;
 
@@ -14,11 +15,8 @@ use kube::runtime::events::EventType;
 use kvs_client::DutyOrder;
 use kvs_operator_core::build::{self, ActiveTemplate, ResourceBuilder};
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Mode};
-use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::names::MANAGER;
-use kvs_operator_core::plan::{
-    BlockedReason, BlockedStep, OperationKind, Plan, RejectedSteps, plan_skipping,
-};
+use kvs_operator_core::plan::{BlockedReason, BlockedStep, Plan};
 use kvs_operator_core::status::{self, StatusInput};
 use serde_json::json;
 use thiserror::Error;
@@ -83,20 +81,28 @@ impl<'a> Reconciler<'a> {
     async fn run(&self) -> Result<Action, ReconcileError> {
         let snapshot = observe::snapshot(self.ctx, &self.builder).await?;
         let (active, config_error) = self.active_template(&snapshot);
-        let StepOutcome { plan, problem } =
-            self.take_step(&snapshot, active.as_ref(), config_error.as_deref()).await;
-        let status =
-            self.update_status(&snapshot, active.as_ref(), &plan, problem.as_deref()).await?;
-        self.request_sync(&snapshot, &plan, &status).await;
-        let converged = !status.conditions.iter().any(|one| one.reason == "NotInSync");
-        Ok(Action::requeue(match () {
-            () if waits_for_user(&plan) => REQUEUE_OUT_OF_SYNC,
-            () if plan.kind.is_some() => REQUEUE_ACTIVE,
-            () if problem.is_some() => REQUEUE_REFUSED,
-            () if converged && self.cluster.spec.mode == Mode::Hibernated => REQUEUE_HIBERNATED,
-            () if converged => REQUEUE_SETTLED,
-            () => REQUEUE_OUT_OF_SYNC,
-        }))
+        let outcome = self.take_step(&snapshot, active.as_ref(), config_error.as_deref()).await;
+        let (plan, problem) = (&outcome.plan, outcome.problem.as_deref());
+        let status = self.update_status(&snapshot, active.as_ref(), plan, problem).await?;
+        self.request_sync(&snapshot, plan, &status).await;
+        Ok(Action::requeue(self.requeue_after(&outcome, &status)))
+    }
+
+    /// Time until the next reconciliation, unless a watch triggers one earlier.
+    fn requeue_after(&self, outcome: &StepOutcome, status: &KvsClusterStatus) -> Duration {
+        if waits_for_user(&outcome.plan) {
+            REQUEUE_OUT_OF_SYNC
+        } else if outcome.plan.kind.is_some() {
+            REQUEUE_ACTIVE
+        } else if outcome.problem.is_some() {
+            REQUEUE_REFUSED
+        } else if status::is_out_of_sync(status) {
+            REQUEUE_OUT_OF_SYNC
+        } else if self.cluster.spec.mode == Mode::Hibernated {
+            REQUEUE_HIBERNATED
+        } else {
+            REQUEUE_SETTLED
+        }
     }
 
     /// The active template, if there is a valid one, and what is wrong with `spec.config`.
@@ -112,30 +118,6 @@ impl<'a> Reconciler<'a> {
                 (active, Some(rejected.to_string()))
             }
         }
-    }
-
-    fn plan(
-        &self,
-        snapshot: &Snapshot,
-        active: Option<&ActiveTemplate>,
-        config_error: Option<&str>,
-        rejected: &RejectedSteps,
-    ) -> Plan {
-        let config_error = config_error.map(|why| BlockedStep {
-            kind: OperationKind::Rollout,
-            step: "apply spec.config".into(),
-            reason: BlockedReason::InvalidConfig(why.to_owned()),
-        });
-        let mut plan = match active {
-            Some(active) => {
-                let desired = DesiredState::new(self.cluster, &active.template.hash);
-                plan_skipping(&desired, &snapshot.observed, rejected)
-            }
-            None => Plan::default(),
-        };
-        plan.kind = plan.kind.or(config_error.as_ref().map(|wait| wait.kind));
-        plan.blocked.extend(config_error);
-        plan
     }
 
     /// Asks nodes to sync now instead of at their next interval, where a step waits for them or they are out

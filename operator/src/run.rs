@@ -216,8 +216,8 @@ fn cluster_of(pod: &Pod) -> Option<ObjectRef<MaybeReadable<KvsCluster>>> {
     Some(ObjectRef::new(name).within(&pod.namespace()?))
 }
 
-/// Read timeout. Watches receive a bookmark once a minute.
-const SILENCE: Duration = Duration::from_mins(5);
+/// Watches receive a bookmark once a minute.
+const READ_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Returns a client that only writes while the lease is valid, and one for the lease itself.
 ///
@@ -226,7 +226,7 @@ const SILENCE: Duration = Duration::from_mins(5);
 /// closed, so each write gets a connection of its own. An eviction that was refused is decided again by the next
 /// reconciliation.
 fn clients(mut config: Config, guard: &LeaseGuard) -> Result<(Client, Client), kube::Error> {
-    (config.read_timeout, config.reset_reader_on_write) = (Some(SILENCE), true);
+    (config.read_timeout, config.reset_reader_on_write) = (Some(READ_TIMEOUT), true);
     config.default_retry = false;
     let unguarded = Client::try_from(config.clone())?;
     let namespace = config.default_namespace.clone();

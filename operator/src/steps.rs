@@ -91,9 +91,14 @@ pub async fn execute(
             annotate_claim(client, builder, *ordinal, uid, &notes).await?;
         }
         Step::SetClaimOwners { claims: all, set, delete_with_set } => {
+            let owner = if *delete_with_set {
+                owner_reference(names, set)
+            } else {
+                json!({ "$patch": "delete", "uid": set })
+            };
             for (ordinal, uid) in all {
                 let patch = Patch::Strategic(json!({
-                    "metadata": { "uid": uid, "ownerReferences": [owner(names, set, *delete_with_set)] },
+                    "metadata": { "uid": uid, "ownerReferences": [owner] },
                 }));
                 claim_api(client, namespace)
                     .patch(&names.claim(*ordinal), &PatchParams::default(), &patch)
@@ -197,15 +202,10 @@ pub async fn execute(
     Ok(())
 }
 
-/// Patch of `ownerReferences` that adds or removes the `StatefulSet`. Its controller recognizes its claims by
-/// this reference.
-fn owner(names: &Names, set: &str, owns: bool) -> Value {
-    if owns {
-        let (version, kind, name) = ("apps/v1", "StatefulSet", &names.cluster);
-        json!({ "apiVersion": version, "kind": kind, "name": name, "uid": set, "controller": true })
-    } else {
-        json!({ "$patch": "delete", "uid": set })
-    }
+/// The reference by which the controller of the `StatefulSet` recognizes its claims.
+fn owner_reference(names: &Names, set: &str) -> Value {
+    let (version, kind, name) = ("apps/v1", "StatefulSet", &names.cluster);
+    json!({ "apiVersion": version, "kind": kind, "name": name, "uid": set, "controller": true })
 }
 
 fn claim_api(client: &Client, namespace: &str) -> Api<PersistentVolumeClaim> {

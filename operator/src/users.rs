@@ -12,7 +12,7 @@ use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
-use kvs_operator_core::crd::{KvsUser, TlsMode};
+use kvs_operator_core::crd::KvsUser;
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_operator_core::user::{
     self, FINALIZER, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep,
@@ -125,8 +125,7 @@ impl UserReconciler<'_> {
             let marker = user::marker(self.user, account.id);
             account.marked = account::has_group(cluster_handle, &marker).await?;
         }
-        let url =
-            cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode == TlsMode::Secret);
+        let url = cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode);
         let endpoint = ClusterEndpoint::of(&self.ctx.client, &cluster_handle.cluster, url).await?;
         let token_secret = secret::read(&self.ctx.client, self.user, &endpoint).await?;
         let token = match token_secret.token {

@@ -53,11 +53,10 @@ fn follow(mut simulation: Simulation<'_>, max_steps: usize) -> Forecast {
         }
         let next = plan(desired, &simulation.observed);
         let Some(kind) = next.kind else { return made };
-        let changes = simulation.changes_set(&next);
-        for step in describe(&simulation.observed, &next, changes) {
+        for step in describe(&simulation, &next) {
             made.steps.push((kind.name(), step));
         }
-        if simulation.apply(&next, changes) {
+        if simulation.apply(&next) {
             continue;
         }
         made.blocked_at =
@@ -69,9 +68,9 @@ fn follow(mut simulation: Simulation<'_>, max_steps: usize) -> Forecast {
 }
 
 /// Describes a step for users. Updates of the partition are left out.
-fn describe(observed: &ObservedState, next: &Plan, changes: bool) -> Vec<String> {
+fn describe(simulation: &Simulation<'_>, next: &Plan) -> Vec<String> {
     match &next.set {
-        Some(wanted) if changes => describe_set(observed, wanted),
+        Some(wanted) if simulation.changes_set(next) => describe_set(&simulation.observed, wanted),
         _ => next.step.iter().map(ToString::to_string).collect(),
     }
 }

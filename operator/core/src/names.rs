@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::crd::TlsMode;
+
 /// Field manager of server-side apply.
 pub const MANAGER: &str = "kvs-operator";
 /// Limit of `spec.replicas`. A pod or claim with a higher ordinal belongs to something else.
@@ -106,8 +108,11 @@ impl Names {
     }
 
     /// URL for clients within the Kubernetes cluster.
-    pub fn endpoint(&self, tls: bool) -> String {
-        let scheme = if tls { "https" } else { "http" };
+    pub fn endpoint(&self, tls: TlsMode) -> String {
+        let scheme = match tls {
+            TlsMode::Off => "http",
+            TlsMode::Secret => "https",
+        };
         format!("{scheme}://{}:{CLIENT_PORT}", self.host())
     }
 

@@ -7,9 +7,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kvs_types::UnixMillis;
 
-use crate::crd::{
-    KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Operation, PlannedStep, TlsMode,
-};
+use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Operation, PlannedStep};
 use crate::desired::DesiredState;
 use crate::names::Names;
 use crate::notice::notices;
@@ -17,7 +15,7 @@ use crate::observed::{ObservedMember, ObservedState, Ordinal};
 use crate::plan::{BlockedReason, BlockedStep, Plan};
 use crate::{forecast, quantity};
 
-pub use self::conditions::{warnings, was_initialized};
+pub use self::conditions::{is_out_of_sync, warnings, was_initialized};
 
 /// Maximum number of planned steps in the status.
 const MAX_PLANNED: usize = 10;
@@ -55,7 +53,7 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
         ready_replicas: number(ready),
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| before.version.clone()),
-        endpoint: Some(names.endpoint(cluster.spec.tls.mode == TlsMode::Secret)),
+        endpoint: Some(names.endpoint(cluster.spec.tls.mode)),
         capacity: Some(capacity(observed)),
         template: Some(input.template_hash.to_owned()).filter(|template| !template.is_empty()),
         operation: operation(plan, &before, observed.now),

@@ -237,7 +237,7 @@ async fn client(
 ) -> Result<Client, SyncError> {
     let names = &cluster.names;
     let tls = tls_config(ctx, cluster).await?;
-    let url = names.endpoint(tls.is_some());
+    let url = names.endpoint(if tls.is_some() { TlsMode::Secret } else { TlsMode::Off });
     let builder = || {
         let builder = reqwest::Client::builder()
             .no_proxy()

@@ -14,20 +14,20 @@ use super::metrics::{self, NodeMetrics};
 use super::{Connection, PluginError};
 use crate::context;
 
+/// Lists the clusters of a namespace, or of all namespaces.
 pub(super) async fn all(
     connection: &Connection,
-    everywhere: bool,
+    namespace: Option<&str>,
     out: &mut impl Write,
 ) -> Result<(), PluginError> {
-    let clusters =
-        if everywhere { Api::all(connection.client.clone()) } else { connection.clusters() };
+    let client = connection.client.clone();
+    let clusters: Api<KvsCluster> = match namespace {
+        Some(namespace) => Api::namespaced(client, namespace),
+        None => Api::all(client),
+    };
     let found = clusters.list(&ListParams::default()).await?.items;
     if found.is_empty() {
-        writeln!(
-            out,
-            "There is no KvsCluster in {}.",
-            if everywhere { "any namespace" } else { &connection.namespace }
-        )?;
+        writeln!(out, "There is no KvsCluster in {}.", namespace.unwrap_or("any namespace"))?;
         return Ok(());
     }
     let rows: Vec<[String; 7]> = found.iter().map(row).collect();

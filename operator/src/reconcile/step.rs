@@ -8,18 +8,16 @@ use kvs_operator_core::build::{self, ActiveTemplate, stateful_set};
 use kvs_operator_core::compare;
 use kvs_operator_core::crd::Mode;
 use kvs_operator_core::observed::{Ordinal, StoreState};
-use kvs_operator_core::plan::{BlockedReason, OperationKind, Plan, RejectedSteps, Step};
+use kvs_operator_core::plan::{OperationKind, Plan, Step};
 use kvs_operator_core::status;
 
 use super::Reconciler;
-use super::supporting_objects::ApplyOutcome;
+use super::planner::Planner;
 use crate::nodes::{ApiError, NodeError};
 use crate::observe::Snapshot;
 use crate::steps::{self, StepError};
 use crate::{api_error, objects};
 
-/// Maximum number of rejected steps per reconciliation.
-const MAX_REJECTED: usize = 5;
 /// Maximum number of errors in the status.
 const MAX_LISTED: usize = 3;
 
@@ -31,6 +29,25 @@ pub(super) struct StepOutcome {
     pub(super) problem: Option<String>,
 }
 
+/// A write of a plan that failed.
+enum FailedWrite {
+    StatefulSet(StepError),
+    Step(Step, StepError),
+}
+
+/// The part of the live `ConfigMap` that a plan decides.
+#[derive(PartialEq)]
+struct LiveState {
+    fenced: BTreeSet<Ordinal>,
+    store: StoreState,
+}
+
+impl LiveState {
+    fn of(plan: &Plan) -> Self {
+        Self { fenced: plan.fenced.clone(), store: plan.store }
+    }
+}
+
 impl Reconciler<'_> {
     /// Carries out the next possible step. `config_error` is the error in `spec.config`.
     pub(super) async fn take_step(
@@ -39,75 +56,87 @@ impl Reconciler<'_> {
         active: Option<&ActiveTemplate>,
         config_error: Option<&str>,
     ) -> StepOutcome {
-        let mut rejected = RejectedSteps::default();
-        let mut plan = self.plan(snapshot, active, config_error, &rejected);
+        let mut planner = Planner::new(self.cluster, &snapshot.observed, active, config_error);
         if self.cluster.spec.mode == Mode::Paused {
-            return StepOutcome { plan, problem: None };
+            return StepOutcome { plan: planner.into_plan(), problem: None };
         }
         let mut problems = Vec::new();
-        let mut ended = match self.apply_supporting_objects(snapshot, active, &plan).await {
-            Ok(ApplyOutcome { problems: found, missing }) => {
-                (problems, rejected.pods) = (found, missing);
-                None
-            }
-            Err(error) => Some(error),
-        };
-        let mut written_live = (plan.fenced.clone(), plan.store);
-        if rejected.pods.is_some() {
-            plan = self.plan(snapshot, active, config_error, &rejected);
+        if let Err(error) = self.apply_plan(snapshot, active, &mut planner, &mut problems).await
+            && !is_transient(&error)
+        {
+            problems.push(error.to_string());
         }
-        while ended.is_none() && rejected.steps.len() < MAX_REJECTED {
-            match self.carry_out(snapshot, active, &plan, &mut written_live).await {
-                Ok(()) => break,
-                Err((step, error)) if is_rejection(&error) => {
-                    if let Some(step) = step {
-                        rejected.steps.push((step, error.blocked_reason()));
-                    } else {
-                        let set = format!("StatefulSet {}", self.builder.names.cluster);
-                        problems.push(format!("{set}: {error}"));
-                        rejected.pods = Some(format!("{set} cannot be written"));
-                    }
-                    plan = self.plan(snapshot, active, config_error, &rejected);
-                }
-                Err((_, error)) => ended = Some(error),
-            }
-        }
-        problems.extend(ended.filter(|error| !is_transient(error)).map(|error| error.to_string()));
-        // An exhausted disruption budget is not an error.
-        let failed =
-            |(_, why): &(Step, BlockedReason)| !matches!(why, BlockedReason::DisruptionBudget(_));
-        if !problems.is_empty() || rejected.steps.iter().any(failed) {
+        if !problems.is_empty() || planner.has_failed_step() {
             self.ctx.metrics.count_error("KvsCluster", "step");
         }
-        StepOutcome { plan, problem: listed(&problems) }
+        StepOutcome { plan: planner.into_plan(), problem: listed(&problems) }
     }
 
-    /// Writes the `StatefulSet` or, if it is up to date, carries out the step. An error includes the failed
-    /// step.
-    async fn carry_out(
+    /// Applies the supporting objects, and then makes the first write of the plan that is not rejected.
+    /// Rejected objects are added to `problems`. Any other error ends the reconciliation, and is returned.
+    async fn apply_plan(
+        &self,
+        snapshot: &Snapshot,
+        active: Option<&ActiveTemplate>,
+        planner: &mut Planner<'_>,
+        problems: &mut Vec<String>,
+    ) -> Result<(), StepError> {
+        let applied = self.apply_supporting_objects(snapshot, active, planner.plan()).await?;
+        let mut written = LiveState::of(planner.plan());
+        problems.extend(applied.problems);
+        if let Some(reason) = applied.missing {
+            planner.block_pods(reason);
+        }
+        while planner.may_try_another_step() {
+            match self.write_next(snapshot, active, planner.plan(), &mut written).await {
+                Ok(()) => break,
+                Err(FailedWrite::StatefulSet(error)) if is_rejection(&error) => {
+                    let set = format!("StatefulSet {}", self.builder.names.cluster);
+                    problems.push(format!("{set}: {error}"));
+                    planner.block_pods(format!("{set} cannot be written"));
+                }
+                Err(FailedWrite::Step(step, error)) if is_rejection(&error) => {
+                    planner.reject(step, error.blocked_reason());
+                }
+                Err(FailedWrite::StatefulSet(error) | FailedWrite::Step(_, error)) => {
+                    return Err(error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the `StatefulSet` or, if it is up to date, carries out the step.
+    async fn write_next(
         &self,
         snapshot: &Snapshot,
         active: Option<&ActiveTemplate>,
         plan: &Plan,
-        written_live: &mut (BTreeSet<Ordinal>, StoreState),
-    ) -> Result<(), (Option<Step>, StepError)> {
-        let of_set = |error| (None, error);
-        if self.write_set(snapshot, active, plan).await.map_err(of_set)? {
+        written: &mut LiveState,
+    ) -> Result<(), FailedWrite> {
+        if self.write_set(snapshot, active, plan).await.map_err(FailedWrite::StatefulSet)? {
             return Ok(());
         }
         let Some(step) = &plan.step else { return Ok(()) };
-        let of_act = |error| (Some(step.clone()), error);
-        // After a rejected step, the next one may need another live `ConfigMap`.
-        let telling = (plan.fenced.clone(), plan.store);
-        if *written_live != telling {
-            let live = self.live_config_map(snapshot, plan);
-            let written = objects::apply(&self.ctx.client, live, None).await;
-            written.map_err(|error| of_act(error.into()))?;
-            *written_live = telling;
-        }
-        steps::execute(&self.ctx.client, &self.builder, snapshot, step).await.map_err(of_act)?;
-        self.ctx.metrics.count_step(plan.kind.map_or("Repair", OperationKind::name));
+        let failed = |error| FailedWrite::Step(step.clone(), error);
+        self.update_live_config_map(snapshot, plan, written).await.map_err(failed)?;
+        steps::execute(&self.ctx.client, &self.builder, snapshot, step).await.map_err(failed)?;
         self.record_step(plan, event_note(step, snapshot)).await;
+        Ok(())
+    }
+
+    /// After a rejection, the next step may need another live `ConfigMap` than the one that was written.
+    async fn update_live_config_map(
+        &self,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        written: &mut LiveState,
+    ) -> Result<(), StepError> {
+        let wanted = LiveState::of(plan);
+        if *written != wanted {
+            objects::apply(&self.ctx.client, self.live_config_map(snapshot, plan), None).await?;
+            *written = wanted;
+        }
         Ok(())
     }
 
@@ -130,13 +159,14 @@ impl Reconciler<'_> {
         if !objects::apply_if_unchanged(&self.ctx.client, object, wanted.from.as_ref()).await? {
             return Ok(false);
         }
-        self.ctx.metrics.count_step(plan.kind.map_or("Repair", OperationKind::name));
         self.record_step(plan, wanted.to_string()).await;
         Ok(true)
     }
 
+    /// Counts a write in the metrics, and records an event for it.
     async fn record_step(&self, plan: &Plan, note: String) {
         let reason = plan.kind.map_or("Repair", OperationKind::name);
+        self.ctx.metrics.count_step(reason);
         if plan.kind != Some(OperationKind::Notes) {
             self.ctx.record_event(self.cluster, EventType::Normal, reason, note).await;
         }

@@ -42,7 +42,6 @@ impl ApplyOutcome {
     fn record_failure(
         &mut self,
         (kind, name): &(String, String),
-        needed: bool,
         error: StepError,
     ) -> Result<(), StepError> {
         let answered =
@@ -54,10 +53,12 @@ impl ApplyOutcome {
             StepError::NameTaken { .. } => error.to_string(),
             _ => format!("{kind} {name}: {error}"),
         });
-        if needed {
-            self.missing.get_or_insert_with(|| format!("{kind} {name} cannot be written"));
-        }
         Ok(())
+    }
+
+    /// Records that pods need an object that was refused.
+    fn block_pods(&mut self, (kind, name): &(String, String)) {
+        self.missing.get_or_insert_with(|| format!("{kind} {name} cannot be written"));
     }
 }
 
@@ -83,7 +84,7 @@ impl Reconciler<'_> {
                 steps::set_identity_secret_owner(client, &self.builder, secret).await
         {
             let which = ("Secret".to_owned(), self.builder.identity_secret_name());
-            outcome.record_failure(&which, false, error.into())?;
+            outcome.record_failure(&which, error.into())?;
         }
         self.apply_metadata(snapshot, &mut outcome).await?;
         let Some(active) = active else { return Ok(outcome) };
@@ -97,7 +98,10 @@ impl Reconciler<'_> {
                     // The existing objects are unknown, so they are left alone.
                     wanted.retain(|object| object["kind"] != kind);
                     let which = ("every".to_owned(), kind.to_owned());
-                    outcome.record_failure(&which, snapshot.set.is_none(), error.into())?;
+                    outcome.record_failure(&which, error.into())?;
+                    if snapshot.set.is_none() {
+                        outcome.block_pods(&which);
+                    }
                 }
             }
         }
@@ -110,12 +114,12 @@ impl Reconciler<'_> {
             }
             match self.check_owner(find(&known, object)) {
                 Err(taken) if snapshot.set.is_some() => {
-                    outcome.record_failure(
-                        &identify(object),
-                        self.is_needed(object, None, snapshot),
-                        taken,
-                    )?;
-                    theirs.push(identify(object));
+                    let which = identify(object);
+                    outcome.record_failure(&which, taken)?;
+                    if self.is_needed(object, None, snapshot) {
+                        outcome.block_pods(&which);
+                    }
+                    theirs.push(which);
                 }
                 checked => checked?,
             }
@@ -128,7 +132,10 @@ impl Reconciler<'_> {
             }
             let (which, needed) = (identify(&object), self.is_needed(&object, live, snapshot));
             if let Err(error) = objects::apply(client, object, live).await {
-                outcome.record_failure(&which, needed, error.into())?;
+                outcome.record_failure(&which, error.into())?;
+                if needed {
+                    outcome.block_pods(&which);
+                }
             }
         }
         for object in known.iter().filter(|one| !names.contains(&identify(one))) {
@@ -136,7 +143,7 @@ impl Reconciler<'_> {
                 && !is_used(object, snapshot)
                 && let Err(error) = objects::delete(client, object).await
             {
-                outcome.record_failure(&identify(object), false, error.into())?;
+                outcome.record_failure(&identify(object), error.into())?;
             }
         }
         Ok(outcome)
@@ -157,7 +164,7 @@ impl Reconciler<'_> {
                 objects::apply_metadata(&self.ctx.client, &self.builder, kind, there).await;
             if let Err(error) = marked {
                 let which = (kind.to_owned(), there.name.clone().unwrap_or_default());
-                outcome.record_failure(&which, false, error.into())?;
+                outcome.record_failure(&which, error.into())?;
             }
         }
         Ok(())

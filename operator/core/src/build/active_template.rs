@@ -45,14 +45,18 @@ impl ResourceBuilder<'_> {
     pub fn template(&self, config: Config) -> Template {
         let pod = self.pod(&config);
         let hash = hash(&pod);
-        Template { pod, config, hash, spec_hash: self.spec_hash(true) }
+        Template { pod, config, hash, spec_hash: self.spec_hash() }
     }
 
     /// The stored template, until the spec changes or the newer one is adopted.
     pub fn active_template(&self, rendered: Template, stored: Option<Template>) -> ActiveTemplate {
         let adopted = self.cluster.metadata.annotations.as_ref().and_then(|all| all.get(ADOPT));
         let matches_spec = |kept: &Template| {
-            kept.spec_hash == self.spec_hash(self.supports_live_config(&kept.pod))
+            if self.supports_live_config(&kept.pod) {
+                kept.spec_hash == self.spec_hash()
+            } else {
+                kept.spec_hash == self.spec_hash_with_live_settings()
+            }
         };
         let stays = |kept: &Template| matches_spec(kept) && self.joins_own_namespace(kept);
         match stored.filter(|kept| stays(kept) && kept.hash != rendered.hash) {
@@ -86,16 +90,27 @@ impl ResourceBuilder<'_> {
         volumes.into_iter().flatten().any(|volume| volume["configMap"]["name"] == json!(live))
     }
 
-    /// Hash of the parts of the spec that pods depend on, with or without live settings.
-    pub(super) fn spec_hash(&self, supports_live_config: bool) -> String {
+    /// Hash of the parts of the spec that require a restart of pods.
+    fn spec_hash(&self) -> String {
+        let mut spec = self.spec_of_pods();
+        if let Value::Object(fields) = &mut spec {
+            remove_live_settings(fields);
+        }
+        hash(&spec)
+    }
+
+    /// The hash for pods that do not reload live settings, so that these require a restart as well.
+    pub(super) fn spec_hash_with_live_settings(&self) -> String {
+        hash(&self.spec_of_pods())
+    }
+
+    /// The parts of the spec that pods depend on.
+    fn spec_of_pods(&self) -> Value {
         let mut spec = super::to_json(&self.cluster.spec);
         if let Value::Object(fields) = &mut spec {
             fields.retain(|name, _| !NOT_IN_PODS.contains(&name.as_str()));
-            if supports_live_config {
-                remove_live_settings(fields);
-            }
         }
-        hash(&spec)
+        spec
     }
 
     /// The `ConfigMap` that stores the active template.

@@ -294,7 +294,7 @@ fn without_live(builder: &ResourceBuilder<'_>) -> Template {
     let mut kept = builder.template(builder.config().unwrap());
     let volumes = kept.pod["spec"]["volumes"].as_array_mut().unwrap();
     volumes.retain(|volume| volume["name"] != "live");
-    (kept.hash, kept.spec_hash) = (hash(&kept.pod), builder.spec_hash(false));
+    (kept.hash, kept.spec_hash) = (hash(&kept.pod), builder.spec_hash_with_live_settings());
     kept
 }
 

@@ -33,6 +33,21 @@ pub struct Store {
     pub members: BTreeSet<Uuid>,
 }
 
+/// How an object belongs to its `KvsConfigMap`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ownership {
+    /// It is deleted with the `KvsConfigMap`.
+    Owned,
+    /// It outlives the `KvsConfigMap`.
+    Adopted,
+}
+
+impl Ownership {
+    fn of(map: &KvsConfigMap) -> Self {
+        if map.spec.adopt { Self::Adopted } else { Self::Owned }
+    }
+}
+
 /// The next step for the object.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ObjectStep {
@@ -52,21 +67,21 @@ pub fn next(
     live: Option<&Value>,
 ) -> Result<ObjectStep, ReadyCondition> {
     let Some(live) = live else {
-        let create = || ObjectStep::Create(object(map, data, store.node, map.spec.adopt));
+        let create = || ObjectStep::Create(object(map, data, store.node, Ownership::of(map)));
         return (!data.is_empty()).then(create).ok_or_else(|| no_keys(map));
     };
-    let adopted = check_owner(map, live)?;
-    let wanted = object(map, data, check_source(map, data, store, live)?, adopted);
+    let ownership = check_owner(map, live)?;
+    let wanted = object(map, data, check_source(map, data, store, live)?, ownership);
     let mut patch = Map::new();
     for field in ["data", "binaryData"] {
-        let changes = difference(&wanted[field], &live[field], true);
+        let changes = replaced_fields(&wanted[field], &live[field]);
         if !changes.is_empty() {
             patch.insert(field.to_owned(), changes.into());
         }
     }
     let mut metadata = Map::new();
     for field in ["labels", "annotations"] {
-        let changes = difference(&wanted["metadata"][field], &live["metadata"][field], false);
+        let changes = changed_fields(&wanted["metadata"][field], &live["metadata"][field]);
         if !changes.is_empty() {
             metadata.insert(field.to_owned(), changes.into());
         }
@@ -113,10 +128,10 @@ fn is_named_like(map: &KvsConfigMap, owner: &Value) -> bool {
     owner["kind"] == "KvsConfigMap" && owner["name"] == json!(map.metadata.name)
 }
 
-/// Whether an object is only adopted. Fails if it belongs to something else.
-fn check_owner(map: &KvsConfigMap, live: &Value) -> Result<bool, ReadyCondition> {
+/// How an existing object belongs to the `KvsConfigMap`. Fails if it belongs to something else.
+fn check_owner(map: &KvsConfigMap, live: &Value) -> Result<Ownership, ReadyCondition> {
     if owners(live).any(|one| is_named_like(map, one)) {
-        return Ok(map.spec.adopt);
+        return Ok(Ownership::of(map));
     }
     let notes = &live["metadata"]["annotations"];
     let is_free = match notes[ADOPTED_BY].as_str() {
@@ -129,7 +144,7 @@ fn check_owner(map: &KvsConfigMap, live: &Value) -> Result<bool, ReadyCondition>
         None => map.spec.adopt,
     };
     let is_controlled = owners(live).any(|one| one["controller"] == true);
-    if is_free && !is_controlled { Ok(true) } else { Err(taken(map, live)) }
+    if is_free && !is_controlled { Ok(Ownership::Adopted) } else { Err(object_taken(map, live)) }
 }
 
 /// The node and the prefix that the values of an object were read from.
@@ -174,17 +189,23 @@ fn check_source(
     Err(ReadyCondition::not_ready("StoreReplaced", text))
 }
 
-/// Fields to set and, with `whole`, others to remove, as a merge patch.
-fn difference(wanted: &Value, live: &Value, whole: bool) -> Map<String, Value> {
-    let none = Map::new();
-    let (wanted, live) = (wanted.as_object().unwrap_or(&none), live.as_object().unwrap_or(&none));
-    let changed = wanted.iter().filter(|(name, value)| live.get(*name) != Some(*value));
-    let changed = changed.map(|(name, value)| (name.clone(), value.clone()));
-    let obsolete = live.keys().filter(|name| whole && !wanted.contains_key(*name));
-    changed.chain(obsolete.map(|name| (name.clone(), Value::Null))).collect()
+/// A merge patch that sets the wanted fields, and keeps others.
+fn changed_fields(wanted: &Value, live: &Value) -> Map<String, Value> {
+    let fields = wanted.as_object().into_iter().flatten();
+    let changed = fields.filter(|(name, value)| live.get(name.as_str()) != Some(*value));
+    changed.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-fn taken(map: &KvsConfigMap, live: &Value) -> ReadyCondition {
+/// A merge patch that sets the wanted fields, and removes others.
+fn replaced_fields(wanted: &Value, live: &Value) -> Map<String, Value> {
+    let names = live.as_object().into_iter().flat_map(Map::keys);
+    let obsolete = names.filter(|name| wanted.get(name.as_str()).is_none());
+    let mut patch = changed_fields(wanted, live);
+    patch.extend(obsolete.map(|name| (name.clone(), Value::Null)));
+    patch
+}
+
+fn object_taken(map: &KvsConfigMap, live: &Value) -> ReadyCondition {
     let (kind, name) = (map.spec.kind.name(), object_name(map));
     let by = live["metadata"]["annotations"][ADOPTED_BY].as_str();
     if let Some(by) = by.filter(|by| Some(*by) != map.metadata.name.as_deref()) {
@@ -210,7 +231,7 @@ fn owner(map: &KvsConfigMap) -> Value {
     })
 }
 
-fn object(map: &KvsConfigMap, data: &Data, node: Uuid, adopted: bool) -> Value {
+fn object(map: &KvsConfigMap, data: &Data, node: Uuid, ownership: Ownership) -> Value {
     let spec = &map.spec;
     let mut object = json!({
         "apiVersion": "v1",
@@ -224,7 +245,7 @@ fn object(map: &KvsConfigMap, data: &Data, node: Uuid, adopted: bool) -> Value {
     });
     let metadata = &mut object["metadata"];
     metadata["annotations"][SOURCE] = json!(format!("{node}/{}", spec.prefix));
-    if adopted {
+    if ownership == Ownership::Adopted {
         metadata["annotations"][ADOPTED_BY] = json!(map.metadata.name);
     } else {
         metadata["labels"][MANAGED_BY] = json!(MANAGER);

@@ -44,7 +44,8 @@ impl<'a> Simulation<'a> {
     }
 
     /// Applies a plan and advances the time; returns whether anything changed.
-    pub(super) fn apply(&mut self, next: &Plan, changes: bool) -> bool {
+    pub(super) fn apply(&mut self, next: &Plan) -> bool {
+        let changes = self.changes_set(next);
         let before = self.observed.clone();
         self.observed.fenced.clone_from(&next.fenced);
         self.observed.store = next.store;

@@ -27,8 +27,7 @@ fn settled(replicas: u32) -> ObservedState {
         if next.kind.is_none() {
             return simulation.observed;
         }
-        let changes = simulation.changes_set(&next);
-        simulation.apply(&next, changes);
+        simulation.apply(&next);
     }
     panic!("it does not settle");
 }

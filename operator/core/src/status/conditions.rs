@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use self::ConditionStatus::{False, True};
 use super::{StatusInput, all_in_sync, since, time};
 use crate::crd::{KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
@@ -15,22 +16,29 @@ use crate::plan::{BlockedReason, BlockedStep};
 const REJECTED_POD_TIMEOUT: Duration = Duration::from_secs(30);
 
 const INITIALIZED: &str = "Initialized";
+const NOT_IN_SYNC: &str = "NotInSync";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ConditionStatus {
+    True,
+    False,
+}
 
 /// A condition without time and generation.
 struct ConditionDraft {
     kind: &'static str,
-    holds: bool,
+    status: ConditionStatus,
     reason: &'static str,
     message: String,
 }
 
 fn draft(
     kind: &'static str,
-    holds: bool,
+    status: ConditionStatus,
     reason: &'static str,
     message: impl Into<String>,
 ) -> ConditionDraft {
-    ConditionDraft { kind, holds, reason, message: message.into() }
+    ConditionDraft { kind, status, reason, message: message.into() }
 }
 
 pub(super) fn conditions(
@@ -49,7 +57,7 @@ pub(super) fn conditions(
         storage(input),
         update(input),
     ];
-    let notices = notices.iter().map(|one| draft(one.name(), true, one.name(), one.to_string()));
+    let notices = notices.iter().map(|one| draft(one.name(), True, one.name(), one.to_string()));
     all.into_iter().chain(notices).map(|one| with_time(one, input, before)).collect()
 }
 
@@ -70,8 +78,8 @@ pub fn warnings<'a>(before: &KvsClusterStatus, now: &'a KvsClusterStatus) -> Vec
 
 fn initialized(input: &StatusInput<'_>) -> ConditionDraft {
     match input.observed.store {
-        StoreState::Initialized => draft(INITIALIZED, true, "StoreFounded", ""),
-        StoreState::New | StoreState::Unknown => draft(INITIALIZED, false, "NoStoreSeen", ""),
+        StoreState::Initialized => draft(INITIALIZED, True, "StoreFounded", ""),
+        StoreState::New | StoreState::Unknown => draft(INITIALIZED, False, "NoStoreSeen", ""),
     }
 }
 
@@ -80,9 +88,18 @@ pub fn was_initialized(status: &KvsClusterStatus) -> bool {
     status.conditions.iter().any(|one| one.type_ == INITIALIZED && one.status == "True")
 }
 
+/// Whether nodes are running and not all of them are in sync. A cluster without nodes has not converged either,
+/// but it is not out of sync.
+pub fn is_out_of_sync(status: &KvsClusterStatus) -> bool {
+    status.conditions.iter().any(|one| one.reason == NOT_IN_SYNC)
+}
+
 /// Keeps the transition time while the status stays the same.
 fn with_time(one: ConditionDraft, input: &StatusInput<'_>, before: &KvsClusterStatus) -> Condition {
-    let status = if one.holds { "True" } else { "False" };
+    let status = match one.status {
+        True => "True",
+        False => "False",
+    };
     let same = |was: &&Condition| was.type_ == one.kind && was.status == status;
     let was = before.conditions.iter().find(same);
     Condition {
@@ -99,26 +116,26 @@ fn with_time(one: ConditionDraft, input: &StatusInput<'_>, before: &KvsClusterSt
 fn available(input: &StatusInput<'_>) -> ConditionDraft {
     let kind = "Available";
     if input.observed.pods.values().any(ObservedPod::is_ready) {
-        return draft(kind, true, "Serving", "");
+        return draft(kind, True, "Serving", "");
     }
     if input.cluster.spec.mode == Mode::Hibernated {
-        return draft(kind, false, "Hibernated", "spec.mode is Hibernated");
+        return draft(kind, False, "Hibernated", "spec.mode is Hibernated");
     }
-    draft(kind, false, "NoPodReady", "no pod is ready")
+    draft(kind, False, "NoPodReady", "no pod is ready")
 }
 
 fn converged(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraft {
     let replicas = input.observed.set.as_ref().map_or(0, |set| set.replicas);
     if replicas == 0 {
-        return draft("Converged", false, "NotRunning", "no node is running");
+        return draft("Converged", False, "NotRunning", "no node is running");
     }
     if all_in_sync(members, replicas) {
-        return draft("Converged", true, "InSync", "");
+        return draft("Converged", True, "InSync", "");
     }
     let out_of_sync = members.iter().filter(|member| member.state != MemberState::InSync);
     let out_of_sync =
         out_of_sync.map(|member| format!("node {} is {:?}", member.ordinal, member.state));
-    draft("Converged", false, "NotInSync", out_of_sync.collect::<Vec<_>>().join(", "))
+    draft("Converged", False, NOT_IN_SYNC, out_of_sync.collect::<Vec<_>>().join(", "))
 }
 
 /// Write errors come first, but other problems are listed as well, since an error may last while everything
@@ -131,15 +148,15 @@ fn degraded(
     let by_plan = degraded_by_plan(input, before);
     let other = match notices.iter().find(|notice| notice.degrades()) {
         // Steps that wait for the two stores to sync are only a symptom.
-        Some(notice) if !by_plan.holds || matches!(notice, Notice::FoundedApart(..)) => {
-            draft("Degraded", true, notice.name(), notice.to_string())
+        Some(notice) if by_plan.status == False || matches!(notice, Notice::FoundedApart(..)) => {
+            draft("Degraded", True, notice.name(), notice.to_string())
         }
         _ => by_plan,
     };
     let Some(problem) = input.problem else { return other };
     let other = Some(other.message).filter(|other| !other.is_empty());
     let all: Vec<&str> = iter::once(problem).chain(other.as_deref()).collect();
-    draft("Degraded", true, "StepFailed", all.join("; "))
+    draft("Degraded", True, "StepFailed", all.join("; "))
 }
 
 fn degraded_by_plan(input: &StatusInput<'_>, before: &KvsClusterStatus) -> ConditionDraft {
@@ -151,34 +168,34 @@ fn degraded_by_plan(input: &StatusInput<'_>, before: &KvsClusterStatus) -> Condi
             BlockedReason::StepFailed(why) => format!("{}: {why}", wait.step),
             reason => reason.to_string(),
         };
-        return draft(kind, true, wait.reason.name(), message);
+        return draft(kind, True, wait.reason.name(), message);
     }
     if let Some((one, other)) = input.observed.duplicate_node() {
         let message = format!(
             "disks {one} and {other} have the data of the same node, which takes no writes while both run: delete the \
              claim and the pod of the copy, which then syncs as a new node"
         );
-        return draft(kind, true, "DiskCopied", message);
+        return draft(kind, True, "DiskCopied", message);
     }
     if let Some((ordinal, why)) = pod_problem(input) {
         let disk = input.observed.claims.get(&ordinal).and_then(|claim| claim.problem.as_deref());
         let disk = disk.map(|why| format!("its disk: {why}; "));
         let disk = disk.unwrap_or_default();
-        return draft(kind, true, "PodFails", format!("pod {ordinal} does not start: {disk}{why}"));
+        return draft(kind, True, "PodFails", format!("pod {ordinal} does not start: {disk}{why}"));
     }
     if let Some(wait) = input.plan.blocked.iter().find(|wait| is_overdue(wait, input, before)) {
-        return draft(kind, true, wait.reason.name(), format!("{}: {}", wait.step, wait.reason));
+        return draft(kind, True, wait.reason.name(), format!("{}: {}", wait.step, wait.reason));
     }
     if let Some(fields) = input.missing_fields {
         let message = format!(
             "the API server drops {fields}: the CRDs are older than the operator; update the CRDs"
         );
-        return draft(kind, true, "CrdsOlder", message);
+        return draft(kind, True, "CrdsOlder", message);
     }
     // Last: it may last for days and must not hide other problems.
     match needing_user().find(is_requested) {
-        Some(wait) => draft(kind, true, wait.reason.name(), wait.reason.to_string()),
-        None => draft(kind, false, "AsExpected", ""),
+        Some(wait) => draft(kind, True, wait.reason.name(), wait.reason.to_string()),
+        None => draft(kind, False, "AsExpected", ""),
     }
 }
 
@@ -210,33 +227,33 @@ fn is_overdue(wait: &BlockedStep, input: &StatusInput<'_>, before: &KvsClusterSt
 
 fn paused(input: &StatusInput<'_>) -> ConditionDraft {
     match input.cluster.spec.mode {
-        Mode::Paused => draft("Paused", true, "SpecSaysSo", "spec.mode is Paused"),
-        Mode::Running | Mode::Hibernated => draft("Paused", false, "Managed", ""),
+        Mode::Paused => draft("Paused", True, "SpecSaysSo", "spec.mode is Paused"),
+        Mode::Running | Mode::Hibernated => draft("Paused", False, "Managed", ""),
     }
 }
 
 fn progressing(input: &StatusInput<'_>) -> ConditionDraft {
-    let Some(kind) = input.plan.kind else { return draft("Progressing", false, "Settled", "") };
+    let Some(kind) = input.plan.kind else { return draft("Progressing", False, "Settled", "") };
     let step = input.plan.step.as_ref().map(ToString::to_string);
     let wait = || {
         let first = input.plan.blocked.first();
         first.map(|wait| format!("{}: {}", wait.step, wait.reason))
     };
-    draft("Progressing", true, kind.name(), step.or_else(wait).unwrap_or_default())
+    draft("Progressing", True, kind.name(), step.or_else(wait).unwrap_or_default())
 }
 
 fn storage(input: &StatusInput<'_>) -> ConditionDraft {
     let kind = "StorageReady";
     match &input.observed.cluster_file {
         ClusterFileState::Absent if !input.observed.claims.is_empty() => {
-            return draft(kind, false, "IdentityLost", BlockedReason::ClusterFileLost.to_string());
+            return draft(kind, False, "IdentityLost", BlockedReason::ClusterFileLost.to_string());
         }
-        ClusterFileState::Unusable(why) => return draft(kind, false, "IdentityUnusable", why),
+        ClusterFileState::Unusable(why) => return draft(kind, False, "IdentityUnusable", why),
         ClusterFileState::Absent | ClusterFileState::Present => {}
     }
     let mut reasons = input.plan.blocked.iter().map(|wait| &wait.reason);
     if let Some(lost) = reasons.find(|reason| matches!(reason, BlockedReason::DataLost(_))) {
-        return draft(kind, false, lost.name(), lost.to_string());
+        return draft(kind, False, lost.name(), lost.to_string());
     }
     // Claims beyond the desired replicas need no disk.
     let replicas = input.observed.set.as_ref().map_or(0, |set| set.replicas);
@@ -245,9 +262,9 @@ fn storage(input: &StatusInput<'_>) -> ConditionDraft {
     let problem = claims.find_map(|(at, claim)| Some((at, claim.problem.as_deref()?)));
     match problem {
         Some((ordinal, why)) => {
-            draft(kind, false, "ClaimPending", format!("disk {ordinal}: {why}"))
+            draft(kind, False, "ClaimPending", format!("disk {ordinal}: {why}"))
         }
-        None => draft(kind, true, "Bound", ""),
+        None => draft(kind, True, "Bound", ""),
     }
 }
 
@@ -258,20 +275,20 @@ fn update(input: &StatusInput<'_>) -> ConditionDraft {
                 "this operator has a newer pod template; `kubectl kvs adopt` restarts the pods one by one with \
                  template {newer}"
             );
-            draft("UpdateAvailable", true, "NewerTemplate", message)
+            draft("UpdateAvailable", True, "NewerTemplate", message)
         }
-        None => draft("UpdateAvailable", false, "UpToDate", ""),
+        None => draft("UpdateAvailable", False, "UpToDate", ""),
     }
 }
 
 /// The most important message.
 pub(super) fn message(conditions: &[Condition]) -> Option<String> {
-    let says = |kind: &str, status: &str| {
+    let message_of = |kind: &str, status: &str| {
         let mut all = conditions.iter();
         let found = all.find(|one| one.type_ == kind && one.status == status)?;
         (!found.message.is_empty()).then(|| found.message.clone())
     };
     [("Degraded", "True"), ("StorageReady", "False"), ("Progressing", "True"), ("Paused", "True")]
         .into_iter()
-        .find_map(|(kind, status)| says(kind, status))
+        .find_map(|(kind, status)| message_of(kind, status))
 }

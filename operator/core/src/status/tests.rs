@@ -163,6 +163,14 @@ fn departed_node_does_not_count_as_out_of_sync() {
 }
 
 #[test]
+fn only_a_cluster_with_nodes_is_out_of_sync() {
+    let (first, second) = (node(0, None, &[1]), node(1, None, &[0]));
+    assert!(!is_out_of_sync(&status_of(&of(2, [first.clone(), second]))));
+    assert!(is_out_of_sync(&status_of(&of(2, [first, node(1, None, &[])]))));
+    assert!(!is_out_of_sync(&status_of(&ObservedState::default())));
+}
+
+#[test]
 fn serving_node_behind_is_out_of_sync() {
     let out_of_sync = |observed: &ObservedState| {
         super::out_of_sync(&status_of(observed), observed).collect::<Vec<_>>()

@@ -67,8 +67,8 @@ fn without_disks(size: u64) -> ObservedState {
     observed
 }
 
-fn renew(ordinal: Ordinal, with_pod: bool) -> Step {
-    let pod = with_pod.then(|| "pod".into());
+fn recreate_claim(ordinal: Ordinal, pod: Option<&str>) -> Step {
+    let pod = pod.map(Into::into);
     Step::RecreateClaim { ordinal, uid: "claim".into(), resource_version: "1".into(), pod }
 }
 
@@ -77,12 +77,12 @@ fn pending_claims_are_recreated_with_a_new_size() {
     let mut observed = without_disks(TOO_LARGE);
     assert!(matches!(plan(&desired(2), &observed).step, Some(Step::OrphanStatefulSet { .. })));
     observed.set.as_mut().unwrap().size = GIB;
-    assert_eq!(plan(&desired(2), &observed).step, Some(renew(0, true)));
+    assert_eq!(plan(&desired(2), &observed).step, Some(recreate_claim(0, Some("pod"))));
     observed.claims.insert(0, ObservedClaim { requested: GIB, ..observed.claims[&0].clone() });
-    assert_eq!(plan(&desired(2), &observed).step, Some(renew(1, true)));
+    assert_eq!(plan(&desired(2), &observed).step, Some(recreate_claim(1, Some("pod"))));
     // A volume was found or chosen.
     observed.claims.get_mut(&1).unwrap().unbound = false;
-    assert_ne!(plan(&desired(2), &observed).step, Some(renew(1, true)));
+    assert_ne!(plan(&desired(2), &observed).step, Some(recreate_claim(1, Some("pod"))));
 }
 
 /// The pod that the rollout recreated has no disk, so the rollout never ends.
@@ -107,7 +107,7 @@ fn pending_claims_are_recreated_with_a_new_class() {
     assert!(matches!(plan(&other, &observed).step, Some(Step::OrphanStatefulSet { .. })));
     observed.set.as_mut().unwrap().claim_template = "of it".into();
     observed.claims.get_mut(&0).unwrap().class = Some("there".into());
-    assert_eq!(plan(&other, &observed).step, Some(renew(1, true)));
+    assert_eq!(plan(&other, &observed).step, Some(recreate_claim(1, Some("pod"))));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn pending_restore_claim_is_recreated() {
     let begun = Some(RestoreState::Begun);
     let claim = ObservedClaim { restore: begun, ..without_disks(TOO_LARGE).claims[&0].clone() };
     observed.claims.insert(0, claim);
-    assert_eq!(plan(&desired, &observed).step, Some(renew(0, false)));
+    assert_eq!(plan(&desired, &observed).step, Some(recreate_claim(0, None)));
     observed.claims.get_mut(&0).unwrap().requested = GIB;
     assert!(matches!(plan(&desired, &observed).step, Some(Step::StartRestore { .. })));
 }
