@@ -8,7 +8,7 @@ import { commandLines } from "./commands";
 import { type AuditLog, auditPath } from "./data";
 import { useFirst } from "./first";
 import type { ClusterNode } from "./nodes";
-import { DocsLink, Prose } from "./text";
+import { DocsReference, Prose } from "./text";
 
 /** Rows that are shown at first. */
 const MOST = 10;
@@ -26,9 +26,9 @@ export function AuditList({ log: { head, entries }, nodes }: { log: AuditLog; no
       <h2 id="audit">Audit log</h2>
       <p class="soft">
         What this node recorded last. To prove that nobody altered the log, run{" "}
-        <DocsLink page="audit.md#verify-it">
+        <DocsReference page="audit.md#verify-it">
           <code>kvs audit verify</code>
-        </DocsLink>
+        </DocsReference>
         .
       </p>
       <Table groups={groups} names={names} />

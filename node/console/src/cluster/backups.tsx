@@ -8,7 +8,7 @@ import { useAction, useResource } from "../ui/resource";
 import { commandLines } from "./commands";
 import { DeleteBackup } from "./delete_backup";
 import { useFirst } from "./first";
-import { DocsLink } from "./text";
+import { DocsReference } from "./text";
 
 interface Props {
   status: BackupStatus;
@@ -68,7 +68,7 @@ function Facts({ status, newest, isListed }: { status: BackupStatus; newest: Bac
           </>
         ) : (
           <>
-            none on this node: <DocsLink page="backup.md#create-a-backup">set one</DocsLink>
+            none on this node: <DocsReference page="backup.md#create-a-backup">set one</DocsReference>
           </>
         )}
       </dd>

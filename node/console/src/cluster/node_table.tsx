@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { count, Name, Time } from "../ui/parts";
 import type { Snapshot } from "./data";
 import { type ClusterNode, isFormer, lagOf, listOf, nodesOf } from "./nodes";
-import { DocsLink, Prose } from "./text";
+import { DocsReference, Prose } from "./text";
 
 /** Columns about another node. */
 const REPLICATION = ["Behind", "In sync", "Clock", "Last repair"];
@@ -46,7 +46,7 @@ export function NodeTable({ snapshot }: { snapshot: Snapshot }) {
       {snapshot.cluster === null && (
         <p class="soft">
           This node runs without a cluster (<code>clustering_enabled: false</code>), so a backup is the only other copy
-          of its data. <DocsLink page="operate-linux.md#form-a-cluster">Form a cluster</DocsLink>
+          of its data. <DocsReference page="operate-linux.md#form-a-cluster">Form a cluster</DocsReference>
         </p>
       )}
     </section>

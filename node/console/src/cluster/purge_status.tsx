@@ -1,6 +1,6 @@
 import type { Snapshot } from "./data";
 import { purgingOf } from "./purging";
-import { DocsLink, Prose } from "./text";
+import { DocsReference, Prose } from "./text";
 
 export function PurgeStatus({ snapshot }: { snapshot: Snapshot }) {
   const purging = purgingOf(snapshot);
@@ -17,7 +17,7 @@ export function PurgeStatus({ snapshot }: { snapshot: Snapshot }) {
         </p>
       )}
       <p>
-        <DocsLink page="consistency.md#deletes">How deletes work</DocsLink>
+        <DocsReference page="consistency.md#deletes">How deletes work</DocsReference>
       </p>
     </section>
   );

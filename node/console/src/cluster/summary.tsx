@@ -2,7 +2,7 @@
 import type { Snapshot } from "./data";
 import { type Finding, findingsOf } from "./findings";
 import { isFormer, nodesOf } from "./nodes";
-import { DocsLink, Prose } from "./text";
+import { DocsReference, Prose } from "./text";
 
 export function Summary({ snapshot }: { snapshot: Snapshot }) {
   const [worst, ...others] = findingsOf(snapshot);
@@ -32,7 +32,7 @@ export function Summary({ snapshot }: { snapshot: Snapshot }) {
 
 const Advice = ({ finding: { advice, docs } }: { finding: Finding }) => (
   <p>
-    <Prose>{advice}</Prose> <DocsLink page={docs}>Read more</DocsLink>
+    <Prose>{advice}</Prose> <DocsReference page={docs}>Read more</DocsReference>
   </p>
 );
 

@@ -1,4 +1,4 @@
-// Sentences with code, and links to the documentation.
+// Sentences with code, and references to the documentation.
 import type { ComponentChildren } from "preact";
 import { Name } from "../ui/parts";
 
@@ -14,13 +14,11 @@ export function Prose({ children }: { children: string }) {
   );
 }
 
-const DOCS = "https://github.com/kvs-project/kvs/blob/main/docs/";
-
-/** A link to a page below docs/, such as `backup.md#restore`. */
-export function DocsLink({ page, children }: { page: string; children: ComponentChildren }) {
+/** Names a page below docs/, such as `backup.md#restore`. It is no link, because the documentation has no address. */
+export function DocsReference({ page, children }: { page: string; children: ComponentChildren }) {
   return (
-    <a href={DOCS + page} target="_blank" rel="noreferrer">
-      {children}
-    </a>
+    <>
+      {children} (<code>docs/{page}</code>)
+    </>
   );
 }

@@ -36,14 +36,14 @@ fn told(text: &str) -> Vec<Told> {
 const HEAD: &str = "# kvs-operator
 
 The operator of Kalzu KVS, a replicated key-value store. It creates clusters from `KvsCluster` objects and changes them
-safely. To install a release:
+safely. First [build the images](../../docs/operate-kubernetes.md#with-images-of-your-own), and push them to a registry
+or load them into the machines. Then install the chart:
 
 ```sh
-helm install kvs-operator oci://ghcr.io/kvs-project/charts/kvs-operator --namespace kvs-system --create-namespace
+helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace
 ```
 
-From a clone, build the images first, and push them to a registry or load them into the machines:
-[With images of your own](../../docs/operate-kubernetes.md#with-images-of-your-own).
+If the images are in a registry, set `image.repository` and `nodeImage` as well.
 
 - **Definitions** (`crds.install`) are part of the release. They stay when it is uninstalled, as do clusters and disks.
 - **Helm refuses** to install the chart if the definitions exist, from `install.yaml` or another release. Leave them alone
