@@ -24,8 +24,7 @@ use self::traffic::Traffic;
 use crate::failure::Failure;
 use crate::load::{Answer, Ask, Check, Order};
 
-/// Timeout of requests.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Agent {
     http: reqwest::Client,
@@ -60,7 +59,7 @@ pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
 /// A client without retries. Also with TLS, it uses HTTP/1.1: in HTTP/2, a request may cross with the end of its
 /// connection, and then must be sent again.
 fn client() -> Result<reqwest::Client, Failure> {
-    let client = reqwest::Client::builder().retry(reqwest::retry::never()).timeout(PATIENCE);
+    let client = reqwest::Client::builder().retry(reqwest::retry::never()).timeout(REQUEST_TIMEOUT);
     Ok(client.http1_only().no_proxy().build()?)
 }
 

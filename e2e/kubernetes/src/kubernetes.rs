@@ -92,22 +92,17 @@ pub(crate) async fn apply_object(
 }
 
 /// Creates a namespace, after deleting one that an earlier run left.
-pub(crate) async fn create_namespace(
-    client: &Client,
-    name: &str,
-    restricted: bool,
-) -> Result<(), Failure> {
+pub(crate) async fn create_namespace(client: &Client, name: &str) -> Result<(), Failure> {
     delete_namespace(client, name).await;
     let namespaces: Api<Namespace> = Api::all(client.clone());
     until("what an earlier run left is gone", LEFTOVER, async || {
         Ok(namespaces.get_opt(name).await?.is_none().then_some(()))
     })
     .await?;
-    let level = if restricted { "restricted" } else { "baseline" };
     let object = json!({
         "apiVersion": "v1", "kind": "Namespace",
         "metadata": { "name": name, "labels": {
-            "pod-security.kubernetes.io/enforce": level, "kvs-e2e": "scenario",
+            "pod-security.kubernetes.io/enforce": "restricted", "kvs-e2e": "scenario",
         } },
     });
     Ok(apply_object(client, "", &object).await?)

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::failure::Failure;
 
 /// Whether a program is on the path.
-pub(crate) fn is_there(program: &str) -> bool {
+pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }

@@ -10,10 +10,12 @@ mod kubernetes;
 mod load;
 mod machine;
 mod report;
+mod requirement;
 mod scenario;
 mod testbed;
 mod wait;
 
+use std::fs::File;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,6 +25,7 @@ use clap::Parser;
 use rustls::crypto::aws_lc_rs;
 
 use crate::failure::Failure;
+use crate::scenario::Selection;
 use crate::testbed::Testbed;
 
 /// Scenarios on a real Kubernetes.
@@ -43,11 +46,8 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// Names of scenarios (default: all)
-    names: Vec<String>,
-    /// Runs only the scenarios that CI runs for every commit
-    #[arg(long)]
-    gate: bool,
+    #[command(flatten)]
+    selection: Selection,
     /// Prefix of image names
     #[arg(long, default_value = "localhost/")]
     registry: String,
@@ -69,13 +69,7 @@ struct Run {
     /// Image archive for a cluster that a scenario starts (repeatable)
     #[arg(long = "archive")]
     archives: Vec<PathBuf>,
-    /// Path of the report
-    #[arg(long)]
-    report: Option<PathBuf>,
-    /// Description of the cluster in the report
-    #[arg(long, default_value = "KUBECONFIG")]
-    on: String,
-    /// Directory for objects and logs of failed scenarios
+    /// Directory for report.txt, and for objects and logs of failed scenarios
     #[arg(long, default_value = "target/e2e")]
     out: PathBuf,
 }
@@ -85,7 +79,7 @@ async fn main() -> ExitCode {
     // Fails only if the same provider is installed already.
     let _ = aws_lc_rs::default_provider().install_default();
     let done = match Command::parse() {
-        Command::Run(run) => drive(&run).await,
+        Command::Run(run) => run_scenarios(&run).await,
         Command::List => scenario::list(),
         Command::Agent { listen } => agent::serve(listen).await,
     };
@@ -98,24 +92,22 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn drive(run: &Run) -> Result<(), Failure> {
-    let chosen = scenario::choose(&run.names, run.gate)?;
+async fn run_scenarios(run: &Run) -> Result<(), Failure> {
+    let scenarios = run.selection.scenarios()?;
+    std::fs::create_dir_all(&run.out)?;
+    let mut report_file = File::create(run.out.join("report.txt"))?;
     let testbed = Testbed::new(run).await?;
+    writeln!(report_file, "Kubernetes {}", testbed.version().await?)?;
     testbed.install().await?;
-    let mut rows = Vec::new();
-    for scenario in chosen {
-        rows.push(scenario::run(&testbed, scenario).await);
-        // An interrupted run keeps its results.
-        if let Some(path) = &run.report {
-            report::write(path, &run.on, &testbed, &rows).await?;
-        }
+    let mut results = Vec::new();
+    for scenario in scenarios {
+        let result = scenario::run(&testbed, scenario, &run.selection).await;
+        say(&result.line());
+        writeln!(report_file, "{}", result.line())?;
+        results.push(result);
     }
-    say(&report::summary(&rows));
-    let failed: Vec<_> = rows.iter().filter(|row| row.outcome.is_err()).collect();
-    match failed.len() {
-        0 => Ok(()),
-        count => Err(Failure::new(format!("{count} of {} scenarios failed", rows.len()))),
-    }
+    say(&format!("\n{}", report::summary(&results)));
+    report::check(&results)
 }
 
 /// Prints progress.

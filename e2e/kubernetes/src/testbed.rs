@@ -75,7 +75,7 @@ impl Testbed {
             versions: run.versions.clone(),
             archives: run.archives.clone(),
             out: run.out.clone(),
-            gate: run.gate,
+            gate: run.selection.gate,
         })
     }
 
@@ -241,7 +241,7 @@ impl Testbed {
         self.audit.as_deref().ok_or_else(missing)
     }
 
-    /// Whether this is a CI run, which should be short.
+    /// Whether this is a run of the gate, which should be short.
     pub(crate) const fn is_gate(&self) -> bool {
         self.gate
     }

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 use uuid::Uuid;
 
-use super::PATIENCE;
+use super::REQUEST_TIMEOUT;
 use crate::failure::Failure;
 use crate::load::SessionReport;
 
@@ -85,8 +85,8 @@ fn client(url: &str) -> Result<Client, Failure> {
         .pool_max_idle_per_host(0)
         .http1_only()
         .no_proxy()
-        .connect_timeout(PATIENCE)
-        .read_timeout(PATIENCE);
+        .connect_timeout(REQUEST_TIMEOUT)
+        .read_timeout(REQUEST_TIMEOUT);
     Ok(Client::with_http(url, None, http.build()?)?)
 }
 
@@ -110,7 +110,7 @@ impl Sessions {
     pub(super) async fn end(mut self) -> SessionReport {
         self.clients.shutdown().await;
         let Record { last, mut report } = std::mem::take(&mut *lock(&self.record));
-        self.expected.send_replace(Some((Arc::new(last), Instant::now() + 3 * PATIENCE)));
+        self.expected.send_replace(Some((Arc::new(last), Instant::now() + 3 * REQUEST_TIMEOUT)));
         let mut origins = BTreeSet::new();
         while let Some(ended) = self.watchers.join_next().await {
             let Ok(watched) = ended else {

@@ -52,7 +52,7 @@ async fn copied(testbed: &Testbed, namespace: &str, there: &str) -> Outcome {
     // Copying files is only consistent without writes.
     agent.stop_without_failures().await?;
 
-    kubernetes::create_namespace(&testbed.client, there, true).await?;
+    kubernetes::create_namespace(&testbed.client, there).await?;
     copy(testbed, namespace, there, FIRST).await?;
     disks(testbed, &cluster, there).await?;
     agent.load("db", 100, 100).await?;

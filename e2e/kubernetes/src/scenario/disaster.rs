@@ -18,10 +18,9 @@ use crate::wait::until;
 
 /// Duration of the network partition.
 const CUT: Duration = Duration::from_mins(2);
-/// Required recovery time.
-const BAR: Duration = Duration::from_secs(30);
-/// Timeout, longer than required, to report the actual time.
-const PATIENCE: Duration = Duration::from_mins(2);
+const RECOVERY_DEADLINE: Duration = Duration::from_secs(30);
+/// Longer than the deadline, so that a failure reports the actual time.
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Creates a cluster and starts writing.
 async fn writing(testbed: &Testbed, namespace: &str) -> Result<(Cluster, Agent), Failure> {
@@ -47,11 +46,13 @@ async fn recovers_from_load(
     agent: &Agent,
     began: Instant,
 ) -> Result<String, Failure> {
-    cluster.wait_until_settled(3, PATIENCE).await?;
-    cluster.wait_until_synced(began, agent, None, PATIENCE).await?;
+    cluster.wait_until_settled(3, TIMEOUT).await?;
+    cluster.wait_until_synced(began, agent, None, TIMEOUT).await?;
     let (took, report) = (began.elapsed(), agent.end().await?);
-    let found = agent.find(&cluster.addresses().await?, BAR).await?;
-    expect(took <= BAR, || format!("converged after {took:.1?}, not within {BAR:?}"))?;
+    let found = agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?;
+    expect(took <= RECOVERY_DEADLINE, || {
+        format!("converged after {took:.1?}, not within {RECOVERY_DEADLINE:?}")
+    })?;
     Ok(format!(
         "converged after {took:.1?}; {} acknowledged writes before, meanwhile and after, {} failed ones; {} \
          keys on every node",
@@ -65,11 +66,13 @@ async fn recovers(
     agent: &Agent,
     began: Instant,
 ) -> Result<(Duration, u64), Failure> {
-    cluster.wait_until_settled(3, PATIENCE).await?;
-    cluster.wait_until_synced(began, agent, None, PATIENCE).await?;
+    cluster.wait_until_settled(3, TIMEOUT).await?;
+    cluster.wait_until_synced(began, agent, None, TIMEOUT).await?;
     let took = began.elapsed();
-    let found = agent.find(&cluster.addresses().await?, BAR).await?;
-    expect(took <= BAR, || format!("converged after {took:.1?}, not within {BAR:?}"))?;
+    let found = agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?;
+    expect(took <= RECOVERY_DEADLINE, || {
+        format!("converged after {took:.1?}, not within {RECOVERY_DEADLINE:?}")
+    })?;
     Ok((took, found.keys))
 }
 
@@ -86,7 +89,7 @@ pub(super) async fn all_pods(testbed: &Testbed, namespace: &str) -> Outcome {
 }
 
 async fn others_than(cluster: &Cluster, before: &[Pod]) -> Result<(), Failure> {
-    until("there are other pods", PATIENCE, async || {
+    until("there are other pods", TIMEOUT, async || {
         let now = cluster.pods().await?;
         let same = |pod: &Pod| before.iter().any(|old| old.metadata.uid == pod.metadata.uid);
         Ok((!now.is_empty() && !now.iter().any(same)).then_some(()))
@@ -105,7 +108,7 @@ pub(super) async fn disk(testbed: &Testbed, namespace: &str) -> Outcome {
     claims.delete(&claim, &DeleteParams::default()).await?;
     let began = Instant::now();
     cluster.delete_pod(&lost).await?;
-    until("there is another disk", PATIENCE, async || {
+    until("there is another disk", TIMEOUT, async || {
         let new = claims.get_opt(&claim).await?;
         Ok(new.filter(|new| new.uid() != old.uid()))
     })
@@ -140,16 +143,16 @@ struct RecoveryTimes {
 async fn machine_gone(cluster: &Cluster, agent: &Agent) -> Result<RecoveryTimes, Failure> {
     let pod = cluster.of::<Pod>().get("db-1").await?;
     let machine = machine_of(&pod);
-    drain::cordon(&cluster.testbed, &machine, true).await?;
+    drain::cordon(&cluster.testbed, &machine).await?;
     let without = async {
         cluster.delete_pod(&pod).await?;
         drain::waits(cluster, &pod).await?;
         Ok(RecoveryTimes { fixed: fixed(cluster).await?, moved: replaced(cluster).await? })
     };
     let without: Result<RecoveryTimes, Failure> = without.await;
-    drain::cordon(&cluster.testbed, &machine, false).await?;
+    drain::uncordon(&cluster.testbed, &machine).await?;
     let without = without?;
-    agent.find(&cluster.addresses().await?, BAR).await?;
+    agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?;
     Ok(without)
 }
 
@@ -163,12 +166,12 @@ async fn fixed(cluster: &Cluster) -> Result<Duration, Failure> {
     let before = serving().await?;
     cluster.change_spec(json!({ "config": { "revisions": 5 } })).await?;
     cluster
-        .wait_for_condition("Progressing", "True", "restart pod 2: pod 1 is not ready", PATIENCE)
+        .wait_for_condition("Progressing", "True", "restart pod 2: pod 1 is not ready", TIMEOUT)
         .await?;
     expect(serving().await? == before, || "a pod was restarted while a machine was lost".into())?;
     let without = json!({ "gate": "Readiness", "expires": "2100-01-01T00:00:00Z" });
     cluster.change_spec(json!({ "rollout": { "override": without } })).await?;
-    let ((), took) = until("both others serve with the fix", PATIENCE, async || {
+    let ((), took) = until("both others serve with the fix", TIMEOUT, async || {
         let now = serving().await?;
         Ok((now.len() == before.len() && now.is_disjoint(&before)).then_some(()))
     })
@@ -182,7 +185,7 @@ async fn replaced(cluster: &Cluster) -> Result<Duration, Failure> {
     let old = claims.get("data-db-1").await?;
     let began = Instant::now();
     cluster.plugin(&["replace", "db", "1"]).await?;
-    cluster.wait_until_settled(3, PATIENCE).await?;
+    cluster.wait_until_settled(3, TIMEOUT).await?;
     let new = claims.get("data-db-1").await?;
     expect(new.uid() != old.uid(), || "the pod is back on its old disk".into())?;
     Ok(began.elapsed())
@@ -192,7 +195,7 @@ async fn replaced(cluster: &Cluster) -> Result<Duration, Failure> {
 async fn wiped(cluster: &Cluster, agent: &Agent) -> Result<(String, u64), Failure> {
     let (testbed, pod) = (&cluster.testbed, cluster.of::<Pod>().get("db-0").await?);
     if !testbed.has_machines() {
-        let keys = agent.find(&cluster.addresses().await?, BAR).await?.keys;
+        let keys = agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?.keys;
         return Ok(("not run, disks cannot be reached here".into(), keys));
     }
     let claims = cluster.of::<PersistentVolumeClaim>();
@@ -201,14 +204,14 @@ async fn wiped(cluster: &Cluster, agent: &Agent) -> Result<(String, u64), Failur
         node_of(&claim).ok_or_else(|| Failure::new("data-db-0 has no annotation with its node"))?;
     let volume = claim.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
     let machine = machine_of(&pod);
-    drain::cordon(testbed, &machine, true).await?;
+    drain::cordon(testbed, &machine).await?;
     let done = async {
         cluster.delete_pod(&pod).await?;
         drain::waits(cluster, &pod).await?;
         testbed.wipe(&volume).await
     };
     let done = done.await;
-    drain::cordon(testbed, &machine, false).await?;
+    drain::uncordon(testbed, &machine).await?;
     done?;
     let began = Instant::now();
     cluster.change_spec(json!({ "forget": [old] })).await?;
@@ -225,7 +228,7 @@ fn node_of(claim: &PersistentVolumeClaim) -> Option<String> {
 }
 
 /// Cuts a machine and its pod off from the others. Both sides continue writing.
-pub(super) async fn cut_off(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn network_partition(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent, _) = written(testbed, namespace).await?;
     let pods = cluster.pods().await?;
     let outside = machine_of(&cluster.of::<Pod>().get("agent").await?);
@@ -246,16 +249,19 @@ pub(super) async fn cut_off(testbed: &Testbed, namespace: &str) -> Outcome {
     tokio::time::sleep(CUT).await;
     testbed.on_machine(&number, &["nft", "delete table inet cut"]).await?;
     let began = Instant::now();
-    cluster.wait_until_settled(3, PATIENCE).await?;
-    cluster.wait_until_synced(began, &agent, None, PATIENCE).await?;
+    cluster.wait_until_settled(3, TIMEOUT).await?;
+    cluster.wait_until_synced(began, &agent, None, TIMEOUT).await?;
     let took = began.elapsed();
     let (outside, inside) = (agent.end().await?, within.end().await?);
     expect(inside.failed == 0 && inside.written > 1_000, || {
         format!("the node that was cut off did not continue: {inside:?}")
     })?;
     let at = cluster.addresses().await?;
-    let keys = agent.find(&at, BAR).await?.keys + within.find(&at, BAR).await?.keys;
-    expect(took <= BAR, || format!("converged after {took:.1?}, not within {BAR:?}"))?;
+    let keys = agent.find(&at, RECOVERY_DEADLINE).await?.keys
+        + within.find(&at, RECOVERY_DEADLINE).await?.keys;
+    expect(took <= RECOVERY_DEADLINE, || {
+        format!("converged after {took:.1?}, not within {RECOVERY_DEADLINE:?}")
+    })?;
     Ok(format!(
         "converged {took:.1?} after the machine's return; writes that were acknowledged meanwhile: {} \
          outside, {} by the node that was cut off; {keys} keys on every node",
@@ -267,10 +273,10 @@ fn machine_of(pod: &Pod) -> String {
     pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default()
 }
 
-pub(super) async fn made_again(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn recreate_cluster(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) = writing(testbed, namespace).await?;
     cluster.delete().await?;
-    until("its pods are gone", PATIENCE, async || {
+    until("its pods are gone", TIMEOUT, async || {
         Ok(kubernetes::pods(&testbed.client, namespace, "db").await?.is_empty().then_some(()))
     })
     .await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, EvictParams, ListParams, Patch, PatchParams};
 use kube::{Error, ResourceExt as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Outcome;
@@ -14,8 +14,8 @@ use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
-/// Required recovery time once a machine is back.
-const BAR: Duration = Duration::from_secs(30);
+/// Counted from the moment when a machine is back.
+const RECOVERY_DEADLINE: Duration = Duration::from_secs(30);
 const WITHIN: Duration = Duration::from_mins(2);
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
@@ -27,9 +27,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (mut machines, mut others, mut slowest) = (0, 0, Duration::ZERO);
     for pod in cluster.pods().await? {
         let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
-        cordon(testbed, &machine, true).await?;
+        cordon(testbed, &machine).await?;
         let drained = drained(&cluster, &pod, &machine).await;
-        cordon(testbed, &machine, false).await?;
+        uncordon(testbed, &machine).await?;
         others += drained?;
         let began = Instant::now();
         cluster.wait_until_settled(3, WITHIN).await?;
@@ -38,8 +38,10 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         machines += 1;
     }
     let report = agent.stop_without_failures().await?;
-    let found = agent.find(&cluster.addresses().await?, BAR).await?;
-    expect(slowest <= BAR, || format!("converged {slowest:.1?} after a machine was back"))?;
+    let found = agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?;
+    expect(slowest <= RECOVERY_DEADLINE, || {
+        format!("converged {slowest:.1?} after a machine was back")
+    })?;
     expect(others > 0, || "the machines had no other pods".into())?;
     Ok(format!(
         "{machines} machines, with {others} other pods; converged at most {slowest:.1?} after one was back; {} \
@@ -49,7 +51,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 }
 
 /// If disks move with their pods, an evicted pod starts on another machine at once.
-pub(super) async fn floating(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn movable_disks(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     cluster.make(json!({ "storage": { "storageClassName": "floating" } })).await?;
@@ -59,15 +61,17 @@ pub(super) async fn floating(testbed: &Testbed, namespace: &str) -> Outcome {
     for name in ["db-0", "db-1", "db-2"] {
         let pod = cluster.of::<Pod>().get(name).await?;
         let machine = machine_of(&pod).unwrap_or_default();
-        cordon(testbed, &machine, true).await?;
+        cordon(testbed, &machine).await?;
         let came_up = elsewhere(&cluster, &agent, &pod, &machine).await;
-        cordon(testbed, &machine, false).await?;
+        uncordon(testbed, &machine).await?;
         slowest = slowest.max(came_up?);
         moved += 1;
     }
     let report = agent.stop_without_failures().await?;
-    let found = agent.find(&cluster.addresses().await?, BAR).await?;
-    expect(slowest <= BAR, || format!("converged {slowest:.1?} after a pod was evicted"))?;
+    let found = agent.find(&cluster.addresses().await?, RECOVERY_DEADLINE).await?;
+    expect(slowest <= RECOVERY_DEADLINE, || {
+        format!("converged {slowest:.1?} after a pod was evicted")
+    })?;
     Ok(format!(
         "{moved} pods moved, each converged with the others at most {slowest:.1?} after its eviction; {} \
          writes and {} reads, none failed; {} keys on every node",
@@ -98,10 +102,17 @@ async fn elsewhere(
     Ok(began.elapsed())
 }
 
-/// Cordons or uncordons a machine.
-pub(super) async fn cordon(testbed: &Testbed, machine: &str, off: bool) -> Result<(), Failure> {
+pub(super) async fn cordon(testbed: &Testbed, machine: &str) -> Result<(), Failure> {
+    patch_machine(testbed, machine, json!({ "unschedulable": true })).await
+}
+
+pub(super) async fn uncordon(testbed: &Testbed, machine: &str) -> Result<(), Failure> {
+    patch_machine(testbed, machine, json!({ "unschedulable": false })).await
+}
+
+async fn patch_machine(testbed: &Testbed, machine: &str, spec: Value) -> Result<(), Failure> {
     let nodes: Api<Node> = Api::all(testbed.client.clone());
-    let patch = Patch::Merge(json!({ "spec": { "unschedulable": off } }));
+    let patch = Patch::Merge(json!({ "spec": spec }));
     nodes.patch(machine, &PatchParams::default(), &patch).await?;
     Ok(())
 }

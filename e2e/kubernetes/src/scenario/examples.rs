@@ -10,7 +10,7 @@ use crate::testbed::Testbed;
 
 /// Examples, and the scenarios that use them.
 const EXAMPLES: &[(&str, &str, &str)] = &[
-    ("smallest", include_str!("../../../../examples/kubernetes/smallest.yaml"), "from-nothing"),
+    ("smallest", include_str!("../../../../examples/kubernetes/smallest.yaml"), "create-cluster"),
     ("production", include_str!("../../../../examples/kubernetes/production.yaml"), "production"),
     ("tls", include_str!("../../../../examples/kubernetes/tls.yaml"), "rotation"),
     ("backup-s3", include_str!("../../../../examples/kubernetes/backup-s3.yaml"), "from-backup"),

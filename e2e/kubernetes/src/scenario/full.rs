@@ -7,7 +7,7 @@ use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 use serde_json::{Value, json};
 
-use super::{Outcome, growth};
+use super::{Outcome, expansion};
 use crate::failure::{Failure, expect};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
@@ -41,11 +41,11 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     store.is_whole_at(&store.url).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     cluster.change_spec(json!({ "storage": { "size": AFTER } })).await?;
-    growth::asks_for(&cluster, AFTER).await?;
-    for volume in growth::volumes(&cluster).await? {
+    expansion::asks_for(&cluster, AFTER).await?;
+    for volume in expansion::volumes(&cluster).await? {
         testbed.enlarge(&volume, AFTER).await?;
     }
-    growth::grown(testbed, &cluster, AFTER).await?;
+    expansion::grown(testbed, &cluster, AFTER).await?;
     let (written, again) = until("writes are accepted again", WITHIN, async || {
         Ok(store.attempt("after").await?.is_ok().then_some(store.values.len()))
     })

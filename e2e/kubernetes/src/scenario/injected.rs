@@ -11,12 +11,12 @@ use tokio::time::sleep;
 use super::Outcome;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
+use crate::requirement::Requirement;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
 const MESH: &str = include_str!("../../fixtures/policies/mesh.yaml");
 const REGISTRY: &str = include_str!("../../fixtures/policies/registry.yaml");
-const GROUP: &str = "admissionregistration.k8s.io/v1";
 const WITHIN: Duration = Duration::from_mins(3);
 /// Time in which nothing may restart.
 const STILL: Duration = Duration::from_secs(10);
@@ -71,19 +71,10 @@ pub(super) async fn registry(testbed: &Testbed, namespace: &str) -> Outcome {
     ))
 }
 
-/// Why this cannot run here.
-pub(super) async fn obstacle(testbed: &Testbed) -> Option<String> {
-    let known = testbed.client.list_api_group_resources(GROUP).await.ok();
-    let mut known = known.into_iter().flat_map(|group| group.resources);
-    let is_known = known.any(|one| one.name == "mutatingadmissionpolicies");
-    (!is_known)
-        .then(|| "this API server has no MutatingAdmissionPolicy, which requires 1.36".into())
-}
-
 /// Adds a service mesh's containers to pods of a namespace, if policies are supported; returns whether they
 /// are.
 pub(super) async fn join_mesh(testbed: &Testbed, namespace: &str) -> Result<bool, Failure> {
-    let can = obstacle(testbed).await.is_none();
+    let can = Requirement::AdmissionPolicies.missing(testbed).await.is_none();
     if can {
         enforce(testbed, namespace, MESH).await?;
     }

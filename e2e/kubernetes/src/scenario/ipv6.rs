@@ -28,7 +28,7 @@ async fn on(testbed: &Testbed, namespace: &str, kubeconfig: &Path) -> Outcome {
     let testbed = testbed.elsewhere(client(kubeconfig).await?);
     testbed.apply_operator().await?;
     let (leader, _) = testbed.leader(WITHIN).await?;
-    kubernetes::create_namespace(&testbed.client, namespace, true).await?;
+    kubernetes::create_namespace(&testbed.client, namespace).await?;
     let (cluster, agent) =
         (Cluster::new(&testbed, namespace, "db"), Agent::start(&testbed, namespace).await?);
     cluster.make(json!({})).await?;

@@ -23,7 +23,7 @@ const ALONE: Duration = Duration::from_secs(40);
 const COPY: &str = "copy";
 
 /// Scales up while the only member is down.
-pub(super) async fn retired(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn scale_up_without_member(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     cluster.make(json!({})).await?;
@@ -38,9 +38,9 @@ pub(super) async fn retired(testbed: &Testbed, namespace: &str) -> Outcome {
 
     let pod = cluster.of::<Pod>().get("db-0").await?;
     let machine = drain::machine_of(&pod).unwrap_or_default();
-    drain::cordon(testbed, &machine, true).await?;
+    drain::cordon(testbed, &machine).await?;
     let without = scale_up_without(&cluster, &agent, &pod).await;
-    drain::cordon(testbed, &machine, false).await?;
+    drain::uncordon(testbed, &machine).await?;
     without?;
     let took = cluster.wait_until_settled(3, WITHIN).await?;
     cluster.wait_for_condition("Degraded", "False", "", WITHIN).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Outcome;
@@ -14,8 +14,10 @@ use crate::failure::{Failure, expect};
 use crate::testbed::{Agent, Cluster, OPERATOR, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
 
-/// Time until another one leads: after a kill, and after a shutdown.
-const BARS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(3)];
+/// Time until another operator acts after the leader was killed.
+const DEADLINE_AFTER_KILL: Duration = Duration::from_secs(20);
+/// Time until another operator acts after the leader shut down.
+const DEADLINE_AFTER_STOP: Duration = Duration::from_secs(3);
 /// After a kill, the lease must expire first.
 const LEASED: Duration = Duration::from_secs(10);
 
@@ -32,8 +34,11 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     testbed.scale_operator(2).await?;
     let stopped = testbed.stop_leader(None).await? + acts(&cluster).await?;
     testbed.scale_operator(2).await?;
-    expect(killed <= BARS[0] && stopped <= BARS[1], || {
-        format!("killed: {killed:.1?}, stopped: {stopped:.1?}; allowed are {BARS:?}")
+    expect(killed <= DEADLINE_AFTER_KILL && stopped <= DEADLINE_AFTER_STOP, || {
+        format!(
+            "killed: {killed:.1?}, stopped: {stopped:.1?}; the deadlines are \
+             {DEADLINE_AFTER_KILL:?} and {DEADLINE_AFTER_STOP:?}"
+        )
     })?;
     cluster.change_spec(json!({ "replicas": 2 })).await?;
     let grown = cluster.wait_until_settled(2, Duration::from_secs(90)).await?;
@@ -64,9 +69,10 @@ pub(super) async fn frozen(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     // Otherwise its liveness probe would restart it.
-    probe(testbed, false).await?;
+    set_liveness_probe(testbed, Value::Null).await?;
     let done = freeze(testbed, &cluster, &agent).await;
-    probe(testbed, true).await?;
+    let probe = json!({ "httpGet": { "path": "/livez", "port": "health" } });
+    set_liveness_probe(testbed, probe).await?;
     done
 }
 
@@ -104,14 +110,9 @@ fn stale(from: &Audit, pod: &str) -> Result<usize, Failure> {
     Ok(of_pod.len())
 }
 
-/// Enables or disables the operators' liveness probe.
-async fn probe(testbed: &Testbed, probed: bool) -> Result<(), Failure> {
+/// Restarts the operators with this liveness probe; `null` removes it.
+async fn set_liveness_probe(testbed: &Testbed, probe: Value) -> Result<(), Failure> {
     let all: Api<Deployment> = Api::namespaced(testbed.client.clone(), OPERATOR_NAMESPACE);
-    let probe = if probed {
-        json!({ "httpGet": { "path": "/livez", "port": "health" } })
-    } else {
-        json!(null)
-    };
     let containers = json!([{ "name": "operator", "livenessProbe": probe }]);
     let patch = json!({ "spec": { "template": { "spec": { "containers": containers } } } });
     all.patch(OPERATOR, &PatchParams::default(), &Patch::Strategic(patch)).await?;

@@ -213,7 +213,7 @@ async fn by_one_disk(cluster: &Cluster, agent: &Agent, keys: u64) -> Result<Dura
     for empty in ["data-db-0", "data-db-2"] {
         claims.delete(empty, &DeleteParams::default()).await?;
     }
-    drain::cordon(&cluster.testbed, &machine, true).await?;
+    drain::cordon(&cluster.testbed, &machine).await?;
     let began = Instant::now();
     let alone = async {
         cluster.change_spec(json!({ "mode": "Running", "replicas": 3, "forget": [lost] })).await?;
@@ -228,7 +228,7 @@ async fn by_one_disk(cluster: &Cluster, agent: &Agent, keys: u64) -> Result<Dura
         expect(!serve, || "empty nodes serve without the one that has the data".into())
     };
     let alone = alone.await;
-    drain::cordon(&cluster.testbed, &machine, false).await?;
+    drain::uncordon(&cluster.testbed, &machine).await?;
     alone?;
     cluster.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
@@ -245,7 +245,7 @@ async fn sleeps(cluster: &Cluster) -> Result<Duration, Failure> {
 }
 
 /// `storage.retain: Delete`: disks and identity are deleted with the `KvsCluster`.
-pub(super) async fn nothing_retained(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn retain_delete(testbed: &Testbed, namespace: &str) -> Outcome {
     let cluster = Cluster::new(testbed, namespace, "db");
     cluster.make(json!({ "replicas": 1, "storage": { "retain": "Delete" } })).await?;
     cluster.wait_until_settled(1, Duration::from_secs(90)).await?;

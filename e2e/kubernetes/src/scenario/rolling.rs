@@ -14,15 +14,17 @@ use crate::testbed::{Agent, Cluster, Testbed};
 
 /// Timeout of a rollout of three pods.
 const WITHIN: Duration = Duration::from_mins(3);
-/// Writes per second, and as many reads; fewer in CI, where machines are slow.
-const LOAD: [u32; 2] = [500, 200];
+/// Writes per second, and as many reads.
+const LOAD: u32 = 500;
+/// The gate runs on slow machines, too.
+const LOAD_IN_GATE: u32 = 200;
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     cluster.make(json!({})).await?;
     cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
-    let load = LOAD[usize::from(testbed.is_gate())];
+    let load = if testbed.is_gate() { LOAD_IN_GATE } else { LOAD };
     agent.load("db", load, load).await?;
     let image = change(&cluster, json!({ "image": testbed.next_image() })).await?;
     let config = change_in_drain(&cluster, json!({ "config": { "revisions": 5 } })).await?;
@@ -54,14 +56,14 @@ async fn change_in_drain(cluster: &Cluster, spec: Value) -> Result<Duration, Fai
     cluster.change_spec(spec).await?;
     let draining = async {
         cluster.wait_for_condition("Progressing", "True", "Rollout", WITHIN).await?;
-        drain::cordon(&cluster.testbed, &machine, true).await?;
+        drain::cordon(&cluster.testbed, &machine).await?;
         drain::emptied(cluster, &last, &machine).await?;
-        drain::cordon(&cluster.testbed, &machine, false).await
+        drain::uncordon(&cluster.testbed, &machine).await
     };
     let both = async { tokio::try_join!(replaced(cluster, &before), draining).map(drop) };
     let done = never_two_down(cluster, 3, Box::pin(both)).await;
     // Other scenarios need the machine.
-    drain::cordon(&cluster.testbed, &machine, false).await?;
+    drain::uncordon(&cluster.testbed, &machine).await?;
     done?;
     Ok(began.elapsed())
 }

@@ -15,18 +15,20 @@ use crate::failure::{Failure, expect};
 use crate::testbed::{Cluster, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
 
-const ASLEEP: usize = 200;
-const AWAKE: usize = 10;
-/// Time until all are settled, and the operator's memory limit.
-const BAR: (Duration, u64) = (Duration::from_secs(90), 64 << 20);
+const HIBERNATED: usize = 200;
+const RUNNING: usize = 10;
+/// Time until all clusters are settled.
+const DEADLINE: Duration = Duration::from_secs(90);
+/// Memory of the operator, in bytes.
+const MAX_MEMORY: u64 = 64 << 20;
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let began = Instant::now();
-    for number in 0..ASLEEP {
+    for number in 0..HIBERNATED {
         let cluster = Cluster::new(testbed, namespace, &format!("asleep-{number}"));
         cluster.make(json!({ "mode": "Hibernated" })).await?;
     }
-    for number in 0..AWAKE {
+    for number in 0..RUNNING {
         Cluster::new(testbed, namespace, &format!("awake-{number}"))
             .make(json!({ "replicas": 1 }))
             .await?;
@@ -43,8 +45,12 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let settled = began.elapsed();
     let memory = memory(testbed).await?;
     let writes = writes_of_a_restart(testbed).await?;
-    expect(settled <= BAR.0 && memory <= BAR.1, || {
-        format!("settled after {settled:.0?} with {} MiB; allowed are {BAR:?}", memory >> 20)
+    expect(settled <= DEADLINE && memory <= MAX_MEMORY, || {
+        format!(
+            "settled after {settled:.0?} with {} MiB; the limits are {DEADLINE:?} and {} MiB",
+            memory >> 20,
+            MAX_MEMORY >> 20
+        )
     })?;
     Ok(format!(
         "made in {made:.0?}, settled {settled:.0?} after the first was made; {} MiB; writes of a restart: {writes}",

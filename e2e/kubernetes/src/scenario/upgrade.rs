@@ -1,6 +1,7 @@
-//! Upgrades from the charts of the first release, including CRDs. Its images are not available, so current
-//! ones are used.
+//! Upgrades from the charts of an early commit, including CRDs. Its images are not available, so current ones
+//! are used.
 
+use std::path::Path;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
@@ -18,27 +19,45 @@ use super::injected::{join_mesh, removed};
 use super::quota::quota;
 use super::rolling::{never_two_down, replaced};
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
+use crate::requirement::OLD_CHARTS_COMMIT;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
+use crate::{kubernetes, machine};
 
-const FIRST: &str = "e2e/kubernetes/fixtures/first-release";
-const TODAY: &str = "charts";
+const CURRENT: &str = "charts";
 const KINDS: [&str; 5] =
     ["kvsclusters", "kvsusers", "kvsbackups", "kvsbackupschedules", "kvsconfigmaps"];
-/// A field that is newer than the first release.
+/// A field that is newer than the old charts.
 const NEW_FIELD: &str = "bootstrap";
 const WITHIN: Duration = Duration::from_mins(2);
 
+/// What the operator's chart does with the CRDs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Crds {
+    Install,
+    Keep,
+}
+
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let old = old_charts(testbed).await?;
     let done = match without_kinds(testbed, namespace).await {
-        Ok(()) => life(testbed, namespace).await,
+        Ok(()) => upgrade_and_reinstall(testbed, namespace, &old).await,
         Err(failure) => Err(failure),
     };
     // Other scenarios need the current CRDs and the shared operator.
     let _ = helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await;
     testbed.install().await?;
     done
+}
+
+/// Extracts the old charts from the repository's history; returns their folder.
+async fn old_charts(testbed: &Testbed) -> Result<String, Failure> {
+    let folder = testbed.folder("old-charts")?.display().to_string();
+    let archive = format!("{folder}/charts.tar");
+    machine::run(Path::new("git"), &["archive", "-o", &archive, OLD_CHARTS_COMMIT, "charts"])
+        .await?;
+    machine::run(Path::new("tar"), &["-xf", &archive, "-C", &folder]).await?;
+    Ok(format!("{folder}/charts"))
 }
 
 /// Deletes the CRDs, unless clusters of others exist.
@@ -103,7 +122,7 @@ async fn known(testbed: &Testbed) -> Result<usize, Failure> {
 }
 
 /// Whether the CRD has the newer field.
-async fn is_today(testbed: &Testbed) -> Result<bool, Failure> {
+async fn has_new_field(testbed: &Testbed) -> Result<bool, Failure> {
     let definition = definitions(testbed).get(&full("kvsclusters")).await?;
     let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
     Ok(definition.data.pointer(&format!("{schema}/{NEW_FIELD}")).is_some())
@@ -116,7 +135,7 @@ async fn operator(
     charts: &str,
     nodes: &str,
 ) -> Result<(), Failure> {
-    operator_with(testbed, namespace, charts, nodes, true).await
+    operator_with(testbed, namespace, charts, nodes, Crds::Install).await
 }
 
 /// The same, with or without its CRDs. The pod always changes: an operator checks the CRDs when it starts to
@@ -126,8 +145,9 @@ async fn operator_with(
     namespace: &str,
     charts: &str,
     nodes: &str,
-    definitions: bool,
+    crds: Crds,
 ) -> Result<(), Failure> {
+    let definitions = crds == Crds::Install;
     let image = testbed.image("kvs-operator");
     let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
     let values = format!(
@@ -149,37 +169,39 @@ async fn release(namespace: &str, charts: &str) -> Result<(), Failure> {
     .map(drop)
 }
 
-async fn life(testbed: &Testbed, namespace: &str) -> Result<String, Failure> {
+async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) -> Outcome {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     // As in a company with a service mesh, quotas and clusters in git. Six nodes, the agent, two operators, and one more
     // while they are replaced.
     let in_mesh = join_mesh(testbed, namespace).await?;
     quota(&cluster, &json!({ "pods": "10" })).await?;
-    operator(testbed, namespace, FIRST, &testbed.image("kvs")).await?;
-    release(namespace, FIRST).await?;
+    operator(testbed, namespace, old, &testbed.image("kvs")).await?;
+    release(namespace, old).await?;
     let in_git = Cluster::new(testbed, namespace, "in-git");
     let git = Git::begin(&in_git);
     cluster.wait_until_settled(3, WITHIN).await?;
     in_git.wait_until_settled(3, WITHIN).await?;
-    expect(!is_today(testbed).await?, || "the first release has a newer field".into())?;
+    expect(!has_new_field(testbed).await?, || "the old charts have the newer field".into())?;
     let (pods, pods_in_git) = (cluster.uids().await?, in_git.uids().await?);
     let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
     let before = generation().await?.unwrap_or_default();
     agent.load("db", 200, 200).await?;
 
     // A newer operator has a newer default image, and reports outdated CRDs.
-    operator_with(testbed, namespace, TODAY, &testbed.next_image(), false).await?;
-    expect(!is_today(testbed).await?, || "CRDs were updated although that was disabled".into())?;
+    operator_with(testbed, namespace, CURRENT, &testbed.next_image(), Crds::Keep).await?;
+    expect(!has_new_field(testbed).await?, || {
+        "CRDs were updated although that was disabled".into()
+    })?;
     let dropped = format!("KvsCluster.spec.{NEW_FIELD}");
     let (_, reported) = cluster.wait_for_condition("Degraded", "True", "CrdsOlder", WITHIN).await?;
     cluster.wait_for_condition("Degraded", "True", &dropped, WITHIN).await?;
-    operator(testbed, namespace, TODAY, &testbed.next_image()).await?;
-    expect(is_today(testbed).await?, || "the upgrade did not update the CRDs".into())?;
+    operator(testbed, namespace, CURRENT, &testbed.next_image()).await?;
+    expect(has_new_field(testbed).await?, || "the upgrade did not update the CRDs".into())?;
     // An operator that checked too early checks again after two minutes.
     cluster.wait_for_condition("Degraded", "False", "", Duration::from_mins(3)).await?;
     cluster.wait_for_condition("UpdateAvailable", "True", "kubectl kvs adopt", WITHIN).await?;
-    release(namespace, TODAY).await?;
+    release(namespace, CURRENT).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     expect(cluster.uids().await? == pods && in_git.uids().await? == pods_in_git, || {
         "the operator's upgrade restarted pods".into()
@@ -200,13 +222,13 @@ async fn life(testbed: &Testbed, namespace: &str) -> Result<String, Failure> {
     uninstalled(&cluster, "db").await?;
     helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await?;
     expect(known(testbed).await? == KINDS.len(), || "CRDs were deleted with the operator".into())?;
-    operator(testbed, namespace, TODAY, &testbed.next_image()).await?;
-    release(namespace, TODAY).await?;
+    operator(testbed, namespace, CURRENT, &testbed.next_image()).await?;
+    release(namespace, CURRENT).await?;
     let back = cluster.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
     uninstalled(&cluster, "db").await?;
     Ok(format!(
-        "charts of {FIRST} to current ones, with current images for both: CrdsOlder reported after {reported:.0?}, until \
+        "old charts to current ones, with current images for both: CrdsOlder reported after {reported:.0?}, until \
          the CRDs were updated; no pod restarted by it, UpdateAvailable reported, adopted in {adopted:.0?}; {} \
          writes and {} reads, none failed; all uninstalled and reinstalled, settled in {back:.0?} \
          with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",

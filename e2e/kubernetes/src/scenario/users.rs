@@ -173,7 +173,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 }
 
 /// Deletes all custom resources as `kubectl delete all --all` does, the cluster first, and creates them again.
-pub(super) async fn deleted_all(testbed: &Testbed, namespace: &str) -> Outcome {
+pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Outcome {
     let cluster = Cluster::new(testbed, namespace, "db");
     let spec = json!({ "config": { "auth_enabled": true } });
     cluster.make(spec.clone()).await?;

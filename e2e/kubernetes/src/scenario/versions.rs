@@ -12,7 +12,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::json;
 
-use super::{Outcome, examples, refusals};
+use super::{Outcome, examples, invalid_manifests};
 use crate::failure::{Failure, expect};
 use crate::testbed::{Cluster, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
@@ -34,11 +34,6 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     Ok(results.join("; "))
 }
 
-pub(super) fn obstacle(testbed: &Testbed) -> Option<String> {
-    let is_absent = testbed.versions().is_none();
-    is_absent.then(|| "API servers of other releases require machines of e2e/cluster".into())
-}
-
 async fn judge(testbed: &Testbed, namespace: &str, script: &Path, release: &str) -> Outcome {
     let kubeconfig = machine::run(script, &["up", release]).await?;
     let kubeconfig = Path::new(kubeconfig.trim());
@@ -46,8 +41,8 @@ async fn judge(testbed: &Testbed, namespace: &str, script: &Path, release: &str)
     let version = testbed.version().await?;
     expect(version == release, || format!("its version is {version}"))?;
     testbed.apply_operator().await?;
-    kubernetes::create_namespace(&testbed.client, namespace, true).await?;
-    let refused = refusals::run(&testbed, namespace).await?;
+    kubernetes::create_namespace(&testbed.client, namespace).await?;
+    let refused = invalid_manifests::run(&testbed, namespace).await?;
     let examples = examples::run(&testbed, namespace).await?;
     let _operator = Operator::start(&testbed, kubeconfig)?;
     let made = grown(&testbed, namespace).await?;

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
-use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt as _;
-use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::api::{Api, Patch, PatchParams};
 use kvs_operator_core::quantity;
 use serde_json::json;
 
@@ -19,8 +18,6 @@ const AFTER: &str = "2Gi";
 /// A typing error that no driver can provide, and that is reverted.
 const IMPOSSIBLE: &str = "10Ti";
 const WITHIN: Duration = Duration::from_mins(2);
-/// Annotation of the default storage class.
-const DEFAULT: &str = "storageclass.kubernetes.io/is-default-class";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
@@ -53,19 +50,6 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
          {} writes, none failed, {} keys on every node",
         report.written, found.keys,
     ))
-}
-
-/// Why this cannot run here: the API server rejects larger claims unless their class allows expansion.
-pub(super) async fn obstacle(testbed: &Testbed) -> Option<String> {
-    let classes: Api<StorageClass> = Api::all(testbed.client.clone());
-    let classes = classes.list(&ListParams::default()).await.ok()?.items;
-    let is_default = |class: &&StorageClass| {
-        class.annotations().get(DEFAULT).is_some_and(|value| value == "true")
-    };
-    let class = classes.iter().find(is_default)?;
-    (class.allow_volume_expansion != Some(true)).then(|| {
-        format!("the default storage class {} has no allowVolumeExpansion", class.name_any())
-    })
 }
 
 /// Waits until every claim requests this size; returns the time that took.

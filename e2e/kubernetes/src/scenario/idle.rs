@@ -14,8 +14,9 @@ use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
-/// Observation time; shorter in CI.
-const LISTEN: [Duration; 2] = [Duration::from_mins(5), Duration::from_mins(1)];
+/// How long the operator's requests are observed.
+const OBSERVATION: Duration = Duration::from_mins(5);
+const OBSERVATION_IN_GATE: Duration = Duration::from_mins(1);
 /// Time until an object is restored.
 const BACK: Duration = Duration::from_secs(5);
 /// The operator's objects: version and kind.
@@ -58,7 +59,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     kubernetes::apply_object(&testbed.client, namespace, &copy).await?;
     // Objects of earlier scenarios are gone by then.
     sleep(Duration::from_secs(15)).await;
-    let time = LISTEN[usize::from(testbed.is_gate())];
+    let time = if testbed.is_gate() { OBSERVATION_IN_GATE } else { OBSERVATION };
     agent.load("db", 200, 0).await?;
     let rate = listen(testbed, time).await?;
     let report = agent.stop_without_failures().await?;

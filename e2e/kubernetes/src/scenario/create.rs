@@ -1,4 +1,4 @@
-//! Creates a cluster from nothing.
+//! Creates a cluster from the smallest manifest.
 
 use std::time::Duration;
 
@@ -16,15 +16,19 @@ use crate::testbed::{Agent, Cluster, OPERATOR, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
 
 const SMALLEST: &str = include_str!("../../../../examples/kubernetes/smallest.yaml");
-/// Required times: with an operator, and without one once the objects exist.
-const BARS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(45)];
+const DEADLINE_WITH_OPERATOR: Duration = Duration::from_secs(20);
+/// The operator is stopped once the objects exist.
+const DEADLINE_WITHOUT_OPERATOR: Duration = Duration::from_secs(45);
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
     let with = with_operator(testbed, namespace, &agent).await?;
     let without = without_operator(testbed, namespace, &agent).await?;
-    expect(with <= BARS[0] && without <= BARS[1], || {
-        format!("{with:.1?} with an operator, {without:.1?} without; allowed are {BARS:?}")
+    expect(with <= DEADLINE_WITH_OPERATOR && without <= DEADLINE_WITHOUT_OPERATOR, || {
+        format!(
+            "{with:.1?} with an operator, {without:.1?} without; the deadlines are \
+             {DEADLINE_WITH_OPERATOR:?} and {DEADLINE_WITHOUT_OPERATOR:?}"
+        )
     })?;
     Ok(format!("{with:.1?} with an operator, {without:.1?} without one"))
 }
