@@ -1,6 +1,16 @@
 //! Schedules of five cron fields in UTC.
+//!
+//! The calendar is jiff's. The fields are parsed here, because each cron library would change the meaning of schedules
+//! that are in use:
+//!
+//! - `croner` 5 runs `0 0 */2 * sat` on odd days and on Saturdays instead of on odd Saturdays, and reads `0-sun` as every
+//!   day. Its errors name neither the field nor the number that is out of range.
+//! - `cronexpr` 1 searches only four years ahead, and makes jiff read time zones from the file system.
+//! - `jiff-cron` 0.3 counts the days of the week from 1, and always requires both the date and the weekday to match.
 
 use std::{fmt, ops::RangeInclusive, str::FromStr};
+
+use jiff::{Timestamp, civil::Date, tz::Offset};
 
 const MINUTE: u64 = 60_000;
 const MINUTES_OF_DAY: u64 = 24 * 60;
@@ -83,7 +93,7 @@ const KINDS: [Kind; 5] = [
 ];
 
 impl Schedule {
-    /// The first scheduled minute that begins after `millis`, both in Unix milliseconds. `None` if it is too late for a u64.
+    /// The first scheduled minute that begins after `millis`, both in Unix milliseconds. `None` after the year 9999.
     pub fn next_after(&self, millis: u64) -> Option<u64> {
         let minute = (millis / MINUTE).checked_add(1)?;
         let (today, from) = (minute / MINUTES_OF_DAY, minute % MINUTES_OF_DAY);
@@ -101,24 +111,20 @@ impl Schedule {
     }
 
     fn is_on(&self, day: u64) -> bool {
-        let (month, date) = month_and_date(day);
-        // 1 January 1970 was a Thursday.
-        let weekday = (day + 4) % 7;
-        let (date, weekday) = (self.days.allows(date), self.weekdays.allows(weekday));
+        let Some(date) = date_of(day) else { return false };
+        let allows = |field: Field, number: i8| field.allows(number.unsigned_abs().into());
+        let by_date = allows(self.days, date.day());
+        let by_weekday = allows(self.weekdays, date.weekday().to_sunday_zero_offset());
         let either = !self.days.any && !self.weekdays.any;
-        self.months.allows(month) && if either { date || weekday } else { date && weekday }
+        let by_day = if either { by_date || by_weekday } else { by_date && by_weekday };
+        allows(self.months, date.month()) && by_day
     }
 }
 
-/// The month and the day of the month, both from 1, of a day counted from 1 January 1970. Years begin in March here, so that
-/// leap days are last (Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms").
-const fn month_and_date(day: u64) -> (u64, u64) {
-    let of_era = (day + 719_468) % 146_097;
-    let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let date = of_year - (153 * month + 2) / 5 + 1;
-    (if month < 10 { month + 3 } else { month - 9 }, date)
+/// The date of a day counted from 1 January 1970.
+fn date_of(day: u64) -> Option<Date> {
+    let millis = i64::try_from(day.checked_mul(MINUTES_OF_DAY * MINUTE)?).ok()?;
+    Some(Offset::UTC.to_datetime(Timestamp::from_millisecond(millis).ok()?).date())
 }
 
 impl FromStr for Schedule {
@@ -149,18 +155,9 @@ impl Field {
     }
 
     fn read(text: &str, kind: &Kind) -> Result<Self, ScheduleError> {
-        let bits = text.split(',').map(|part| kind.part(part)).sum_bits()?;
+        let bits =
+            text.split(',').try_fold(0, |all, part| kind.part(part).map(|bits| all | bits))?;
         Ok(Self { bits, any: text.starts_with('*') })
-    }
-}
-
-trait SumBits {
-    fn sum_bits(self) -> Result<u64, ScheduleError>;
-}
-
-impl<I: Iterator<Item = Result<u64, ScheduleError>>> SumBits for I {
-    fn sum_bits(mut self) -> Result<u64, ScheduleError> {
-        self.try_fold(0, |all, part| Ok(all | part?))
     }
 }
 
@@ -252,6 +249,7 @@ mod tests {
         check("0 23 * * *", 0, 23, 0);
         check("0 0 * * sun", 5, 0, 0);
         check("0 0 * * 7", 5, 0, 0);
+        check("0 0 * * 0-sun", 5, 0, 0);
         check("30 1-3,22 * * Mon-Fri", 0, 22, 30);
         check("0 0 1 * *", 17, 0, 0);
         check("0 0 1 jan *", 48, 0, 0);
@@ -284,10 +282,10 @@ mod tests {
         let lengths = |leap| [31, 28 + leap, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
         let mut day = 0;
         for year in 1970..2110 {
-            let leap = u64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0));
+            let leap = i8::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0));
             for (month, length) in (1..).zip(lengths(leap)) {
                 for date in 1..=length {
-                    assert_eq!(month_and_date(day), (month, date), "{year}");
+                    assert_eq!(date_of(day), Some(jiff::civil::date(year, month, date)));
                     day += 1;
                 }
             }
