@@ -11,4 +11,4 @@ mod target;
 pub mod workload;
 
 pub use run::{Figures, Load, LoadError, fill, in_full, run, write_each};
-pub use target::{ErrorOf, Session, Target};
+pub use target::{Connection, ErrorOf, Target};

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::latency::{Latency, Recording};
 use crate::number::{float, float_len, whole};
 use crate::schedule::{Alarm, Pace, Schedule, Window};
-use crate::target::{ErrorOf, Session, Target};
+use crate::target::{Connection, ErrorOf, Target};
 use crate::workload::{Request, Requests, ValuePool, Workload, key_name};
 
 /// The parameters of a run.
@@ -116,12 +116,12 @@ impl<T: Target> Plan<T> {
         }
     }
 
-    async fn connect(&self, number: usize) -> Result<T::Session, LoadError<ErrorOf<T>>> {
+    async fn connect(&self, number: usize) -> Result<T::Connection, LoadError<ErrorOf<T>>> {
         let Load { target, others, .. } = &self.load;
         let place = number % (others.len() + 1);
         let target = place.checked_sub(1).map_or(target, |place| &others[place]);
-        let session = target.connect(number).await;
-        session.map_err(|source| LoadError::Connect { name: target.name(), source })
+        let connection = target.connect(number).await;
+        connection.map_err(|source| LoadError::Connect { name: target.name(), source })
     }
 }
 
@@ -143,7 +143,8 @@ fn start_thread<T: Target>(
 
 /// Runs all connections of a thread.
 async fn drive<T: Target>(plan: &Arc<Plan<T>>, thread: usize) -> Outcome<T> {
-    let (tally, mut workers) = (Arc::new(Mutex::new(Tally::default())), JoinSet::new());
+    let tally = Arc::new(Mutex::new(Tally::default()));
+    let mut workers = JoinSet::new();
     for number in (thread..plan.load.connections).step_by(plan.load.threads) {
         workers.spawn(work(Arc::clone(plan), number, Arc::clone(&tally)));
     }
@@ -164,13 +165,14 @@ async fn work<T: Target>(
     let mut requests = Requests::new(&plan.load.workload, values, number as u64);
     let connected = plan.connect(number).await;
     plan.ready.wait().await;
-    let (mut session, mut alarm) = (connected?, Alarm::default());
+    let mut connection = connected?;
+    let mut alarm = Alarm::default();
     while let Some(due) = plan.schedule.turn(&mut alarm).await? {
         let request = requests.draw();
         let outcome = match &request {
-            Request::Get(key) => session.get(key).await,
-            Request::Put(key, value) => session.put(key, value).await,
-            Request::PutAll(items) => session.put_all(items).await,
+            Request::Get(key) => connection.get(key).await,
+            Request::Put(key, value) => connection.put(key, value).await,
+            Request::PutAll(items) => connection.put_all(items).await,
         };
         let now = Instant::now();
         if plan.schedule.counts(due, now) {
@@ -186,7 +188,7 @@ async fn work<T: Target>(
             }
         }
         if outcome.is_err_and(|error| !T::was_answered(&error)) {
-            session = plan.connect(number).await?;
+            connection = plan.connect(number).await?;
         }
     }
     Ok(())
@@ -245,10 +247,12 @@ pub async fn fill<T: Target>(
     range: Range<u64>,
 ) -> Result<(), LoadError<ErrorOf<T>>> {
     let values = Arc::new(ValuePool::new(workload.value_size, workload.seed));
-    let (name, mut parts) = (target.name(), JoinSet::new());
+    let name = target.name();
+    let mut parts = JoinSet::new();
     for part in 0..FILLING {
         let (target, prefix) = (target.clone(), workload.prefix.clone());
-        let (values, numbers) = (Arc::clone(&values), range.clone().skip(part).step_by(FILLING));
+        let values = Arc::clone(&values);
+        let numbers = range.clone().skip(part).step_by(FILLING);
         parts.spawn(async move {
             let mut rng = SmallRng::seed_from_u64(part as u64);
             let keys = numbers.map(|number| key_name(&prefix, number));
@@ -266,22 +270,22 @@ const PER_REQUEST: usize = 100;
 const BYTES_PER_REQUEST: usize = 4 << 20;
 
 /// Writes each key once, many in a request.
-pub async fn write_each<S: Session>(
-    session: &mut S,
+pub async fn write_each<C: Connection>(
+    connection: &mut C,
     keys: impl Iterator<Item = String>,
     mut value: impl FnMut() -> Bytes,
-) -> Result<(), S::Error> {
+) -> Result<(), C::Error> {
     let mut items = Vec::new();
     for key in keys {
         let value = value();
         let most = (BYTES_PER_REQUEST / value.len().max(1)).clamp(1, PER_REQUEST);
         items.push((key, value));
         if items.len() >= most {
-            session.put_all(&items).await?;
+            connection.put_all(&items).await?;
             items.clear();
         }
     }
-    if items.is_empty() { Ok(()) } else { session.put_all(&items).await }
+    if items.is_empty() { Ok(()) } else { connection.put_all(&items).await }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 /// A server.
 pub trait Target: Clone + Send + Sync + 'static {
     /// A connection to it.
-    type Session: Session;
+    type Connection: Connection;
 
     /// Its name in errors.
     fn name(&self) -> &'static str;
@@ -16,17 +16,17 @@ pub trait Target: Clone + Send + Sync + 'static {
     fn connect(
         &self,
         number: usize,
-    ) -> impl Future<Output = Result<Self::Session, ErrorOf<Self>>> + Send;
+    ) -> impl Future<Output = Result<Self::Connection, ErrorOf<Self>>> + Send;
 
     /// Returns whether the error is an answer of the server, after which the connection is still usable.
     fn was_answered(error: &ErrorOf<Self>) -> bool;
 }
 
 /// Why a request to a target failed.
-pub type ErrorOf<T> = <<T as Target>::Session as Session>::Error;
+pub type ErrorOf<T> = <<T as Target>::Connection as Connection>::Error;
 
 /// A connection with at most one request in flight.
-pub trait Session: Send + 'static {
+pub trait Connection: Send + 'static {
     /// Why a request failed.
     type Error: Error + Send + Sync + 'static;
 

@@ -15,7 +15,7 @@ type Keys = Arc<Mutex<HashSet<String>>>;
 
 /// A server that may not be there.
 impl Target for Option<Keys> {
-    type Session = Keys;
+    type Connection = Keys;
 
     fn name(&self) -> &'static str {
         "memory"
@@ -30,7 +30,7 @@ impl Target for Option<Keys> {
     }
 }
 
-impl Session for Keys {
+impl Connection for Keys {
     type Error = io::Error;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> io::Result<()> {

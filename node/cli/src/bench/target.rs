@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ListOptions, PageOptions, Value};
 use kvs_load::workload::{Workload, key_name};
-use kvs_load::{LoadError, Session, Target};
+use kvs_load::{Connection, LoadError, Target};
 use serde_json::value::RawValue;
 
 use crate::Failure;
@@ -21,17 +21,17 @@ pub(super) struct Node {
 }
 
 impl Target for Node {
-    type Session = Connection;
+    type Connection = NodeConnection;
 
     fn name(&self) -> &'static str {
         "the node"
     }
 
     /// Sends a request, since clients do not connect before. The run then ends if the node is gone.
-    async fn connect(&self, number: usize) -> Result<Connection, ClientError> {
+    async fn connect(&self, number: usize) -> Result<NodeConnection, ClientError> {
         let client = self.clients[number % self.clients.len()].clone();
         has_keys(&client, &self.prefix).await?;
-        Ok(Connection(client))
+        Ok(NodeConnection(client))
     }
 
     fn was_answered(error: &ClientError) -> bool {
@@ -39,9 +39,9 @@ impl Target for Node {
     }
 }
 
-pub(super) struct Connection(Client);
+pub(super) struct NodeConnection(Client);
 
-impl Session for Connection {
+impl Connection for NodeConnection {
     type Error = ClientError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), ClientError> {
