@@ -93,7 +93,7 @@ impl Audit {
     /// event is dropped, which is logged and counted.
     pub fn record(&self, event: AuditEvent) {
         let Some(log) = &self.log else { return };
-        if let Err(error) = log.writer.record(vec![event], false) {
+        if let Err(error) = log.writer.record(vec![event]) {
             log.count_dropped(1, &error);
         }
     }
@@ -128,7 +128,7 @@ impl Audit {
     /// Records an event, and waits until it is as durable as a write.
     pub async fn record_durably(&self, event: AuditEvent) -> Result<(), SubmitError> {
         let Some(log) = &self.log else { return Ok(()) };
-        let recorded = log.writer.record(vec![event], true);
+        let recorded = log.writer.record_durably(vec![event]);
         let response = recorded.inspect_err(|error| log.count_dropped(1, error))?;
         // The writer counts events that fail later.
         response.await.map_err(|_stopped| SubmitError::Stopping)??;

@@ -214,7 +214,8 @@ impl Backups {
 
     /// Deletes backups older than `backup_retention`. The new backup is complete even if that fails.
     fn delete_old(&self, database: &Database) {
-        let (retention, now) = (database.settings().backup_retention.into(), database.now());
+        let retention = database.settings().backup_retention.into();
+        let now = database.now();
         match catalog::prune(&*self.storage, database.identity().node, retention, now) {
             Ok(old) => {
                 for name in old {

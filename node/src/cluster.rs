@@ -125,7 +125,7 @@ impl Cluster {
         self.engine.input(Input::JoinOnly(join_only)).await;
     }
 
-    /// Starts a sync session with every reachable peer.
+    /// Starts a sync with every reachable peer.
     pub async fn sync_all(&self) {
         self.engine.input(Input::SyncAll).await;
     }

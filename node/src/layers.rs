@@ -24,7 +24,8 @@ fn used(code: &str, parent: &str) -> Vec<String> {
             found.push(name(rest));
             continue;
         };
-        let (mut depth, mut at_start) = (0, true);
+        let mut depth = 0;
+        let mut at_start = true;
         for (at, c) in group.char_indices() {
             match c {
                 '}' if depth == 0 => break,

@@ -5,7 +5,6 @@ pub mod accounts;
 pub mod running;
 pub mod sessions;
 
-use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -63,16 +62,11 @@ pub struct Node {
     pub(crate) rate_limiter: RateLimiter,
 }
 
-/// Most callers need the database.
-impl Deref for Node {
-    type Target = Arc<Database>;
-
-    fn deref(&self) -> &Arc<Database> {
+impl Node {
+    pub const fn database(&self) -> &Arc<Database> {
         &self.database
     }
-}
 
-impl Node {
     pub const fn identities(&self) -> &Identities {
         &self.identities
     }
@@ -99,7 +93,7 @@ impl Node {
     /// Starts a backup in the background.
     pub fn begin_backup(&self) -> Result<BackupName, BeginError> {
         // The disk of a node that has left may be the last copy of a lost cluster.
-        if !self.is_synced() && !self.admin().has_left() {
+        if !self.is_synced() && !self.database.admin().has_left() {
             return Err(BeginError::NotCaughtUp);
         }
         self.backups.begin(&self.database)
@@ -110,7 +104,7 @@ impl Node {
         if !self.is_synced() {
             return HealthMode::Syncing;
         }
-        if self.is_read_only() { HealthMode::ReadOnly } else { HealthMode::Normal }
+        if self.database.is_read_only() { HealthMode::ReadOnly } else { HealthMode::Normal }
     }
 
     /// Nothing for a standalone node.
@@ -145,14 +139,14 @@ impl Node {
     /// then only with `serve_while_syncing`.
     pub fn can_authenticate(&self) -> bool {
         let serves_while_syncing =
-            self.settings().serve_while_syncing && self.phase() == Some(Phase::Syncing);
-        self.authenticator().is_ready() && self.is_synced() || serves_while_syncing
+            self.database.settings().serve_while_syncing && self.phase() == Some(Phase::Syncing);
+        self.database.authenticator().is_ready() && self.is_synced() || serves_while_syncing
     }
 
     /// Checks whether other nodes would accept what clients write here.
     pub fn check_writable(&self) -> Result<(), Unwritable> {
         let Some(cluster) = self.cluster.get() else { return Ok(()) };
-        let now = Now { wall: self.now(), uptime: self.uptime() };
+        let now = Now { wall: self.database.now(), uptime: self.database.uptime() };
         cluster.engine.latest().clock_monitor.check(now)?;
         self.check_timestamps()?;
         if cluster.has_duplicate() { Err(Unwritable::DuplicateNode) } else { Ok(()) }
@@ -161,10 +155,10 @@ impl Node {
     /// Timestamps never decrease. If the wall clock was ahead and was corrected, they stay ahead until
     /// it has caught up.
     fn check_timestamps(&self) -> Result<(), ClockAhead> {
-        let last = self.writer().metrics().last_timestamp.load(Ordering::Acquire);
+        let last = self.database.writer().metrics().last_timestamp.load(Ordering::Acquire);
         let last = Timestamp::from_bits(last).millis();
-        let ahead = Duration::from_millis(last.0.saturating_sub(self.now().0));
-        let limit = self.settings().max_clock_drift.into();
+        let ahead = Duration::from_millis(last.0.saturating_sub(self.database.now().0));
+        let limit = self.database.settings().max_clock_drift.into();
         if ahead > limit { Err(ClockAhead { ahead, limit }) } else { Ok(()) }
     }
 }

@@ -103,12 +103,14 @@ impl Effective {
         &mut self,
         mut settle: impl FnMut(&str, &Origin, &Path) -> Result<PathBuf, PathError>,
     ) -> Result<(), ConfigError> {
-        let (mut settings, mut problems) = (self.settings.clone(), Vec::new());
+        let mut settings = self.settings.clone();
+        let mut problems = Vec::new();
         let mut change =
             |name: &str, path: &mut PathBuf| match settle(name, self.origin(name), path) {
                 Ok(settled) => *path = settled,
                 Err(error) => {
-                    let (value, why) = (path.display().to_string(), error.to_string());
+                    let value = path.display().to_string();
+                    let why = error.to_string();
                     problems.push(self.problem(name, Reason::AtOdds { value, why }));
                 }
             };

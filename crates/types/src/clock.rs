@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// How long before the start of a sync session a version may have been written and still be in flight.
+/// How long before the start of a sync a version may have been written and still be in flight.
 pub const IN_FLIGHT: Duration = Duration::from_secs(2);
 
 /// Milliseconds since the Unix epoch.

@@ -101,7 +101,8 @@ pub fn compact(text: &str) -> Cow<'_, str> {
 pub fn pretty(text: &str) -> String {
     let mut strings = Strings::default();
     let mut pretty = String::with_capacity(text.len() * 2);
-    let (mut depth, mut opened) = (0usize, false);
+    let mut depth = 0usize;
+    let mut opened = false;
     let new_line = |pretty: &mut String, depth| {
         pretty.push('\n');
         pretty.extend(std::iter::repeat_n("  ", depth));

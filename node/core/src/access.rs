@@ -277,7 +277,8 @@ fn bit(
         return AccessDecision::Allowed(Reason::NoModeApplies);
     }
     let class = class(principal, effective);
-    let (mode, record) = (effective.mode, effective.record.clone());
+    let mode = effective.mode;
+    let record = effective.record.clone();
     let reason = Reason::Bit { class, permission, mode, record };
     if mode.allows(class, permission) {
         AccessDecision::Allowed(reason)

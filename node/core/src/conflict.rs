@@ -131,7 +131,8 @@ impl Conflict {
     /// Its record: one for each lost version or field, since nodes may find the conflict with different winners. Later
     /// versions sort first.
     pub fn record(&self) -> Result<RecordId, KeyError> {
-        let (newest_first, id) = (!self.lost.timestamp.bits(), self.lost.uuid);
+        let newest_first = !self.lost.timestamp.bits();
+        let id = self.lost.uuid;
         let field = self.field.as_ref().map(|values| format!("-{}", values.field.name()));
         let key = format!("{PREFIX}/{newest_first:016x}-{id}{}", field.unwrap_or_default());
         Key::system(&key).map(RecordId::value)
@@ -194,7 +195,8 @@ pub fn is_record(record: &RecordId) -> bool {
 /// Encodes the version of a conflict's record anew, with the same timestamp and id. Releases before format 4 stored
 /// values of any size in base64, so that their records can be too large for a message. Nothing for other versions.
 pub(crate) fn compacted(encoded: &Bytes) -> Option<Bytes> {
-    let (format, version) = (codec::format_of(encoded)?, codec::decode(encoded).ok()?);
+    let format = codec::format_of(encoded)?;
+    let version = codec::decode(encoded).ok()?;
     let Body::Value(value) = &version.body else { return None };
     let body = Conflict::parse(&value.bytes().ok()?)?.body(format);
     Some(codec::encode(&Version { body, ..version }, format).into())

@@ -32,9 +32,9 @@ pub enum Command {
     Edit(Edited, Box<Self>),
     /// Take over a version that another node accepted, if it wins. See [`merge_fields`] for versions with fields.
     Merge(Version),
-    /// The client knows these versions, which the node may lack: the new one replaces them too. They are in the
-    /// context of the command.
-    Knowing(VersionVector, Box<Self>),
+    /// Run the command with a causal context: the client knows these versions, which the node may lack, and the new
+    /// version replaces them too. The caller puts them into the [`WriteContext`].
+    WithContext(VersionVector, Box<Self>),
     /// Run the command only if the record is still as it was when access was granted.
     Guarded(PermissionGuard, Box<Self>),
 }
@@ -213,7 +213,7 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             decide(current, *command, context)
         }
         Command::Guarded(..) => Decision::Reject(Rejection::Changed),
-        Command::Knowing(_, command) => decide(current, *command, context),
+        Command::WithContext(_, command) => decide(current, *command, context),
     }
 }
 

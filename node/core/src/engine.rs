@@ -1,12 +1,12 @@
 //! Replication of one node as a state machine: handshakes, following the logs of peers,
-//! anti-entropy sessions, purging of tombstones, and how an empty node becomes a member.
+//! syncs (anti-entropy), purging of tombstones, and how an empty node becomes a member.
 //!
 //! [`Engine::step`] takes one input and returns the effects to carry out. It has no sockets,
 //! threads or clocks: time and randomness are arguments, and the store is a [`Host`] that it calls.
 //! Its driver (a thread in a node, a scheduler in the simulation) sends requests, delivers
 //! responses, keeps log streams open, and calls `step` again at [`Engine::wake_at`].
 //!
-//! To follow a sync session from start to end, read [`initiator`] beside [`responder`]; the
+//! To follow a sync from start to end, read [`initiator`] beside [`responder`]; the
 //! messages are in [`wire`](crate::wire). The other files:
 //!
 //! - [`interface`]: configuration, inputs, effects, the store.
@@ -52,15 +52,15 @@ pub use clock_monitor::{ClockAhead, ClockMonitor};
 pub use coverage::Coverage;
 pub use founding::{WaitReason, Waiting};
 pub use interface::{
-    Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, Report,
-    RequestId, ScannedPage, UpgradeError,
+    Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, RefusedBy,
+    Report, RequestId, ScannedPage, UpgradeError,
 };
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
-use initiator::SyncSession;
+use initiator::RunningSync;
 use peer::{Peer, ReportedIssue, SyncPriority};
 
 /// Approximate bytes of versions in one message.
@@ -98,7 +98,7 @@ pub struct Engine {
     /// Since when every peer that was asked for a page refused, because it is behind this node's
     /// purge horizon.
     sources_stale_since: Option<Duration>,
-    session: Option<SyncSession>,
+    running_sync: Option<RunningSync>,
     next_sync_at: Duration,
     coverage: Coverage,
     /// When the only member next advances its watermark by its own clock. Separate from `next_sync_at`,
@@ -155,7 +155,7 @@ impl Engine {
             bootstrap_request: None,
             next_page_at: Duration::ZERO,
             sources_stale_since: None,
-            session: None,
+            running_sync: None,
             next_sync_at: Duration::ZERO,
             coverage,
             next_single_member_advance_at: if may_be_stale { PEER_WAIT } else { Duration::ZERO },
@@ -186,7 +186,7 @@ impl Engine {
                 .handle_input(input, now, host)
                 .and_then(|()| self.run_due_work(now, random, host));
             if let Err(error) = done {
-                self.abort_session(now);
+                self.abort_sync(now);
                 self.bootstrap_request = None;
                 self.next_page_at = now.uptime + RETRY;
                 self.report_failure(error.to_string(), now);
@@ -306,8 +306,8 @@ impl Engine {
         if let Some((peer, _)) = self.bootstrap_request.filter(|(_, sent)| *sent == request_id) {
             return self.handle_bootstrap_response(peer, response, now, host);
         }
-        if self.session.as_ref().is_some_and(|session| session.request_id == request_id) {
-            return self.handle_session_response(response, now, host);
+        if self.running_sync.as_ref().is_some_and(|sync| sync.request_id == request_id) {
+            return self.handle_sync_response(response, now, host);
         }
         self.handle_leave_response(request_id, &response, now);
         // The peer was unreachable meanwhile and the request was dropped.

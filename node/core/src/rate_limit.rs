@@ -38,7 +38,8 @@ pub struct RateLimitExceeded {
 impl RateLimit {
     /// At least one unit, and at most one in a nanosecond.
     pub fn new(limit: u32, window: Duration) -> Self {
-        let (limit, nanos) = (limit.max(1), nanos(window));
+        let limit = limit.max(1);
+        let nanos = nanos(window);
         Self { limit, window, each: (nanos / u64::from(limit)).max(1) }
     }
 

@@ -17,7 +17,7 @@
 //!    With equal timestamps both are transferred, since the index does not show which one wins, and so
 //!    are both versions of a record with [`fields`](crate::fields). Every receiver merges.
 //!
-//! Versions written less than [`IN_FLIGHT`] before the session began arrive by the log streams.
+//! Versions written less than [`IN_FLIGHT`] before the sync began arrive by the log streams.
 //! They are left alone unless the other node has an older version of the record. A node that does
 //! not receive every log fetches them too ([`Reconciler::fetch_in_flight`]).
 //!

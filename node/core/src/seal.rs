@@ -167,7 +167,8 @@ impl Sealer {
         let short = OpenError::TooShort(OVERHEAD - NUMBERS + plain.len());
         let (boot, rest) = plain.split_first_chunk::<8>().ok_or(short)?;
         let (counter, _) = rest.split_first_chunk::<8>().ok_or(short)?;
-        let (boot, counter) = (BootId(u64::from_be_bytes(*boot)), u64::from_be_bytes(*counter));
+        let boot = BootId(u64::from_be_bytes(*boot));
+        let counter = u64::from_be_bytes(*counter);
         // This process's own datagrams can only come back as replays.
         if boot == self.boot || !self.replays.is_new(boot, counter) {
             return Err(OpenError::Replayed { boot, counter });

@@ -22,7 +22,7 @@ use crate::members::{MemberListId, MemberRecords, MemberState};
 use crate::reconciliation::IN_FLIGHT;
 use crate::wire::Admission;
 
-/// Up to where two nodes are in sync after a session that started at `clock`. Later versions may
+/// Up to where two nodes are in sync after a sync that started at `clock`. Later versions may
 /// still have been in flight.
 #[must_use]
 pub fn sync_point(clock: Timestamp) -> Timestamp {

@@ -1,6 +1,6 @@
 //! What nodes send each other to replicate.
 //!
-//! Each [`PeerRequest`] has one [`PeerResponse`], or is refused. The requests of a sync session, in
+//! Each [`PeerRequest`] has one [`PeerResponse`], or is refused. The requests of a sync, in
 //! their order, are `Begin`, `Seen`, `Compare`, `Push`, `Fetch` and `ConfirmSync`; the table in
 //! `engine/initiator.rs` shows both sides. Beside them, a stream of [`Frame`]s carries what a node
 //! accepts from its clients.
@@ -55,9 +55,9 @@ pub enum PeerRequest {
     Begin(Watermarks),
     Compare(RunId, HorizonId, DigestRequest),
     Fetch(Watermarks, RunId, FetchList),
-    /// Outside of a sync session it needs no run.
+    /// Outside of a sync it needs no run.
     Push(Watermarks, Option<RunId>, VersionBatch),
-    /// The clock is the one that the session began with.
+    /// The clock is the one that the sync began with.
     ConfirmSync(Watermarks, RunId),
     Join(Box<Hello>),
     FetchAll(Watermarks, FetchAllStart),
@@ -121,11 +121,11 @@ pub enum Refusal {
     /// The refusing node is stale itself.
     #[error("the refusing node may have missed deletes itself")]
     RefusingNodeIsStale,
-    /// The sync session began with an earlier run of the refusing node, which may have lost what it
+    /// The sync began with an earlier run of the refusing node, which may have lost what it
     /// was sent.
     #[error("the refusing node was restarted meanwhile")]
     Restarted,
-    /// One of the two nodes has purged more tombstones since the session began.
+    /// One of the two nodes has purged more tombstones since the sync began.
     #[error("the two nodes have purged tombstones up to different times")]
     HorizonChanged,
     #[error("the refusing node has no data yet")]
@@ -154,8 +154,8 @@ pub enum Refusal {
     FoundedApart,
 }
 
-/// Identifies one run of a node's process. Every step of a sync session carries the run that the
-/// session began with: a node that restarted since may have lost what it was sent, and a copy of
+/// Identifies one run of a node's process. Every step of a sync carries the run that the
+/// sync began with: a node that restarted since may have lost what it was sent, and a copy of
 /// its disk may run elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]

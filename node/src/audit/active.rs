@@ -127,7 +127,8 @@ impl ActiveLog {
     }
 
     fn head_at(&self, end: &ResumePoint) -> TreeHead {
-        let (cluster, time) = (*lock(&self.cluster), self.clock.now());
+        let cluster = *lock(&self.cluster);
+        let time = self.clock.now();
         TreeHead { cluster, node: self.node, size: end.size(), root: end.frontier.root(), time }
     }
 
@@ -151,7 +152,7 @@ impl ActiveLog {
             return;
         }
         let count = events.len();
-        if let Err(error) = self.writer.record(events, false) {
+        if let Err(error) = self.writer.record(events) {
             self.count_dropped(count, &error);
         }
     }

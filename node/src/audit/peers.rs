@@ -39,7 +39,8 @@ impl Audit {
 
     /// Counts the logs of `members`. What is known about former members is kept as evidence, but needs no action.
     pub fn peer_metrics(&self, members: &BTreeSet<NodeId>) -> PeerLogMetrics {
-        let (peers, silent) = (self.peers(), self.silent());
+        let peers = self.peers();
+        let silent = self.silent();
         let mut metrics = PeerLogMetrics::default();
         for (node, log) in peers.iter().filter(|(node, _)| members.contains(node)) {
             *match (&log.alarm, silent.contains_key(node)) {

@@ -122,7 +122,7 @@ fn put(key: &str, uuid: VersionId) -> Write {
 async fn fill(node: &Node, count: u64) {
     let writes: Vec<Write> = (0..count).map(|at| put(&format!("k/{at}"), version())).collect();
     for writes in writes.chunks(200) {
-        node.write(writes.to_vec()).await.unwrap();
+        node.database().write(writes.to_vec()).await.unwrap();
     }
 }
 
@@ -133,7 +133,7 @@ async fn maintain(node: &Arc<Node>) {
 
 async fn try_to_maintain(node: &Arc<Node>) -> Result<(), AuditError> {
     let node = node.clone();
-    tokio::task::spawn_blocking(move || node.audit().maintain()).await.unwrap()
+    tokio::task::spawn_blocking(move || node.database().audit().maintain()).await.unwrap()
 }
 
 /// The row of an entry: its leaf hash, then the entry.
@@ -148,7 +148,7 @@ async fn every_change_is_an_entry_with_its_author() {
     let node = &running.node;
     let user = UserId::new(Uuid::from_u128(7));
     let [written, deleted, governed] = [version(), version(), version()];
-    node.write(vec![put("a", written)]).await.unwrap();
+    node.database().write(vec![put("a", written)]).await.unwrap();
     let meta = Command::put(Body::Meta(Meta::default()), governed);
     let record_of_meta = RecordId::meta(Key::client("a").unwrap());
     let writes = vec![
@@ -157,13 +157,13 @@ async fn every_change_is_an_entry_with_its_author() {
         // The key does not exist, so nothing is deleted.
         Write { record: record("b"), command: Command::delete(version()) },
     ];
-    node.writer().submit_for(Subject::User(user), writes).await.unwrap();
+    node.database().writer().submit_for(Subject::User(user), writes).await.unwrap();
     let denied =
         AuditEvent::refused(Event::Denial(Right::Delete), Subject::Anonymous, Some(record("a")));
-    node.audit().record(denied);
+    node.database().audit().record(denied);
     let right = Event::Admin(Right::UpdateCluster);
-    node.audit().record_durably(AuditEvent::done(right, Subject::Socket)).await.unwrap();
-    let secret = *node.identity().digest_key.bytes();
+    node.database().audit().record_durably(AuditEvent::done(right, Subject::Socket)).await.unwrap();
+    let secret = *node.database().identity().digest_key.bytes();
     running.stop().await.unwrap();
 
     let hasher = KeyHasher::new(&secret);
@@ -204,8 +204,11 @@ async fn a_disabled_log_has_no_entries() {
     let site = Site::new();
     let running = start(Settings { tamper_logging_enabled: false, ..site.settings() });
     fill(&running.node, 3).await;
-    running.node.audit().record(AuditEvent::done(Event::Started, Subject::Node));
-    assert!(running.node.audit().head().is_none() && running.node.audit().metrics().is_none());
+    running.node.database().audit().record(AuditEvent::done(Event::Started, Subject::Node));
+    assert!(
+        running.node.database().audit().head().is_none()
+            && running.node.database().audit().metrics().is_none()
+    );
     running.stop().await.unwrap();
     assert!(matches!(site.verify(), Err(VerifyError::Nothing { .. })));
     assert_eq!(site.store().last(Column::Audit).unwrap(), None);
@@ -218,14 +221,14 @@ async fn a_head_is_only_signed_after_new_entries() {
     let node = running.node.clone();
     fill(&node, 3).await;
     maintain(&node).await;
-    let (head, key) = node.audit().head().unwrap();
+    let (head, key) = node.database().audit().head().unwrap();
     assert!(is_signed(&key, &head) && head.head.size == 4);
     assert!(!is_signed(&[1; 32], &head));
     maintain(&node).await;
-    assert_eq!(node.audit().head().unwrap().0, head);
+    assert_eq!(node.database().audit().head().unwrap().0, head);
     fill(&node, 1).await;
     maintain(&node).await;
-    assert_eq!(node.audit().head().unwrap().0.head.size, 5);
+    assert_eq!(node.database().audit().head().unwrap().0.head.size, 5);
     drop(node);
     running.stop().await.unwrap();
 }
@@ -294,8 +297,8 @@ async fn dropped_events_are_counted() {
     let node = running.node.clone();
     running.stop().await.unwrap();
     for address in ["10.0.0.1", "10.0.0.2", "10.0.0.3"] {
-        node.audit().login_failed(address.parse().unwrap());
+        node.database().audit().login_failed(address.parse().unwrap());
     }
     try_to_maintain(&node).await.unwrap_err();
-    assert_eq!(node.audit().metrics().unwrap().dropped, 3);
+    assert_eq!(node.database().audit().metrics().unwrap().dropped, 3);
 }

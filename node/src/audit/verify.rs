@@ -98,7 +98,8 @@ pub fn archive(path: &Path, options: &VerifyOptions) -> Result<Report, VerifyErr
     let archive = Archive::open(path)?;
     let Header { node, first, count, .. } = *archive.header();
     let end = first.saturating_add(count);
-    let (signed, name) = (archive.signed_head(), format!("archive {}", path.display()));
+    let signed = archive.signed_head();
+    let name = format!("archive {}", path.display());
     let key = signed.as_ref().map(|(_, key)| *key);
     // The archive's own head must cover its entries. Witnessed heads may be later.
     let own: Vec<_> = signed.into_iter().map(|signed| (name.clone(), signed)).collect();
@@ -132,7 +133,8 @@ fn check_heads(
 ) -> Result<Vec<TreeHead>, VerifyError> {
     let witnessed =
         options.heads.iter().map(|head| (head.witness.clone(), (head.head.clone(), head.key)));
-    let (mut known, mut heads) = (key, Vec::new());
+    let mut known = key;
+    let mut heads = Vec::new();
     for (place, (signed, key)) in own.into_iter().chain(witnessed) {
         let head = signed.head;
         if !is_signed(&key, &signed) {
@@ -158,7 +160,8 @@ fn open(data_dir: &Path) -> Result<RocksStore, VerifyError> {
 
 /// The archives with the entries before `base`, in their order.
 fn archives_before(archives: &AuditArchives, base: u64) -> Result<Vec<Archive>, VerifyError> {
-    let (mut found, mut next) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut next = 0;
     for path in archives.files()? {
         let archive = Archive::open(&path)?;
         // After a crash, the last archive can have entries that are still in the store.

@@ -42,7 +42,8 @@ impl ClusterKeys {
     pub(crate) fn seal(&self, kid: KeyId, seed: &[u8; 32], now: UnixMillis) -> Option<SigningKey> {
         let copies: Option<Vec<_>> =
             self.secrets.iter().map(|secret| seal(secret, seed, &kid)).collect();
-        let (public, sealed) = (public(seed)?, Some(copies?.concat()));
+        let public = public(seed)?;
+        let sealed = Some(copies?.concat());
         Some(SigningKey { kid, public, sealed, created_at: now })
     }
 

@@ -113,7 +113,8 @@ impl RateLimiter {
         if !self.enabled {
             return Ok(None);
         }
-        let (limit, now) = (self.limit(kind), self.now());
+        let limit = self.limit(kind);
+        let now = self.now();
         let row = self.row(key, kind);
         let mut full_at = row.load(Ordering::Relaxed);
         loop {

@@ -38,7 +38,8 @@ pub enum CatalogError {
 impl Found {
     /// The backup as the API returns it.
     pub fn view(&self) -> Backup {
-        let (name, size) = (self.name.to_string(), self.size);
+        let name = self.name.to_string();
+        let size = self.size;
         match &self.manifest {
             Ok(manifest) => Backup { size, ..view(manifest) },
             Err(reason) => Backup {

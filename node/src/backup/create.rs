@@ -64,8 +64,8 @@ pub fn create_in(
     now: UnixMillis,
 ) -> Result<PathBuf, CreateError> {
     let node = local::backup::inspect(store)?.identity.node;
-    let (storage, name) =
-        (Folder::new(folder, settings.disk_reserve.as_len() as u64), BackupName::new(node, now));
+    let storage = Folder::new(folder, settings.disk_reserve.as_len() as u64);
+    let name = BackupName::new(node, now);
     catalog::remove_interrupted(&storage, node)?;
     create(&CreateOptions {
         store,

@@ -102,7 +102,7 @@ async fn put(node: &Node, key: &str, value: &str) {
     let value = Value::plain(ContentType::JSON, value.to_owned().into());
     let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
     let record = RecordId::value(Key::client(key).unwrap());
-    node.write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
+    node.database().write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
 }
 
 /// Waits until no backup is running.

@@ -40,7 +40,8 @@ pub(super) async fn run(
 
 async fn check_all(database: &Arc<Database>, connections: &PeerConnections, peers: Vec<NodeId>) {
     let known = database.audit().peers();
-    let (mut changed, mut responded) = (BTreeMap::new(), BTreeMap::new());
+    let mut changed = BTreeMap::new();
+    let mut responded = BTreeMap::new();
     for peer in peers {
         let known = known.get(&peer);
         let head = check(database, connections, peer, known).await;
@@ -55,7 +56,8 @@ async fn check_all(database: &Arc<Database>, connections: &PeerConnections, peer
     for (peer, head) in &changed {
         let had_alarm = known.get(peer).is_some_and(|known| known.alarm.is_some());
         if let Some(alarm) = head.alarm.as_ref().filter(|_| !had_alarm) {
-            let (size, why) = (head.head.head.size, alarm.why);
+            let size = head.head.head.size;
+            let why = alarm.why;
             tracing::error!(%peer, size, %why, "a node rewrote its audit log");
             database.audit().record(AuditEvent::done(Event::PeerRewrote(*peer), Subject::Node));
         }

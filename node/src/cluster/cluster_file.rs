@@ -49,7 +49,8 @@ pub(super) fn find_or_create(
         return match identity.cluster.filter(|found| *found != file.cluster()) {
             None => Ok(Some(Source::Local(file))),
             Some(found) => {
-                let (data_dir, wanted) = (settings.data_dir.clone(), file.cluster());
+                let data_dir = settings.data_dir.clone();
+                let wanted = file.cluster();
                 Err(ClusterError::OtherCluster { data_dir, found, path, wanted })
             }
         };

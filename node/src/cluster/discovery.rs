@@ -43,8 +43,8 @@ impl Discovery {
     }
 
     pub(super) async fn run(mut self) {
-        let (mut events, mut views) =
-            (self.failure_detector.events(), self.failure_detector.watch());
+        let mut events = self.failure_detector.events();
+        let mut views = self.failure_detector.watch();
         let mut repeat = tokio::time::interval(REPEAT_INTERVAL);
         let end = self.database.ending_tasks().clone();
         loop {
@@ -99,7 +99,8 @@ impl Discovery {
     /// Stops the search for nodes that are down and no members, and looks for the members where they were.
     async fn report_members(&mut self) {
         let Some(status) = self.engine.status().await else { return };
-        let (members, view) = (&status.members, self.failure_detector.view());
+        let members = &status.members;
+        let view = self.failure_detector.view();
         self.failure_detector.expect_members(members.joined().count()).await;
         // A node without data does not know all members yet.
         let is_wanted = |node| match members.get(node) {
@@ -123,7 +124,8 @@ impl Discovery {
         if self.addresses == self.saved {
             return;
         }
-        let (store, addresses) = (self.database.shared_store(), self.addresses.clone());
+        let store = self.database.shared_store();
+        let addresses = self.addresses.clone();
         let save = move || local::cluster::save_addresses(&*store, &addresses).map(|()| addresses);
         if let Ok(Ok(saved)) = tokio::task::spawn_blocking(save).await {
             self.saved = saved;

@@ -79,7 +79,8 @@ impl PeerApi {
     }
 
     fn stream_log(&self, peer: NodeId, body: &[u8]) -> Reply {
-        let (snapshot, follower) = (self.engine.snapshot(), self.replication.add_follower(peer));
+        let snapshot = self.engine.snapshot();
+        let follower = self.replication.add_follower(peer);
         log_stream::serve(self.database.clone(), snapshot, follower, body).map(PeerReply::Stream)
     }
 

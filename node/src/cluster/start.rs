@@ -187,7 +187,8 @@ fn engine(
     boot: BootId,
     has_seeds: bool,
 ) -> Result<(Engine, NodeHost<Arc<Database>>), ClusterError> {
-    let (settings, identity) = (database.settings(), database.identity().clone());
+    let settings = database.settings();
+    let identity = database.identity().clone();
     let store = database.shared_store();
     let resumed = local::cluster::read(&*store)?;
     let config = Config {

@@ -20,7 +20,7 @@ use crate::storage::store::{Column, Store, StoreError, rows};
 const MAX_COUNTED: u64 = 10_000;
 /// How many sync intervals may pass without a sync before a cluster counts as converging.
 const MISSED_SYNCS: u32 = 3;
-/// For the changes in flight that a sync session leaves out, and for its duration.
+/// For the changes in flight that a sync leaves out, and for its duration.
 const GRACE: Duration = Duration::from_secs(4);
 
 impl Cluster {

@@ -39,7 +39,8 @@ pub struct AdminState {
 impl AdminState {
     /// `read_only` is saved across restarts.
     pub fn new(read_only: bool) -> Self {
-        let (departure, draining) = (watch::Sender::new(None), watch::Sender::new(false));
+        let departure = watch::Sender::new(None);
+        let draining = watch::Sender::new(false);
         Self { read_only: AtomicBool::new(read_only), draining, departure }
     }
 

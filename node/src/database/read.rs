@@ -89,6 +89,7 @@ impl Database {
         let row_key = record.encode();
         let value = match self.store.get_cached(Column::Data, &row_key)? {
             Cached::Known(value) => value,
+            // Reading in this thread would save processor time, but a slow disk would then block all requests.
             Cached::OnDisk => {
                 let (database, row_key) = (self.clone(), row_key.clone());
                 let reading =
@@ -118,7 +119,8 @@ impl Database {
         let reading = tokio::task::spawn_blocking(move || {
             let snapshot = database.store.snapshot();
             let scan_keys = database.settings.limits.scan_keys;
-            let (metadata, now) = (&*database.metadata, database.now());
+            let metadata = &*database.metadata;
+            let now = database.now();
             let shown = RefCell::default();
             let view =
                 View { read: &*snapshot, caller: &caller, metadata, now, scan_keys, shown: &shown };

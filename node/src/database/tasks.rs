@@ -64,7 +64,8 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
 
 /// Checks and repairs the digest index, which nodes compare, all the time.
 pub(crate) async fn scrub(database: Arc<Database>) {
-    let (mut at, mut pause) = (ScrubPosition::default(), Duration::ZERO);
+    let mut at = ScrubPosition::default();
+    let mut pause = Duration::ZERO;
     while database.ending_tasks.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let began = monotonic();
         let scrubbed = scrub_part(&database, &at).await;

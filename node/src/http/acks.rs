@@ -53,7 +53,7 @@ impl Acks {
         let mut most = asked.map(|asked| asked.of(members));
         if asked.is_none() {
             for key in keys {
-                let default = call.node.default_acks(key).await?;
+                let default = call.node.database().default_acks(key).await?;
                 most = most.max(default.map(|default| default.of(members)));
             }
         }

@@ -75,7 +75,7 @@ impl DetachedApp {
 impl App {
     /// The API of `node`.
     pub fn new(node: Arc<Node>) -> Self {
-        DetachedApp(Arc::new(SharedState::new(node.settings()))).attach(node)
+        DetachedApp(Arc::new(SharedState::new(node.database().settings()))).attach(node)
     }
 
     /// Sets the address that the server listens on.
@@ -134,6 +134,6 @@ impl App {
 
     /// The node's settings.
     pub fn settings(&self) -> &Settings {
-        self.node.settings()
+        self.node.database().settings()
     }
 }

@@ -48,9 +48,10 @@ impl EntryQuery {
 pub(super) async fn list(mut call: Call) -> HandlerResult {
     let wanted = EntryQuery::take(&mut call.query)?;
     let (head, key) = signed(&call.node)?;
-    let (node, size) = (call.node.clone(), head.head.size);
-    let found = call.node.view(&call.caller, move |view| {
-        let log = LogReader::open(view.read, &node.settings().data_dir)?;
+    let node = call.node.clone();
+    let size = head.head.size;
+    let found = call.node.database().view(&call.caller, move |view| {
+        let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
         entries(view.read, &log, &wanted, (size, view.scan_keys))
     });
     let (entries, next) = found.await?;
@@ -79,8 +80,8 @@ pub(super) async fn head(mut call: Call) -> HandlerResult {
         return Err(Problem::query("since", reason));
     }
     let node = call.node.clone();
-    let proof = call.node.view(&call.caller, move |view| {
-        let log = LogReader::open(view.read, &node.settings().data_dir)?;
+    let proof = call.node.database().view(&call.caller, move |view| {
+        let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
         match since.map(|since| log.consistency(since, size)).transpose() {
             Ok(proof) => Ok(Ok(proof.flatten())),
             Err(ProofError::NoArchive(entry)) => Ok(Err(Problem::NoArchive(entry))),
@@ -88,7 +89,8 @@ pub(super) async fn head(mut call: Call) -> HandlerResult {
         }
     });
     let proof = proof.await??.map(|proof| hashes(&proof));
-    let (peers, silent) = (call.node.audit().peers(), call.node.audit().silent());
+    let peers = call.node.database().audit().peers();
+    let silent = call.node.database().audit().silent();
     let view =
         |(node, seen): (&NodeId, &ObservedLog)| view_peer(*node, seen, silent.get(node).copied());
     let peers = peers.iter().map(view).collect();
@@ -108,10 +110,10 @@ pub(super) fn describe_head(operation: OperationBuilder) -> OperationBuilder {
 }
 
 fn signed(node: &Node) -> Result<(SignedTreeHead, PublicKey), Problem> {
-    if !node.audit().is_on() {
+    if !node.database().audit().is_on() {
         return Err(Problem::SwitchedOff { switch: "tamper_logging_enabled" });
     }
-    node.audit().head().ok_or(Problem::NotReady("the log has no signed head yet"))
+    node.database().audit().head().ok_or(Problem::NotReady("the log has no signed head yet"))
 }
 
 /// The entries that match, and where the next page starts. Reads at most `scan` entries.

@@ -30,7 +30,8 @@ pub(super) struct AuditContext {
 
 impl AuditContext {
     pub(super) fn new(client: ClientAddress, uri: &Uri) -> Self {
-        let (subject, uri) = (Subject::Anonymous, uri.clone());
+        let subject = Subject::Anonymous;
+        let uri = uri.clone();
         Self { route: None, authorized: false, rate_limit: None, subject, client, uri }
     }
 
@@ -38,7 +39,11 @@ impl AuditContext {
     pub(super) fn set_caller(&mut self, node: &Node, caller: &Caller) {
         self.subject = caller.subject();
         if let Some(user) = caller.authenticated().filter(|user| user.administers) {
-            node.audit().token_used(user.claims.jti, user.rights.user, node.now());
+            node.database().audit().token_used(
+                user.claims.jti,
+                user.rights.user,
+                node.database().now(),
+            );
         }
     }
 
@@ -56,13 +61,16 @@ impl AuditContext {
         }
         let right = self.admin_right().filter(|_| self.authorized)?;
         let outcome = if result.is_ok() { Outcome::Done } else { Outcome::Failed };
-        let (event, subject) = (Event::Admin(right), self.subject);
+        let event = Event::Admin(right);
+        let subject = self.subject;
         Some(AuditEvent { event, subject, record: None, outcome })
     }
 
     fn record_denial(&self, node: &Node, shared: &SharedState, problem: &Problem) -> bool {
-        let (key, right) = (self.key(), self.right());
-        let (subject, client) = (self.subject, self.client);
+        let key = self.key();
+        let right = self.right();
+        let subject = self.subject;
+        let client = self.client;
         let denied = DeniedRequest { subject, client, key: key.as_ref(), right };
         denial::record(node, shared, denied, problem)
     }

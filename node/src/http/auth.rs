@@ -42,7 +42,7 @@ pub(super) async fn authenticate(
     route: &Route,
     credentials: &RequestCredentials<'_>,
 ) -> Result<Caller, Problem> {
-    let auth_enabled = node.settings().auth_enabled;
+    let auth_enabled = node.database().settings().auth_enabled;
     if !auth_enabled && matches!(route.access, Access::Accounts(_) | Access::Authenticated) {
         return Err(Problem::SwitchedOff { switch: "auth_enabled" });
     }
@@ -59,7 +59,7 @@ pub(super) async fn authenticate(
 fn is_public(node: &Node, route: &Route) -> bool {
     match route.access {
         Access::Public => true,
-        Access::PublicIf(switch) => switch.is_on(node.settings()),
+        Access::PublicIf(switch) => switch.is_on(node.database().settings()),
         _ => false,
     }
 }
@@ -99,13 +99,13 @@ async fn check_token(
     client: ClientAddress,
     token: &str,
 ) -> Result<AuthResult, Problem> {
-    match node.authenticator().cached(token, node.now()) {
+    match node.database().authenticator().cached(token, node.database().now()) {
         // The token was valid before, so invalid ones from the same address do not block it.
         Some(Err(AuthError::Stale)) => {}
         Some(known) => return Ok(known),
         None => rate_limit::check_invalid_credentials(node, client)?,
     }
-    match node.authenticator().authenticate_new(token, node.now()) {
+    match node.database().authenticator().authenticate_new(token, node.database().now()) {
         Err(AuthError::Invalid(TokenError::Issuer(_))) => {
             // Boxed: this rare case would otherwise enlarge the future of every request.
             Ok(Box::pin(check_external_token(node, token)).await)
@@ -117,9 +117,14 @@ async fn check_token(
 /// Checks a token of an external issuer.
 async fn check_external_token(node: &Node, token: &str) -> AuthResult {
     let Authenticated { external, until } =
-        node.identities().authenticate(token, node.now()).await?;
+        node.identities().authenticate(token, node.database().now()).await?;
     let hash = auth::hash(token);
-    node.authenticator().authenticate_external(hash, Arc::new(external), Some(until), node.now())
+    node.database().authenticator().authenticate_external(
+        hash,
+        Arc::new(external),
+        Some(until),
+        node.database().now(),
+    )
 }
 
 /// Browsers send a client certificate with the requests of any page, so those of other origins are refused.
@@ -133,9 +138,10 @@ fn check_certificate(
     }
     match certificate {
         Certificate::Unmapped => Err(Denial::UnmappedCertificate.into()),
-        Certificate::Mapped { external, hash } => {
-            Ok(node.authenticator().authenticate_certificate(*hash, external, node.now()))
-        }
+        Certificate::Mapped { external, hash } => Ok(node
+            .database()
+            .authenticator()
+            .authenticate_certificate(*hash, external, node.database().now())),
     }
 }
 
@@ -168,7 +174,7 @@ fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Denial> {
 
 /// The settings that authorization depends on, on a node with authentication.
 pub(super) fn access_settings(node: &Node) -> AccessSettings {
-    let settings = node.settings();
+    let settings = node.database().settings();
     AccessSettings {
         auth: true,
         anonymous_read: settings.allow_anonymous_read,
@@ -186,7 +192,7 @@ pub(super) fn authorize(
 ) -> Result<(), Problem> {
     check_access(node, route, caller, credentials, key)?;
     if caller.authenticated().is_none() && !caller.is_local_admin() && !route.method.is_safe() {
-        let allowed_origins = &node.settings().cors_allowed_origins;
+        let allowed_origins = &node.database().settings().cors_allowed_origins;
         csrf::check_origin(allowed_origins, credentials.headers, credentials.host())?;
     }
     Ok(())
@@ -199,12 +205,12 @@ fn check_access(
     credentials: &RequestCredentials<'_>,
     key: Option<&Key>,
 ) -> Result<(), Problem> {
-    let is_without_auth = !node.settings().auth_enabled && !caller.is_local_admin();
+    let is_without_auth = !node.database().settings().auth_enabled && !caller.is_local_admin();
     match route.access {
         Access::EachItem if caller.is_anonymous() => Ok(check_any_right(caller)?),
         Access::Authenticated if caller.is_anonymous() => Err(Denial::MissingCredentials.into()),
         Access::Public | Access::PublicInPart | Access::EachItem | Access::Authenticated => Ok(()),
-        Access::PublicIf(switch) if switch.is_on(node.settings()) => Ok(()),
+        Access::PublicIf(switch) if switch.is_on(node.database().settings()) => Ok(()),
         Access::PublicIf(switch) if is_without_auth => {
             Err(Problem::SwitchedOff { switch: switch.name() })
         }

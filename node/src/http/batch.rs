@@ -25,7 +25,7 @@ pub(super) async fn execute(mut call: Call) -> HandlerResult {
     call.query.finish(&["acks"])?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
-    let parse = move || parse::operations(&text, node.settings());
+    let parse = move || parse::operations(&text, node.database().settings());
     let operations = value::offload_if_large(call.body.len(), parse).await?;
     // A malformed batch counts against the rate limit as well.
     let operations = operations.or_else(|problem| rate_limit::take_one(&call).and(Err(problem)))?;
@@ -102,7 +102,9 @@ enum Round {
 /// Writes pending changes with one flush. If the caller's permissions depend on the keys, that is one change
 /// per key, since each may alter what the caller may do next.
 async fn write_round(call: &Call, items: &mut [Item]) -> Result<Round, Problem> {
-    let (mut writes, mut written, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut writes = Vec::new();
+    let mut written = Vec::new();
+    let mut seen = HashSet::new();
     let mut has_more = false;
     for (at, item) in items.iter_mut().enumerate() {
         let Item::Pending(key, change) = item else { continue };
@@ -112,7 +114,7 @@ async fn write_round(call: &Call, items: &mut [Item]) -> Result<Round, Problem> 
         }
         match prepare(call, key, change).await {
             Ok(write) => {
-                writes.push(call.session.knowing(&call.node, write));
+                writes.push(call.session.add_context(&call.node, write));
                 written.push((at, matches!(change, Change::Delete { .. })));
             }
             Err(problem) => {
@@ -125,7 +127,7 @@ async fn write_round(call: &Call, items: &mut [Item]) -> Result<Round, Problem> 
         return Ok(if has_more { Round::More } else { Round::Done });
     }
     let mut has_conflict = false;
-    let results = call.node.write_for(call.caller.subject(), writes).await?;
+    let results = call.node.database().write_for(call.caller.subject(), writes).await?;
     for ((at, is_delete), result) in written.into_iter().zip(results) {
         if matches!(result, Err(WriteError::Rejected(Rejection::Changed))) {
             has_conflict = true;
@@ -159,7 +161,7 @@ async fn prepare(call: &Call, key: &Key, change: &Change) -> Result<Write, Probl
         Change::Put { body, ttl, condition } => {
             let ttl = match ttl {
                 Some(ttl) => Some(*ttl),
-                None => call.node.default_ttl(key).await?,
+                None => call.node.database().default_ttl(key).await?,
             };
             let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(condition) };
             let guard = key_access::check_put(call, key, needs).await?;

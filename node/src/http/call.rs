@@ -89,7 +89,7 @@ impl Call {
         &self,
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let (found, shown) = self.node.view_and_note(&self.caller, read).await?;
+        let (found, shown) = self.node.database().view_and_note(&self.caller, read).await?;
         self.session.merge(&shown);
         Ok(found)
     }
@@ -109,7 +109,8 @@ impl Call {
     /// Records a problem in the audit log if it is a denial. For problems that are reported within the
     /// body of a response; others are recorded by the dispatcher.
     pub fn record_denial(&self, problem: Problem, key: Option<&Key>) -> Problem {
-        let (subject, client) = (self.caller.subject(), self.client);
+        let subject = self.caller.subject();
+        let client = self.client;
         let denied = DeniedRequest { subject, client, key, right: Right::Write };
         denial::record(&self.node, &self.shared, denied, &problem);
         problem

@@ -80,7 +80,7 @@ async fn list_by_time(
 ) -> HandlerResult {
     let cursors = CursorCipher::of(&call);
     let after: Option<TimePosition> = after.map(|text| cursors.read(text)).transpose()?;
-    let answer_size = call.node.settings().limits.answer_size.as_len();
+    let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let body = call.view(move |view| {
         let page = view.changes_between(&prefix, range, after.as_ref(), limit)?;
         let (body, cut) = write(&page, answer_size, |at| cursors.write(at));
@@ -100,7 +100,7 @@ async fn list_by_commit(
         None => call.node.beginning(),
         Some(text) => parse_position(&call.node, text)?.ok_or(Problem::CursorUnknown)?,
     };
-    let answer_size = call.node.settings().limits.answer_size.as_len();
+    let answer_size = call.node.database().settings().limits.answer_size.as_len();
     // Before the read, which then has all of it.
     let seen = call.node.seen();
     let body = call.view(move |view| {
@@ -171,7 +171,8 @@ pub(super) fn view<P>(change: &Change<P>, cursor: String) -> OrderedChange {
 /// A text that sorts like the versions of a key win.
 fn order(head: &Head) -> String {
     let Rank { timestamp, origin_started, uuid } = head.rank();
-    let (timestamp, older_first) = (timestamp.bits(), !origin_started.0);
+    let timestamp = timestamp.bits();
+    let older_first = !origin_started.0;
     // Merging an earlier write of a field keeps the timestamp and gives any id, but the result must sort last.
     let of_fields = head.fields.as_ref().map(|writes| (u128::MAX << 67) | writes.progress());
     let id = of_fields.unwrap_or(uuid.uuid().as_u128());

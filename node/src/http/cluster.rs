@@ -36,7 +36,7 @@ pub(super) async fn sync(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let cluster = cluster(&call.node)?;
     // Taken first, so that clients can recognize comparisons that begin after this request.
-    let now = call.node.now().0;
+    let now = call.node.database().now().0;
     cluster.sync_all().await;
     json(&ClusterStatus { now, ..status_of(&call.node).await? })
 }
@@ -69,7 +69,7 @@ pub(super) fn describe_members(operation: OperationBuilder) -> OperationBuilder 
 }
 
 pub(super) async fn status_of(node: &Arc<Node>) -> Result<ClusterStatus, Problem> {
-    cluster(node)?.status(node).await?.ok_or(Problem::Stopping)
+    cluster(node)?.status(node.database()).await?.ok_or(Problem::Stopping)
 }
 
 pub(super) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
@@ -83,7 +83,8 @@ pub(super) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
 }
 
 fn this_node(call: &Call) -> Member {
-    let (settings, identity) = (call.node.settings(), call.node.identity());
+    let settings = call.node.database().settings();
+    let identity = call.node.database().identity();
     let configured = SocketAddr::new(settings.bind_address, settings.port);
     let bound = call.shared.address.get().copied().unwrap_or(configured);
     // Nobody can connect to 0.0.0.0: show the address that the other nodes show.
@@ -93,11 +94,11 @@ fn this_node(call: &Call) -> Member {
     };
     Member {
         id: identity.node.uuid(),
-        name: call.node.name(),
+        name: call.node.database().name(),
         state: "alive".to_owned(),
         address: address.to_string(),
         joined: identity.first_started.0,
-        last_seen: call.node.now().0,
+        last_seen: call.node.database().now().0,
         zone: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         versions_behind: None,

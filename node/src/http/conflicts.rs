@@ -24,7 +24,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let after = call.query.take("after");
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
     call.query.finish(&["limit", "after"])?;
-    let answer_size = call.node.settings().limits.answer_size.as_len();
+    let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let node = call.node.clone();
     let body = call.view(move |view| {
         let mut body = ListBody::new(answer_size);
@@ -34,9 +34,11 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
             let page = view.conflicts(&prefix, at.as_ref(), 1)?;
             for conflict in &page.items {
                 let mut item = item(view, conflict)?;
-                if let Some(route) =
-                    account_route(&node.authenticator().directory(), &conflict.key, view.now)
-                {
+                if let Some(route) = account_route(
+                    &node.database().authenticator().directory(),
+                    &conflict.key,
+                    view.now,
+                ) {
                     item.key = route;
                 }
                 if !body.add_json(&item) {
@@ -83,7 +85,8 @@ pub(super) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict
         origin: conflict.lost.origin.node.uuid(),
         ..winner.clone()
     };
-    let (key, reason) = (conflict.key.as_str(), history::reason(conflict.reason));
+    let key = conflict.key.as_str();
+    let reason = history::reason(conflict.reason);
     if let Some(FieldValues { field, lost: lost_value, winner: value }) = &conflict.field {
         let (lost, winner) =
             (with_field(lost, *field, lost_value), with_field(winner, *field, value));

@@ -88,7 +88,7 @@ pub(super) fn describe_file(operation: OperationBuilder) -> OperationBuilder {
 }
 
 fn check_enabled(call: &Call) -> Result<(), Problem> {
-    if call.node.settings().console_enabled { Ok(()) } else { Err(Problem::NoRoute) }
+    if call.node.database().settings().console_enabled { Ok(()) } else { Err(Problem::NoRoute) }
 }
 
 fn serve(call: &Call, name: &str) -> HandlerResult {

@@ -125,7 +125,7 @@ fn check_parameters(node: &Node, query: &mut Query) -> Result<(), ConsulError> {
     let is_other = |given: Option<String>, ours: &str| {
         given.is_some_and(|given| !given.is_empty() && given != ours)
     };
-    if is_other(query.take("dc"), &node.settings().consul_datacenter) {
+    if is_other(query.take("dc"), &node.database().settings().consul_datacenter) {
         return Err(ConsulError::Datacenter);
     }
     for (name, what) in [("ns", "namespaces"), ("partition", "partitions")] {

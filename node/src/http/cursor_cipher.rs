@@ -19,8 +19,8 @@ pub(super) struct CursorCipher {
 
 impl CursorCipher {
     pub(super) fn of(call: &Call) -> Self {
-        let is_encrypted =
-            !call.caller.is_unrestricted() && call.node.writer().format() >= Format::Three;
+        let is_encrypted = !call.caller.is_unrestricted()
+            && call.node.database().writer().format() >= Format::Three;
         Self { key: call.node.cursor_key(), is_encrypted }
     }
 

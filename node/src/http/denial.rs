@@ -153,7 +153,7 @@ pub(super) fn record(
         Problem::Key(KeyError::System) => record_event(node, denied),
         // An unreachable issuer counts as invalid credentials: a caller could cause such requests on purpose.
         Problem::NotLocal | Problem::CrossOrigin | Problem::IssuerUnreachable(_) => {
-            node.audit().login_failed(denied.client.ip());
+            node.database().audit().login_failed(denied.client.ip());
         }
         _ => return false,
     }
@@ -161,15 +161,13 @@ pub(super) fn record(
 }
 
 fn record_denial(node: &Node, shared: &SharedState, denied: DeniedRequest<'_>, denial: &Denial) {
-    let (kind, is_unauthorized) = match denial.kind() {
-        DenialKind::Unauthorized(kind) => (kind, true),
-        DenialKind::Forbidden(kind) => (kind, false),
-    };
-    shared.metrics.record_denial(is_unauthorized);
+    let status = denial.kind();
+    shared.metrics.record_denial(&status);
+    let (DenialKind::Unauthorized(kind) | DenialKind::Forbidden(kind)) = status;
     // Without the key and the caller, which only the audit log may have.
     tracing::debug!(kind, client = ?denied.client, "request denied");
-    if is_unauthorized {
-        node.audit().login_failed(denied.client.ip());
+    if matches!(status, DenialKind::Unauthorized(_)) {
+        node.database().audit().login_failed(denied.client.ip());
     } else {
         record_event(
             node,
@@ -180,7 +178,8 @@ fn record_denial(node: &Node, shared: &SharedState, denied: DeniedRequest<'_>, d
 
 /// Records that a caller was told that a key does not exist, since they may not read it.
 pub(super) fn record_hidden(call: &Call, key: &Key, right: Right) {
-    let (subject, client) = (call.caller.subject(), call.client);
+    let subject = call.caller.subject();
+    let client = call.client;
     record_event(&call.node, DeniedRequest { subject, client, key: Some(key), right });
 }
 
@@ -190,9 +189,9 @@ pub(super) async fn record_if_hidden(call: &Call, key: &Key) {
         return;
     }
     // Errors are reported to the next caller who may read the key.
-    let version = call.node.version(&RecordId::value(key.clone())).await;
+    let version = call.node.database().version(&RecordId::value(key.clone())).await;
     if matches!(version, Ok(Some(_)))
-        && matches!(call.node.newest(&call.caller, key).await, Ok(None))
+        && matches!(call.node.database().newest(&call.caller, key).await, Ok(None))
     {
         record_hidden(call, key, Right::Read);
     }
@@ -203,9 +202,9 @@ pub(super) async fn record_if_hidden(call: &Call, key: &Key) {
 fn record_event(node: &Node, denied: DeniedRequest<'_>) {
     let DeniedRequest { subject, client, key, right } = denied;
     if subject == Subject::Anonymous {
-        return node.audit().login_failed(client.ip());
+        return node.database().audit().login_failed(client.ip());
     }
     let record = key.cloned().map(RecordId::value);
     let notice = AuditEvent::refused(Event::Denial(right), subject, record);
-    node.audit().denied(notice, client.ip(), node.now());
+    node.database().audit().denied(notice, client.ip(), node.database().now());
 }

@@ -48,7 +48,7 @@ pub(super) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         }
     };
     call.query.finish(&["as"])?;
-    let limit = call.node.settings().limits.answer_size.as_len();
+    let limit = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: PAGE, depth: MAX_DEPTH, own: true, bytes: limit };
     let mut after = None;
     loop {

@@ -39,7 +39,7 @@ pub(super) async fn list(mut call: Call, key: Key) -> HandlerResult {
     let page: Vec<_> = rest.by_ref().take(limit).collect();
     let last = page.last().filter(|_| rest.peek().is_some());
     let next = last.map(|revision| RevisionCursor::of(&revision.version).to_text());
-    let now = call.node.now();
+    let now = call.node.database().now();
     let items = page.into_iter().map(|revision| view(revision, now)).collect();
     json(&Page { items, next })
 }
@@ -65,16 +65,16 @@ pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
     let RestoreRequest { uuid } = json_body::read(&call)?;
     let uuid = VersionId::new(uuid);
     let version = revision(&call, key.clone(), uuid).await?;
-    if let Some(absence) = version.absence(call.node.now()) {
+    if let Some(absence) = version.absence(call.node.database().now()) {
         let reason = format!("revision {uuid} has no value to restore: it is {absence}");
         return Err(Problem::Content(reason));
     }
-    let expiry = Expiry::Keep(call.node.default_ttl(&key).await?);
+    let expiry = Expiry::Keep(call.node.database().default_ttl(&key).await?);
     let restored = Some(RestoredRevision { owner: version.owner });
     let needs = WriteNeeds { restored, ..WriteNeeds::for_condition(&condition) };
     let new_id = consul::with_flags(value::new_version_id(), consul::flags(version.uuid));
-    let receipt =
-        kv::put_authorized(&call, &key, needs, version.body, expiry, condition, new_id).await?;
+    let put = kv::Put { body: version.body, expiry, condition, uuid: new_id };
+    let receipt = kv::put_authorized(&call, &key, needs, put).await?;
     Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
 }
 
@@ -89,7 +89,7 @@ pub(super) fn describe_restore(operation: OperationBuilder) -> OperationBuilder 
 /// A retained version of a key, which may be a tombstone.
 pub(super) async fn revision(call: &Call, key: Key, uuid: VersionId) -> Result<Version, Problem> {
     let has_id = |revision: &Revision| revision.version.uuid == uuid;
-    if call.node.settings().revision_history_enabled
+    if call.node.database().settings().revision_history_enabled
         && let Some(found) = revisions(call, key.clone()).await?.into_iter().find(has_id)
     {
         return Ok(found.version);
@@ -114,15 +114,15 @@ async fn revisions(call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
 }
 
 fn check_enabled(call: &Call) -> Result<(), Problem> {
-    let is_enabled = call.node.settings().revision_history_enabled;
+    let is_enabled = call.node.database().settings().revision_history_enabled;
     is_enabled.then_some(()).ok_or(Problem::SwitchedOff { switch: "revision_history_enabled" })
 }
 
 async fn revisions_for(caller: &Caller, call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
     check_enabled(call)?;
-    let oldest = call.node.oldest_revision();
+    let oldest = call.node.database().oldest_revision();
     let (history, shown) =
-        call.node.view_and_note(caller, move |view| view.history(&key, oldest)).await?;
+        call.node.database().view_and_note(caller, move |view| view.history(&key, oldest)).await?;
     call.session.merge(&shown);
     Ok(history)
 }

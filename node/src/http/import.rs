@@ -38,8 +38,9 @@ pub(super) async fn parse(mut call: Call) -> HandlerResult {
     call.query.finish(&["name", "under", "split", "key", "from", "rename"])?;
     let keys = Keys { under, renames };
     keys.check().map_err(|error| Problem::query("under", error.to_string()))?;
-    let (body, now) = (call.body.clone(), call.node.now());
-    let limit = call.node.settings().limits.answer_size.as_len();
+    let body = call.body.clone();
+    let now = call.node.database().now();
+    let limit = call.node.database().settings().limits.answer_size.as_len();
     let parsed = value::offload_if_large(body.len(), move || {
         read(body, &name, format, &options, keys, now, limit)
     });
@@ -90,7 +91,9 @@ fn read(
         let formats = Format::ALL.map(Format::name).join(", ");
         Problem::Content(format!("the format is not recognised; name it in `from`: {formats}"))
     })?;
-    let (mut items, mut invalid, mut left_out) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut items = Vec::new();
+    let mut invalid = Vec::new();
+    let mut left_out = BTreeMap::new();
     let mut leave_out = |kind: &str| *left_out.entry(kind.to_owned()).or_insert(0) += 1;
     let mut size = 0;
     for step in import::read(format, text, options, keys) {

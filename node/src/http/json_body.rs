@@ -51,7 +51,7 @@ pub(super) fn refuse_encoded(call: &Call) -> Result<(), Problem> {
 
 /// Parses a JSON object.
 pub(super) fn read<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
-    json::check(&call.body, call.node.settings().limits.json_depth)?;
+    json::check(&call.body, call.node.database().settings().limits.json_depth)?;
     let Object(body) = serde_json::from_slice(&call.body).map_err(|error| {
         let named = wrong_member::<T>(&call.body);
         Problem::Content(named.unwrap_or(format!("the body is invalid: {error}")))

@@ -42,7 +42,8 @@ pub(super) async fn check_put(
     if call.caller.is_unrestricted() {
         return Ok(None);
     }
-    let (acl, now) = (context(call, key).await?, call.node.now());
+    let acl = context(call, key).await?;
+    let now = call.node.database().now();
     let guard = PermissionGuard::of(acl.head.as_ref(), now);
     let mut actions = vec![if guard.present { Action::Write } else { Action::Create }];
     if needs.read {
@@ -78,7 +79,7 @@ pub(super) async fn check_delete(
     let acl = context(call, key).await?;
     let actions = if needs.read { &[Action::Delete, Action::Read][..] } else { &[Action::Delete] };
     check(call, key, &acl, actions).map_err(|problem| hide_key(call, key, &acl, problem))?;
-    Ok(Some(PermissionGuard::of(acl.head.as_ref(), call.node.now())))
+    Ok(Some(PermissionGuard::of(acl.head.as_ref(), call.node.database().now())))
 }
 
 /// Checks whether the caller may do all of `actions` with `key`.
@@ -88,15 +89,15 @@ pub(super) fn check(
     acl: &AclContext,
     actions: &[Action],
 ) -> Result<(), Problem> {
-    let now = call.node.now();
+    let now = call.node.database().now();
     let decision = call.caller.decide_all(actions, &acl.to_write(key, now), now);
     check_decision(call, key, acl, &decision)
 }
 
 /// Reads what authorization for `key` depends on.
 pub(super) async fn context(call: &Call, key: &Key) -> Result<AclContext, Problem> {
-    let version = call.node.version(&RecordId::value(key.clone())).await?;
-    Ok(call.node.acl_context(key, version.as_ref().map(Version::head)).await?)
+    let version = call.node.database().version(&RecordId::value(key.clone())).await?;
+    Ok(call.node.database().acl_context(key, version.as_ref().map(Version::head)).await?)
 }
 
 fn check_decision(
@@ -113,7 +114,7 @@ fn check_decision(
 
 /// The denial for a caller. To one who may not read the key, it looks as if the key did not exist.
 fn denial_for(call: &Call, key: &Key, acl: &AclContext, reason: &Reason) -> Problem {
-    let now = call.node.now();
+    let now = call.node.database().now();
     let is_by_mode = matches!(
         reason,
         Reason::Bit { .. } | Reason::NotOwner(_) | Reason::AboveOthers | Reason::ForeignGroup(_)
@@ -138,7 +139,7 @@ pub(super) fn hide_key(call: &Call, key: &Key, acl: &AclContext, problem: Proble
         &problem,
         Problem::Denied(Denial::HiddenKey | Denial::Rule(Reason::Bit { .. } | Reason::NotOwner(_)))
     );
-    let decision = call.caller.decide(Action::Read, &acl.to_read(key), call.node.now());
+    let decision = call.caller.decide(Action::Read, &acl.to_read(key), call.node.database().now());
     if !is_by_mode || decision.is_allowed() {
         return problem;
     }

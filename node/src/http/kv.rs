@@ -113,12 +113,12 @@ pub(super) async fn write(mut call: Call, key: Key) -> HandlerResult {
     // A default time to live shortens a value's life as well, which requires the same permission.
     let ttl = match ttl {
         Some(ttl) => Some(ttl),
-        None => call.node.default_ttl(&key).await?,
+        None => call.node.database().default_ttl(&key).await?,
     };
     let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
     let expiry = ttl.map_or(Expiry::Never, Expiry::After);
     let uuid = consul::with_flags(value::new_version_id(), flags);
-    let receipt = put_authorized(&call, &key, needs, body, expiry, condition, uuid).await?;
+    let receipt = put_authorized(&call, &key, needs, Put { body, expiry, condition, uuid }).await?;
     let status = if receipt.created { StatusCode::CREATED } else { StatusCode::OK };
     Ok(acks.wait(&call, value::written(&receipt, status)).await)
 }
@@ -145,7 +145,7 @@ pub(super) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     let condition = condition::of_request(&call)?;
     let allowed = "application/merge-patch+json or application/json";
     json_body::expect_json(&call, &[MERGE_PATCH], allowed)?;
-    json_text::check(&call.body, call.node.settings().limits.json_depth)?;
+    json_text::check(&call.body, call.node.database().settings().limits.json_depth)?;
     for _ in 0..ATTEMPTS {
         let version = current(&call, &key).await?;
         let needs = WriteNeeds { read: true, ..WriteNeeds::default() };
@@ -185,7 +185,8 @@ async fn patched(call: &Call, version: Version) -> Result<Value, Problem> {
     }
     let (node, patch) = (call.node.clone(), call.body.clone());
     let size = stored.len() + patch.len();
-    value::offload_if_large(size, move || apply_patch(node.settings(), &stored, &patch)).await?
+    value::offload_if_large(size, move || apply_patch(node.database().settings(), &stored, &patch))
+        .await?
 }
 
 fn apply_patch(settings: &Settings, stored: &Value, patch: &Bytes) -> Result<Value, Problem> {
@@ -234,7 +235,7 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 
 /// The current version of a value, if the caller may read it.
 async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
-    if let Some(version) = call.node.newest(&call.caller, key).await? {
+    if let Some(version) = call.node.database().newest(&call.caller, key).await? {
         call.session.show(&version);
         return check_present(call, version);
     }
@@ -244,7 +245,7 @@ async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
 
 /// Adds the version of a key to the session after a rejected write, which tells the client about it as a read does.
 pub(super) async fn note_rejection(call: &Call, key: &Key) -> Result<(), Problem> {
-    if let Some(version) = call.node.newest(&call.caller, key).await? {
+    if let Some(version) = call.node.database().newest(&call.caller, key).await? {
         call.session.show(&version);
     }
     Ok(())
@@ -252,10 +253,19 @@ pub(super) async fn note_rejection(call: &Call, key: &Key) -> Result<(), Problem
 
 /// Refuses tombstones and expired versions.
 fn check_present(call: &Call, version: Version) -> Result<Version, Problem> {
-    match version.absence(call.node.now()) {
+    match version.absence(call.node.database().now()) {
         Some(absence) => Err(Problem::Absent(absence)),
         None => Ok(version),
     }
+}
+
+/// The value that a caller wants to write, and the condition for it.
+pub(super) struct Put {
+    pub(super) body: Body,
+    pub(super) expiry: Expiry,
+    pub(super) condition: Condition,
+    /// The id of the new version.
+    pub(super) uuid: VersionId,
 }
 
 /// Writes a value if the caller may. Checks the permission again if the key's owner changes meanwhile.
@@ -263,16 +273,19 @@ pub(super) async fn put_authorized(
     call: &Call,
     key: &Key,
     needs: WriteNeeds,
-    body: Body,
-    expiry: Expiry,
-    condition: Condition,
-    uuid: VersionId,
+    put: Put,
 ) -> Result<Receipt, Problem> {
     for _ in 0..ATTEMPTS {
         let guard = key_access::check_put(call, key, needs).await?;
-        let (body, condition, author) = (body.clone(), condition.clone(), call.caller.user());
-        let command = Command::Put { body, expiry, condition, uuid, author }.guarded(guard);
-        match submit(call, Write { record: RecordId::value(key.clone()), command }).await? {
+        let command = Command::Put {
+            body: put.body.clone(),
+            expiry: put.expiry,
+            condition: put.condition.clone(),
+            uuid: put.uuid,
+            author: call.caller.user(),
+        };
+        let write = Write { record: RecordId::value(key.clone()), command: command.guarded(guard) };
+        match submit(call, write).await? {
             Err(Rejection::Changed) => {}
             Err(rejection) => return note_rejection(call, key).await.and(Err(rejection.into())),
             Ok(receipt) => return Ok(receipt),
@@ -287,8 +300,8 @@ pub(super) async fn submit(
     call: &Call,
     write: Write,
 ) -> Result<Result<Receipt, Rejection>, Problem> {
-    let write = call.session.knowing(&call.node, write);
-    let results = call.node.write_for(call.caller.subject(), vec![write]).await?;
+    let write = call.session.add_context(&call.node, write);
+    let results = call.node.database().write_for(call.caller.subject(), vec![write]).await?;
     match results.into_iter().next() {
         Some(Ok(Applied::Committed(receipt))) => Ok(Ok(receipt)),
         Some(Err(WriteError::Rejected(rejection))) => Ok(Err(rejection)),

@@ -27,7 +27,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let metadata = call.query.take_switch("metadata")?;
     let part = call.query.take("match").unwrap_or_default();
-    let answer_size = call.node.settings().limits.answer_size.as_len();
+    let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
     let known = ["limit", "after", "metadata", "match", "recurse"];
     let body = if call.query.take_switch("recurse")? {

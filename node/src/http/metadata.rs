@@ -126,7 +126,7 @@ impl Change {
         let acks = try_map(acks, |text| {
             text.parse().map_err(|error: RequiredAcksError| invalid("acks", error.to_string()))
         })?;
-        if matches!(acks, Field::Set(_)) && call.node.writer().format() < Format::Three {
+        if matches!(acks, Field::Set(_)) && call.node.database().writer().format() < Format::Three {
             let reason =
                 "nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
             return Err(invalid("acks", reason.to_owned()));
@@ -243,7 +243,8 @@ async fn set(mut call: Call, key: Key, change: impl Fn(&KeyMetadata) -> Update) 
     let condition = condition::of_request(call)?;
     for _ in 0..ATTEMPTS {
         let before = metadata(call, key.clone()).await?;
-        let (update, own) = (change(&before), before.own);
+        let update = change(&before);
+        let own = before.own;
         check_permission(call, &key, &update).await?;
         let current = own.as_ref().map(|version| version.uuid);
         if !condition.holds(own.as_ref().map(Version::head).as_ref()) {
@@ -274,9 +275,13 @@ async fn check_permission(call: &Call, key: &Key, update: &Update) -> Result<(),
         actions.push(Action::ChangeOwner);
     }
     let group = after.group.filter(|group| Some(*group) != before.group);
-    let (above, user) = (key.clone(), call.caller.user());
-    let above_others =
-        call.node.view(&call.caller, move |view| view.is_above_others(&above, user)).await?;
+    let above = key.clone();
+    let user = call.caller.user();
+    let above_others = call
+        .node
+        .database()
+        .view(&call.caller, move |view| view.is_above_others(&above, user))
+        .await?;
     actions.push(Action::ChangeMetadata { group, above_others });
     key_access::check(call, key, &acl, &actions)
         .map_err(|problem| key_access::hide_key(call, key, &acl, problem))
@@ -289,7 +294,8 @@ async fn store(
     update: Update,
     condition: Condition,
 ) -> Result<Result<(), Rejection>, Problem> {
-    let (uuid, author) = (value::new_version_id(), call.caller.user());
+    let uuid = value::new_version_id();
+    let author = call.caller.user();
     let command = if update.after.is_empty() {
         Command::Delete { condition, uuid }
     } else {
@@ -313,7 +319,7 @@ async fn metadata(call: &Call, key: Key) -> Result<KeyMetadata, Problem> {
 
 async fn metadata_for(call: &Call, caller: &Caller, key: Key) -> Result<KeyMetadata, Problem> {
     let (found, shown) =
-        call.node.view_and_note(caller, move |view| read_metadata(view, &key)).await?;
+        call.node.database().view_and_note(caller, move |view| read_metadata(view, &key)).await?;
     call.session.merge(&shown);
     Ok(found)
 }
@@ -352,7 +358,7 @@ fn view(call: &Call, metadata: &KeyMetadata) -> FullMetadata {
     let meta = governing.as_ref().map(|(_, meta)| meta.clone()).unwrap_or_default();
     let first_writer = value.and_then(|version| version.owner);
     let mode = meta.mode.unwrap_or(Mode::DEFAULT);
-    let ttl = meta.ttl.or(call.node.settings().default_ttl.map(Into::into));
+    let ttl = meta.ttl.or(call.node.database().settings().default_ttl.map(Into::into));
     let mut full = FullMetadata::from(Metadata {
         owner: meta.owner.or(first_writer).map(UserId::uuid),
         group: meta.group.map(GroupId::uuid),

@@ -16,6 +16,7 @@ use utoipa::openapi::path::OperationBuilder;
 
 use self::requests::RequestMetrics;
 use self::scrape::Scrape;
+use super::denial::DenialKind;
 use super::openapi::describe::{Describe as _, response_with, text};
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem, ROUTES, Route};
@@ -51,8 +52,13 @@ impl Metrics {
     }
 
     /// Counts a denial, which is for credentials or for permissions.
-    pub fn record_denial(&self, is_for_credentials: bool) {
-        self.denials[usize::from(!is_for_credentials)].fetch_add(1, Ordering::Relaxed);
+    pub(super) fn record_denial(&self, kind: &DenialKind) {
+        let [credentials, permission] = &self.denials;
+        let counter = match kind {
+            DenialKind::Unauthorized(_) => credentials,
+            DenialKind::Forbidden(_) => permission,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Denials by label.

@@ -52,13 +52,13 @@ impl PeerHandler for OperatorApi {
         Box::pin(async move {
             let stopping = || ErrorReply::new(503, "stopping", "it is stopping");
             let Some(node) = self.node.upgrade() else { return PeerReply::Error(stopping()) };
-            if route == PeerRoute::Relay && node.finishing_requests().is_cancelled() {
+            if route == PeerRoute::Relay && node.database().finishing_requests().is_cancelled() {
                 // Another node may never be sent what is written from here on.
                 return PeerReply::Error(stopping());
             }
             let app = self.app.attach(node.clone()).for_admin_socket();
             // What was begun is finished even if the operator closes the connection.
-            let answering = node.spawn(async move {
+            let answering = node.database().spawn(async move {
                 match (route, caller.role) {
                     (PeerRoute::Relay, PeerRole::Operator(name)) => {
                         Ok(json(&relay(app, name, &body).await?))
@@ -87,7 +87,7 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorReply> {
 
 /// Refuses what is meant for another node: addresses of pods are used again.
 fn check_node(node: &Node, meant: Uuid) -> Result<(), ErrorReply> {
-    let me = node.identity().node.uuid();
+    let me = node.database().identity().node.uuid();
     if meant == me {
         Ok(())
     } else {
@@ -98,7 +98,7 @@ fn check_node(node: &Node, meant: Uuid) -> Result<(), ErrorReply> {
 /// Carries out the order of a request, if it has one, and returns the state of the node.
 async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
     let DutyRequest { node: meant, order, seeds } = parse(body)?;
-    let me = node.identity().node.uuid();
+    let me = node.database().identity().node.uuid();
     check_node(node, meant.unwrap_or(me))?;
     if let Some(cluster) = node.cluster().filter(|_| !seeds.is_empty()) {
         cluster.failure_detector.add_addresses(seeds).await;
@@ -116,31 +116,36 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         node: me,
         supports_join: true,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        draining: node.admin().is_draining(),
-        departure: node.admin().departure().map(|departure| departure.name().to_owned()),
-        rescue: !kept::list(&node.settings().data_dir).is_empty(),
-        secrets: node.cluster().map(|cluster| cluster.secrets(node)).unwrap_or_default(),
+        draining: node.database().admin().is_draining(),
+        departure: node.database().admin().departure().map(|departure| departure.name().to_owned()),
+        rescue: !kept::list(&node.database().settings().data_dir).is_empty(),
+        secrets: node.cluster().map(|cluster| cluster.secrets(node.database())).unwrap_or_default(),
     })
 }
 
 /// Whether an order changes anything: the operator repeats its orders.
 fn changes(node: &Node, order: DutyOrder) -> bool {
     match order {
-        DutyOrder::Drain => !node.admin().is_draining(),
-        DutyOrder::Serve => node.admin().is_draining(),
-        DutyOrder::Leave => node.admin().departure().is_none(),
+        DutyOrder::Drain => !node.database().admin().is_draining(),
+        DutyOrder::Serve => node.database().admin().is_draining(),
+        DutyOrder::Leave => node.database().admin().departure().is_none(),
         DutyOrder::Compare => false,
-        DutyOrder::Join => node.admin().has_left(),
+        DutyOrder::Join => node.database().admin().has_left(),
         DutyOrder::Found | DutyOrder::Forget(_) => true,
     }
 }
 
 /// Records an order in the audit log, as an administrator's action.
 async fn record(node: &Node, done: bool) {
-    let (event, subject) = (Event::Admin(Right::UpdateCluster), Subject::Socket);
+    let event = Event::Admin(Right::UpdateCluster);
+    let subject = Subject::Socket;
     let outcome = if done { Outcome::Done } else { Outcome::Failed };
     // If it cannot be recorded, that is counted and logged, and undoes nothing.
-    let _ = node.audit().record_durably(AuditEvent { event, subject, record: None, outcome }).await;
+    let _ = node
+        .database()
+        .audit()
+        .record_durably(AuditEvent { event, subject, record: None, outcome })
+        .await;
 }
 
 async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply> {
@@ -149,9 +154,9 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
     };
     match order {
         DutyOrder::Drain => admin::begin_drain(node),
-        DutyOrder::Serve => node.admin().set_draining(false),
+        DutyOrder::Serve => node.database().admin().set_draining(false),
         DutyOrder::Compare => cluster.sync_all().await,
-        DutyOrder::Join if node.admin().has_left() => cluster.rejoin().await,
+        DutyOrder::Join if node.database().admin().has_left() => cluster.rejoin().await,
         // Only a person decides which of two stores gives way.
         DutyOrder::Join => {}
         DutyOrder::Found => cluster.create_cluster().await,

@@ -96,7 +96,8 @@ pub(super) fn take_batch(
     if call.caller.is_local_admin() {
         return Ok(None);
     }
-    let (limiter, key) = (call.node.rate_limiter(), limit_key(&call.caller, call.client));
+    let limiter = call.node.rate_limiter();
+    let key = limit_key(&call.caller, call.client);
     let units = |count| u32::try_from(count).unwrap_or(u32::MAX);
     let take = |kind, count| {
         let taken = limiter.take(key, kind, units(count));

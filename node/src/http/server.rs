@@ -86,14 +86,14 @@ impl Server {
         // The limit at the start: one that is lowered for a moment would refuse clients for ever.
         let files = OpenFiles::current();
         async move {
-            let drain_timeout = node.settings().drain_timeout.into();
+            let drain_timeout = node.database().settings().drain_timeout.into();
             if let Some(tls) = &self.tls {
-                node.spawn(tls.clone().watch_files(shutdown.clone()));
+                node.database().spawn(tls.clone().watch_files(shutdown.clone()));
             }
             let app = App::new(node.clone()).at(self.address);
             node.set_operator_api(Arc::new(OperatorApi::new(&app)));
             let connections = Connections::new(app, self.tls, &shutdown);
-            let data_dir = node.settings().data_dir.clone();
+            let data_dir = node.database().settings().data_dir.clone();
             let admin_socket = admin_socket::accept_until(
                 &data_dir,
                 |stream| connections.serve_admin(stream),
@@ -115,7 +115,7 @@ impl Server {
                 connections.serve(stream, peer.ip());
             };
             tokio::join!(accept_until(self.listener, begin, &shutdown), admin_socket);
-            node.finishing_requests().cancel();
+            node.database().finishing_requests().cancel();
             finish_requests(connections, drain_timeout).await;
         }
     }

@@ -66,7 +66,8 @@ impl RequestSession {
         if !headers.contains_key(SESSION) {
             return Ok(());
         }
-        let (key, mut session) = (node.session_key(), ClientSession::default());
+        let key = node.session_key();
+        let mut session = ClientSession::default();
         for value in headers.get_all(SESSION) {
             let text = value.to_str().map_err(|_bytes| Problem::header(SESSION_NAME))?;
             for text in text.split(',').map(str::trim).filter(|text| !text.is_empty()) {
@@ -124,12 +125,12 @@ impl RequestSession {
     }
 
     /// Lets a write replace what the client knows and this node lacks.
-    pub(super) fn knowing(&self, node: &Node, write: Write) -> Write {
+    pub(super) fn add_context(&self, node: &Node, write: Write) -> Write {
         let missing = node.missing(&self.lock().session.known);
         if missing.is_empty() {
             return write;
         }
-        Write { command: Command::Knowing(missing, Box::new(write.command)), ..write }
+        Write { command: Command::WithContext(missing, Box::new(write.command)), ..write }
     }
 
     /// Adds a version that the response shows.
@@ -211,8 +212,8 @@ const SESSION_NAME: &str = "kvs-session";
 
 /// How long a request waits for other nodes.
 pub(super) fn longest_wait(node: &Node, headers: &HeaderMap) -> Duration {
-    let limit = preferred_wait(headers).unwrap_or(node.settings().session_wait.into());
-    limit.min(node.settings().limits.request_timeout.into())
+    let limit = preferred_wait(headers).unwrap_or(node.database().settings().session_wait.into());
+    limit.min(node.database().settings().limits.request_timeout.into())
 }
 
 /// The seconds of `Prefer: wait=…`. Preferences that are not understood are ignored.

@@ -27,7 +27,7 @@ pub(super) async fn exchange(call: Call) -> HandlerResult {
     json_body::expect_json(&call, &[], "application/json")?;
     let code: SignInCode = json_body::read(&call)?;
     rate_limit::check_invalid_credentials(&call.node, call.client)?;
-    let signed_in = call.node.identities().sign_in(&code, call.node.now()).await;
+    let signed_in = call.node.identities().sign_in(&code, call.node.database().now()).await;
     let token = signed_in.map_err(|error| match error {
         ExternalAuthError::Invalid(error) => Problem::Denied(Denial::Token(error)),
         ExternalAuthError::Unreachable { issuer, .. } => Problem::IssuerUnreachable(issuer),

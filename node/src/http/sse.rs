@@ -31,7 +31,7 @@ pub(super) fn open(mut call: Call, prefix: Prefix) -> HandlerResult {
     let last_event_id = call.header("last-event-id")?.map(str::to_owned);
     let after = call.query.take("after");
     refuse_list_parameters(&mut call.query)?;
-    if call.node.finishing_requests().is_cancelled() {
+    if call.node.database().finishing_requests().is_cancelled() {
         return Err(Problem::Stopping);
     }
     // A browser reconnects to the same URL, so the header is newer than the parameter.
@@ -45,7 +45,7 @@ pub(super) fn open(mut call: Call, prefix: Prefix) -> HandlerResult {
         (None, Some(text)) => parse_position(&call.node, &text)?,
         (None, None) => {
             let seen = call.node.seen();
-            Some(ChangesCursor { seen, ..call.node.present_position().into() })
+            Some(ChangesCursor { seen, ..call.node.database().present_position().into() })
         }
     };
     let (position, first_event) = start(&call, position);

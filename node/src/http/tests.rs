@@ -49,7 +49,7 @@ async fn a_node_whose_writer_has_ended_lives_but_is_not_ready() {
     assert_eq!(node.call("GET /readyz", "").await.0, 200);
     node.store.panic_at_the_next_write();
     assert_eq!(node.call("PUT /kv/a", "1").await.0, 503);
-    node.running.node.writer().ended().await;
+    node.running.node.database().writer().ended().await;
     assert_eq!(node.call("GET /readyz", "").await, (503, "not-ready".to_owned()));
     assert_eq!(node.call("GET /livez", "").await.0, 200);
     let stopped = node.running.stop().await.unwrap_err().to_string();
@@ -62,7 +62,7 @@ async fn a_node_whose_store_failed_is_not_ready_and_starts_over() {
     node.store.fail();
     assert_eq!(node.call("GET /readyz", "").await, (503, "not-ready".to_owned()));
     assert_eq!(node.call("GET /livez", "").await.0, 200);
-    let starting_over = node.running.node.until_restart_requested();
+    let starting_over = node.running.node.database().until_restart_requested();
     tokio::time::timeout(DEADLINE, starting_over).await.expect("the failure is not noticed");
     node.running.stop().await.unwrap();
 }

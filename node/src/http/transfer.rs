@@ -24,12 +24,12 @@ use crate::storage::store::StoreError;
 
 /// `POST /kv/_copy`.
 pub(super) async fn copy_keys(call: Call) -> HandlerResult {
-    respond(call, false).await
+    respond(call, TransferKind::Copy).await
 }
 
 /// `POST /kv/_move`.
 pub(super) async fn move_keys(call: Call) -> HandlerResult {
-    respond(call, true).await
+    respond(call, TransferKind::Move).await
 }
 
 pub(super) fn describe_copy(operation: OperationBuilder) -> OperationBuilder {
@@ -56,11 +56,11 @@ fn describe(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[404, 409, 412, 422])
 }
 
-async fn respond(mut call: Call, moves: bool) -> HandlerResult {
+async fn respond(mut call: Call, kind: TransferKind) -> HandlerResult {
     let acks = acks::parameter(&mut call)?;
     let after = call.query.take("after");
     call.query.finish(&["after", "acks"])?;
-    let mut transfer = match Transfer::new(&call, moves, acks) {
+    let mut transfer = match Transfer::new(&call, kind, acks) {
         Ok(transfer) => transfer,
         Err(problem) => return rate_limit::take_one(&call).and(Err(problem)),
     };
@@ -77,6 +77,19 @@ async fn respond(mut call: Call, moves: bool) -> HandlerResult {
     Ok(response)
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TransferKind {
+    Copy,
+    Move,
+}
+
+/// A transfer passes over its keys twice, so that it changes nothing if one of them would be refused.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Check,
+    Write,
+}
+
 /// One request of a copy or move.
 struct Transfer<'a> {
     call: &'a Call,
@@ -84,26 +97,46 @@ struct Transfer<'a> {
     to: Key,
     is_recursive: bool,
     replaces: bool,
-    moves: bool,
+    kind: TransferKind,
     acks: Option<RequiredAcks>,
     notes: Vec<String>,
     rate_limit: Option<RateLimitStatus>,
 }
 
 impl<'a> Transfer<'a> {
-    fn new(call: &'a Call, moves: bool, acks: Option<RequiredAcks>) -> Result<Self, Problem> {
+    fn new(
+        call: &'a Call,
+        kind: TransferKind,
+        acks: Option<RequiredAcks>,
+    ) -> Result<Self, Problem> {
         json_body::expect_json(call, &[], "application/json")?;
         let TransferRequest { from, to, recursive, replace } = json_body::read(call)?;
         let (from, to) = (Key::client(&from)?, Key::client(&to)?);
         if to == from || recursive && is_at_or_below(&to, &from) {
             return Err(Problem::Content(format!("{to} is {from} itself or below it")));
         }
-        let rights = if moves { &[Right::Read, Right::Delete][..] } else { &[Right::Read] };
+        let rights: &[Right] = match kind {
+            TransferKind::Copy => &[Right::Read],
+            TransferKind::Move => &[Right::Read, Right::Delete],
+        };
         auth::check_rights_on(&call.caller, rights, &from)?;
         auth::check_rights_on(&call.caller, &[Right::Write], &to)?;
         dispatch::check_writable(&call.node)?;
-        let (is_recursive, replaces, notes) = (recursive, replace, Vec::new());
-        Ok(Self { call, from, to, is_recursive, replaces, moves, acks, notes, rate_limit: None })
+        Ok(Self {
+            call,
+            from,
+            to,
+            is_recursive: recursive,
+            replaces: replace,
+            kind,
+            acks,
+            notes: Vec::new(),
+            rate_limit: None,
+        })
+    }
+
+    fn is_move(&self) -> bool {
+        self.kind == TransferKind::Move
     }
 
     async fn run(&mut self, after: Option<&str>) -> Result<Transferred, Problem> {
@@ -127,7 +160,8 @@ impl<'a> Transfer<'a> {
 
     /// Does one page of a stage. Returns after which key the stage continues.
     async fn run_page(&mut self, progress: &mut Progress) -> Result<Option<Key>, Problem> {
-        let (call, after) = (self.call, progress.after.clone());
+        let call = self.call;
+        let after = progress.after.clone();
         match progress.stage {
             Stage::CheckValues => {
                 let page = self.read_values(after).await?;
@@ -139,18 +173,21 @@ impl<'a> Transfer<'a> {
                 }
                 Ok(page.next)
             }
-            Stage::CheckMetadata | Stage::WriteMetadata if self.is_recursive => {
-                self.transfer_metadata(after, progress.stage == Stage::WriteMetadata).await
+            Stage::CheckMetadata if self.is_recursive => {
+                self.transfer_metadata(after, Pass::Check).await
+            }
+            Stage::WriteMetadata if self.is_recursive => {
+                self.transfer_metadata(after, Pass::Write).await
             }
             Stage::WriteValues => {
                 let page = self.read_values(after).await?;
-                let writes = page.items.len() * (1 + usize::from(self.moves));
+                let writes = page.items.len() * (1 + usize::from(self.is_move()));
                 self.rate_limit = rate_limit::take_batch(call, 0, writes)?;
                 self.write_values(&page.items).await?;
                 progress.transferred += page.items.len() as u64;
                 Ok(page.next)
             }
-            Stage::CheckRest if self.moves => self.check_nothing_remains(after).await,
+            Stage::CheckRest if self.is_move() => self.check_nothing_remains(after).await,
             Stage::CheckMetadata | Stage::WriteMetadata | Stage::CheckRest => Ok(None),
         }
     }
@@ -162,8 +199,9 @@ impl<'a> Transfer<'a> {
         after: Option<Key>,
         read: impl FnOnce(&View<'_>, Page<Key, Key>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Problem> {
-        let (from, is_recursive) = (self.from.clone(), self.is_recursive);
-        let limit = self.call.node.settings().limits.batch_items;
+        let from = self.from.clone();
+        let is_recursive = self.is_recursive;
+        let limit = self.call.node.database().settings().limits.batch_items;
         let reading = self.call.view(move |view| {
             let mut page = if is_recursive {
                 view.keys_below(kind, &from, after.as_ref(), limit)?

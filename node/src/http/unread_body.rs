@@ -133,6 +133,7 @@ impl Lingering {
     pub(super) fn discard_in_background(&self, node: &Node, body: Body) {
         let Some(permit) = self.try_acquire() else { return };
         let discarding = self.clone().discard(body.into_data_stream(), permit);
-        node.spawn(node.ending_tasks().clone().run_until_cancelled_owned(discarding));
+        node.database()
+            .spawn(node.database().ending_tasks().clone().run_until_cancelled_owned(discarding));
     }
 }

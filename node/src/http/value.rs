@@ -37,7 +37,8 @@ pub(super) async fn from_request(call: &Call) -> Result<Value, Problem> {
     let content_type = content_type(call)?;
     let (node, body) = (call.node.clone(), call.body.clone());
     let built =
-        offload_if_large(body.len(), move || build(node.settings(), content_type, body)).await?;
+        offload_if_large(body.len(), move || build(node.database().settings(), content_type, body))
+            .await?;
     built.map_err(|problem| match problem {
         Problem::Json(error @ (JsonError::Syntax(_) | JsonError::NotUtf8(_))) => {
             Problem::JsonValue(error)
@@ -110,7 +111,8 @@ pub(super) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerR
     let Body::Value(value) = &version.body else {
         return Err(Problem::Internal(format!("version {} is no value", version.uuid)));
     };
-    let (written, now) = (version.timestamp.millis(), call.node.now());
+    let written = version.timestamp.millis();
+    let now = call.node.database().now();
     let mut response = Response::new(HttpBody::empty());
     let headers = response.headers_mut();
     *headers = HeaderMap::with_capacity(HEADERS);

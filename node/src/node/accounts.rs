@@ -6,7 +6,7 @@ mod error;
 mod maintenance;
 mod tokens;
 
-pub use change::{AccountAdmin, GroupChange, UserChange};
+pub use change::{AccountAdmin, GroupChange, MembershipChange, UserChange};
 pub use error::AccountError;
 pub use maintenance::{ROOT_TOKEN, maintain};
 pub use tokens::{CreatedToken, NewToken};

@@ -105,8 +105,8 @@ impl Running {
             path: data_dir.clone(),
             reason: error.to_string(),
         };
-        let (me, members) =
-            (opened.identity().node, stored_members(opened.store()).map_err(failed)?);
+        let me = opened.identity().node;
+        let members = stored_members(opened.store()).map_err(failed)?;
         let is_only_node = plan.is_none() && members.joined().all(|member| member.node == me);
         let (database, thread) = opened.start(settings, clock).map_err(|error| match error {
             StartDatabaseError::Store(error) => failed(error).into(),
@@ -131,12 +131,13 @@ impl Running {
             database.authenticator().set_cluster_file(&file);
         }
         if auth || plan.is_some() {
-            node.spawn(accounts::maintain(node.clone()));
+            node.database().spawn(accounts::maintain(node.clone()));
         }
         let scheduled = node.clone();
         // The newest backup in a shared target must not be one of old data.
-        let begin = move || !scheduled.admin().has_left() && scheduled.begin_backup().is_ok();
-        node.spawn(node.backups().clone().run_schedule(database.clone(), begin));
+        let begin =
+            move || !scheduled.database().admin().has_left() && scheduled.begin_backup().is_ok();
+        node.database().spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
         } else if is_only_node {
@@ -152,8 +153,8 @@ impl Running {
     pub async fn stop(self) -> Result<(), StoreError> {
         if let Some(cluster) = self.node.cluster.get() {
             // A node that has left handed everything over before.
-            let is_handed_over = self.node.admin().has_left()
-                || cluster.hand_over(&self.node, HAND_OVER_TIMEOUT).await.is_some();
+            let is_handed_over = self.node.database().admin().has_left()
+                || cluster.hand_over(self.node.database(), HAND_OVER_TIMEOUT).await.is_some();
             if !is_handed_over && !cluster.engine.latest().coverage.others_with_data.is_empty() {
                 tracing::info!(
                     "no other member has confirmed the last writes of this node: keep its disk until it runs again"
@@ -161,14 +162,14 @@ impl Running {
             }
             cluster.announce_stop().await;
         }
-        self.node.ending_tasks().cancel();
-        self.node.tasks().close();
-        with_timeout("tasks", self.node.tasks().wait()).await;
+        self.node.database().ending_tasks().cancel();
+        self.node.database().tasks().close();
+        with_timeout("tasks", self.node.database().tasks().wait()).await;
         if let Some(cluster) = self.node.cluster.get() {
             with_timeout("replication", cluster.stop()).await;
         }
         let Self { node, writer, _lock } = self;
-        let stopped = tokio::task::spawn_blocking(move || node.close(writer));
+        let stopped = tokio::task::spawn_blocking(move || node.database().close(writer));
         stopped.await.unwrap_or_else(|error| Err(StoreError::Failed(error.to_string())))
     }
 }
@@ -183,7 +184,8 @@ async fn with_timeout(part: &'static str, stopping: impl Future<Output = ()>) {
 
 /// Refuses to create a store on a disk that is too small for any value.
 fn check_room(settings: &Settings) -> Result<(), StartError> {
-    let (data_dir, reserve) = (&settings.data_dir, settings.disk_reserve.as_len() as u64);
+    let data_dir = &settings.data_dir;
+    let reserve = settings.disk_reserve.as_len() as u64;
     if RocksStore::is_in(data_dir) {
         return Ok(());
     }

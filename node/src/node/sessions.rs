@@ -82,7 +82,7 @@ impl Node {
     fn with_digest_key<T>(&self, read: impl FnOnce(&DigestKey) -> T) -> T {
         match self.cluster() {
             Some(cluster) => read(&cluster.engine.latest().digest_key),
-            None => read(&self.identity().digest_key),
+            None => read(&self.database.identity().digest_key),
         }
     }
 
@@ -118,7 +118,8 @@ impl Node {
 
     /// Waits until this node has everything in `session`. `None` if it stops.
     async fn arrival(&self, cluster: &Cluster, session: &Session) -> Option<Progress> {
-        let (mut snapshot, mut committed) = (cluster.engine.snapshot(), self.writer().committed());
+        let mut snapshot = cluster.engine.snapshot();
+        let mut committed = self.database.writer().committed();
         loop {
             // First, so that a later commit ends the wait.
             committed.mark_unchanged();
@@ -139,8 +140,8 @@ impl Node {
     fn progress(&self, snapshot: &EngineSnapshot) -> Progress {
         let coverage = snapshot.coverage.clone();
         Progress {
-            node: NodeTag::of(self.identity().node),
-            accepted: self.recent_writes().interval(),
+            node: NodeTag::of(self.database.identity().node),
+            accepted: self.database.recent_writes().interval(),
             is_only_member: snapshot.phase == Phase::Serving
                 && coverage.others_with_data.is_empty(),
             coverage,
@@ -169,46 +170,49 @@ impl Node {
     /// Moves the clock past everything in `session`, so that a write of the same client wins.
     pub async fn write_after(&self, session: &Session) -> Result<(), SubmitError> {
         let latest = session.latest();
-        if latest <= self.writer().last_timestamp() {
+        if latest <= self.database.writer().last_timestamp() {
             return Ok(());
         }
-        self.writer().advance_clock(latest).await
+        self.database.writer().advance_clock(latest).await
     }
 
     /// Whether a write after `session` would be dated so far ahead that other nodes refuse it.
     pub fn is_behind_clock_of(&self, session: &Session) -> bool {
-        session.latest().millis() > self.now().after(self.settings().max_clock_drift.into())
+        session.latest().millis()
+            > self.database.now().after(self.database.settings().max_clock_drift.into())
     }
 
     /// What this node has seen, for cursors that other nodes understand. Nothing before format 3, whose nodes would
     /// refuse such cursors.
     pub fn seen(&self) -> Option<Arc<[u8]>> {
-        let cluster = self.cluster().filter(|_| self.writer().format() >= Format::Three)?;
+        let cluster =
+            self.cluster().filter(|_| self.database.writer().format() >= Format::Three)?;
         let mut seen = (*cluster.engine.latest().coverage.seen).clone();
-        if let Some(interval) = self.recent_writes().interval() {
-            seen.add(self.identity().node, interval);
+        if let Some(interval) = self.database.recent_writes().interval() {
+            seen.add(self.database.identity().node, interval);
         }
-        Some(encode_seen(self.identity().node, &seen))
+        Some(encode_seen(self.database.identity().node, &seen))
     }
 
     /// Where a new reader of changes starts. Nothing before format 3.
     fn present(&self) -> Option<Present> {
         let members = self.cluster()?.engine.latest().coverage.known.clone();
         // In this order: the position must lie behind all that was seen.
-        let (seen, position) = (self.seen()?, self.present_position());
-        Some(Present { node: self.identity().node, seen, position, members })
+        let seen = self.seen()?;
+        let position = self.database.present_position();
+        Some(Present { node: self.database.identity().node, seen, position, members })
     }
 
     /// The position of a reader of changes that has seen none.
     pub fn beginning(&self) -> ChangesCursor {
         let present = self.present();
-        present.map_or_else(|| self.first_position().into(), ChangesCursor::beginning)
+        present.map_or_else(|| self.database.first_position().into(), ChangesCursor::beginning)
     }
 
     /// Where a reader of changes continues, who may come from another node. `None` if it may have missed changes.
     pub fn resume(&self, reader: ChangesCursor) -> Result<Option<ChangesCursor>, StoreError> {
-        let own = self.own_position(reader.position)?;
-        Ok(reader.resume(own, self.purge_horizon(), || self.present()))
+        let own = self.database.own_position(reader.position)?;
+        Ok(reader.resume(own, self.database.purge_horizon(), || self.present()))
     }
 
     /// Waits until `needed` nodes have everything that this node has accepted so far on disk. Returns how many have.
@@ -217,10 +221,10 @@ impl Node {
         let others = async {
             let Some(cluster) = self.cluster() else { return 0 };
             // A request that changed nothing relies on earlier writes, which may be from before a restart.
-            let last = self.recent_writes().last_accepted();
+            let last = self.database.recent_writes().last_accepted();
             cluster.acks.wait(&self.database, last, needed, limit).await.len()
         };
-        let (is_here, others) = tokio::join!(self.writer().make_durable(), others);
+        let (is_here, others) = tokio::join!(self.database.writer().make_durable(), others);
         usize::from(is_here) + others
     }
 
@@ -237,9 +241,9 @@ impl Node {
     }
 
     /// Waits until the members that can be reached have what a client was shown, for at most `limit`.
-    pub async fn wait_until_within_reach(&self, shown: &Session, limit: Duration) {
+    pub async fn wait_until_on_reachable_members(&self, shown: &Session, limit: Duration) {
         if let Some(cluster) = self.cluster() {
-            let spreading = cluster.spread.within_reach(&self.database, shown);
+            let spreading = cluster.spread.on_reachable_members(&self.database, shown);
             // Either way, the caller goes on.
             let _ = tokio::time::timeout(limit, spreading).await;
         }
@@ -247,8 +251,8 @@ impl Node {
 
     /// Adds what this node has accepted so far, after a request that wrote something.
     pub fn note_writes(&self, session: &mut Session) {
-        if let Some(interval) = self.recent_writes().interval() {
-            session.add(self.identity().node, interval.up_to);
+        if let Some(interval) = self.database.recent_writes().interval() {
+            session.add(self.database.identity().node, interval.up_to);
         }
     }
 

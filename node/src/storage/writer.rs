@@ -225,14 +225,24 @@ impl Writer {
         *self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
     }
 
-    /// Adds events to the tamper-evident log. The receiver gets a reply once they are written, and flushed if
-    /// `durably`.
-    pub(crate) fn record(
+    /// Adds events to the tamper-evident log with the next group of writes.
+    pub(crate) fn record(&self, events: Vec<AuditEvent>) -> Result<(), SubmitError> {
+        self.enqueue_events(events, Flush::Later).map(drop)
+    }
+
+    /// Like [`Self::record`]. The receiver gets a reply once the events are as durable as a write.
+    pub(crate) fn record_durably(
         &self,
         events: Vec<AuditEvent>,
-        durably: bool,
     ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
-        let flush = if durably { self.flush } else { Flush::Later };
+        self.enqueue_events(events, self.flush)
+    }
+
+    fn enqueue_events(
+        &self,
+        events: Vec<AuditEvent>,
+        flush: Flush,
+    ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
         let submission = Submission { events, ..Submission::new(Subject::Node, Vec::new(), flush) };
         self.enqueue(submission, self.queue_bytes)
     }
@@ -283,7 +293,8 @@ impl Writer {
 
     /// Like [`Self::purge`], but blocks.
     pub fn purge_blocking(&self, horizon: Timestamp) -> Result<u64, SubmitError> {
-        let (mut purged, mut from) = (0, Vec::new());
+        let mut purged = 0;
+        let mut from = Vec::new();
         loop {
             let (count, next) = self.call(|reply| Request::Purge { horizon, from, reply })??;
             purged += count;

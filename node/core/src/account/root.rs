@@ -46,9 +46,11 @@ pub fn root_records(
 ) -> Result<Vec<(RecordId, Version)>, AccountRecordError> {
     let RootIds { user, group } = RootIds::of(cluster);
     let created_at = UnixMillis(0);
-    let (name, scopes) = (Name::known(ROOT_USER), ScopeSet::EMPTY);
+    let name = Name::known(ROOT_USER);
+    let scopes = ScopeSet::EMPTY;
     let root = User { id: user, name, scopes, disabled: false, created_at };
-    let (name, scopes) = (Name::known(ROOT_GROUP), ScopeSet::everything());
+    let name = Name::known(ROOT_GROUP);
+    let scopes = ScopeSet::everything();
     let admin = Group { id: group, name, scopes, created_at };
     let key = SigningKey { kid, public: public.to_vec(), sealed: None, created_at };
     let records = [

@@ -46,7 +46,9 @@ pub fn inclusion<N: SubtreeStore>(
     if index >= size {
         return Ok(None);
     }
-    let (mut start, mut end, mut proof) = (0, size, Vec::new());
+    let mut start = 0;
+    let mut end = size;
+    let mut proof = Vec::new();
     while end - start > 1 {
         let middle = start + split(end - start);
         if index < middle {
@@ -74,7 +76,9 @@ pub fn consistency<N: SubtreeStore>(
     if old == 0 || old == new {
         return Ok(Some(Vec::new()));
     }
-    let (mut start, mut end, mut proof) = (0, new, Vec::new());
+    let mut start = 0;
+    let mut end = new;
+    let mut proof = Vec::new();
     while old != end {
         let middle = start + split(end - start);
         if old <= middle {
@@ -188,7 +192,9 @@ pub fn verify_inclusion(
     if index >= size {
         return Err(ProofError::OutOfRange(index, size));
     }
-    let (mut node, mut last, mut hash) = (index, size - 1, *leaf);
+    let mut node = index;
+    let mut last = size - 1;
+    let mut hash = *leaf;
     for other in proof {
         if last == 0 {
             return Err(ProofError::Length);

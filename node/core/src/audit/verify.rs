@@ -142,7 +142,8 @@ impl Verifier {
     }
 
     fn meet_heads(&mut self) -> Result<(), Tampered> {
-        let (size, from) = (self.frontier.size(), self.signed);
+        let size = self.frontier.size();
+        let from = self.signed;
         while let Some((_, root)) = self.heads.pop_if(|(at, _)| *at == size) {
             if root != self.frontier.root() {
                 // A matching head of the same size proves nothing: with the key, anyone can sign one.

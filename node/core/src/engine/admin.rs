@@ -94,7 +94,7 @@ impl Engine {
     pub(super) fn begin_leave<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         if self.leaving.is_none() {
             let up_to = host.clock();
-            // A sync session that starts from here on covers everything up to `up_to`.
+            // A sync that starts from here on covers everything up to `up_to`.
             host.advance_clock(Timestamp::at(up_to.millis().after(IN_FLIGHT)).next())?;
             self.leaving = Some(LeaveState {
                 up_to,
@@ -173,7 +173,7 @@ impl Engine {
             host.write_member(&Member { state: MemberState::Left, ..me.clone() })?;
             self.reload_members(now, host)?;
         }
-        self.abort_session(now);
+        self.abort_sync(now);
         self.restart_all_handshakes(now);
         if let Some(leave) = &mut self.leaving {
             leave.notices = Some(LeaveNotices::default());
@@ -194,7 +194,8 @@ impl Engine {
             self.tracker.handed_over_to().retain(|id| !unaware.contains(id));
             host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         }
-        let (watermarks, batch) = (self.tracker.watermarks(host.clock()), self.own_record(host)?);
+        let watermarks = self.tracker.watermarks(host.clock());
+        let batch = self.own_record(host)?;
         for id in due {
             let request_id =
                 self.send_request(id, PeerRequest::Push(watermarks, None, batch.clone()));

@@ -7,7 +7,7 @@ use super::bootstrap_progress::NextPage;
 use super::peer::PeerSyncState;
 use super::{
     BootstrapProgress, Cause, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Peer, Phase, RETRY,
-    Report, StartOver, choose,
+    RefusedBy, Report, StartOver, choose,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -207,7 +207,7 @@ impl Engine {
             Ok(PeerResponse::Refused(refusal)) => {
                 self.next_page_at = now.uptime + RETRY;
                 self.restart_handshake(peer, now);
-                self.report_refusal(peer, refusal, false);
+                self.report_refusal(peer, refusal, RefusedBy::Peer);
                 Ok(())
             }
             Ok(_) => {
@@ -239,7 +239,7 @@ impl Engine {
         let limit = self.config.max_clock_drift;
         if let Err(refusal) = super::check_timestamp(admission.watermarks.clock, now.wall, limit) {
             self.next_page_at = now.uptime + self.config.catchup_interval;
-            self.report_refusal(admission.member.node, refusal, true);
+            self.report_refusal(admission.member.node, refusal, RefusedBy::ThisNode);
             return Ok(());
         }
         let members = admission.members.iter().cloned().collect();
@@ -272,7 +272,7 @@ impl Engine {
         if watermarks.replicated_up_to < self.tracker.purge_horizon() {
             // The peer is stale: its data may include keys whose tombstones were purged elsewhere.
             self.next_page_at = now.uptime + RETRY;
-            self.report_refusal(peer, Refusal::RefusedNodeIsStale, true);
+            self.report_refusal(peer, Refusal::RefusedNodeIsStale, RefusedBy::ThisNode);
             return Ok(());
         }
         // The page lacks what the peer has not received yet.
@@ -281,7 +281,7 @@ impl Engine {
             Ok(versions) => versions,
             Err(refusal) => {
                 self.next_page_at = now.uptime + self.config.catchup_interval;
-                self.report_refusal(peer, refusal, true);
+                self.report_refusal(peer, refusal, RefusedBy::ThisNode);
                 return Ok(());
             }
         };
@@ -294,7 +294,8 @@ impl Engine {
         let before = self.bootstrap.tenths();
         self.bootstrap.advance(next, versions.chunk_by(|one, other| one.0 == other.0).count());
         if self.bootstrap.tenths() > before {
-            let (percent, versions) = (10 * self.bootstrap.tenths(), self.bootstrap.versions);
+            let percent = 10 * self.bootstrap.tenths();
+            let versions = self.bootstrap.versions;
             self.report(Report::BootstrapProgress { percent, versions });
         }
         self.next_page_at = now.uptime + self.page_delay(batch.len());
@@ -339,15 +340,15 @@ impl Engine {
         if self.members.joined().all(|member| member.node == me) {
             return true;
         }
-        let patience = now.uptime >= self.phase_since + PEER_WAIT;
+        let timed_out = now.uptime >= self.phase_since + PEER_WAIT;
         let joined = |id: &NodeId| self.members.is_joined(*id);
         let reachable = self.peers.iter().filter(|(id, peer)| peer.reachable && joined(id));
         let mut others = reachable.map(|(_, peer)| peer).filter(|peer| !peer.is_known_empty());
         // A member that does not answer or cannot sync is waited for only so long.
         let synced = |peer: &Peer| peer.sync_state == PeerSyncState::Synced;
-        let all_done = others.clone().all(|peer| synced(peer) || patience && peer.cannot_sync());
+        let all_done = others.clone().all(|peer| synced(peer) || timed_out && peer.cannot_sync());
         let any_synced = others.any(synced);
-        all_done && (any_synced || patience)
+        all_done && (any_synced || timed_out)
     }
 
     /// In [`Phase::Bootstrapping`]: the share of the data received, from 0 to 1.

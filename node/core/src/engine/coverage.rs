@@ -1,5 +1,5 @@
 //! What this node has seen ([`Seen`]): it learns that from the logs of peers, and from what peers have
-//! seen once a sync session has brought everything that they have.
+//! seen once a sync has brought everything that they have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl Engine {
         self.coverage.clone()
     }
 
-    /// Adds what a frame of a followed log completes. After a gap, that waits for a sync session: a log that is read from
+    /// Adds what a frame of a followed log completes. After a gap, that waits for a sync: a log that is read from
     /// disk lacks the versions that other nodes have replaced.
     pub(super) fn note_interval(&mut self, id: NodeId, interval: LogInterval) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
@@ -43,7 +43,7 @@ impl Engine {
         peer.wants_seen |= peer.after_gap.is_some();
     }
 
-    /// Takes over what a peer had seen when a session began that has fetched everything. It is all or nothing: a version
+    /// Takes over what a peer had seen when a sync began that has fetched everything. It is all or nothing: a version
     /// that is left to the streams may have replaced the very one that another node's interval promises.
     pub(super) fn note_seen(&mut self, from: NodeId, seen: &Seen) {
         Arc::make_mut(&mut self.coverage.seen).merge(seen);
@@ -64,8 +64,8 @@ impl Engine {
 
     /// Everything up to the watermark is here, and what is before the purge horizon is everywhere.
     pub(super) fn raise_seen(&mut self) {
-        let (replicated_up_to, horizon) =
-            (self.tracker.replicated_up_to(), self.tracker.purge_horizon());
+        let replicated_up_to = self.tracker.replicated_up_to();
+        let horizon = self.tracker.purge_horizon();
         if self.coverage.seen.complete_up_to() < replicated_up_to {
             let seen = Arc::make_mut(&mut self.coverage.seen);
             seen.forget_before(horizon);
@@ -91,7 +91,9 @@ impl Engine {
 
     /// Updates what depends on members and peers.
     pub(super) fn note_peers(&mut self) {
-        let (me, peers, coverage) = (self.config.node, &self.peers, &mut self.coverage);
+        let me = self.config.node;
+        let peers = &self.peers;
+        let coverage = &mut self.coverage;
         let is_forgotten = |member: &&Member| member.state == MemberState::Forgotten;
         let forgotten = self.members.iter().filter(is_forgotten).map(|member| member.node);
         replace(&mut coverage.forgotten, forgotten);

@@ -2,7 +2,9 @@
 
 use super::peer::SyncPriority;
 use super::status::LogStream;
-use super::{Effect, Engine, Host, LocalStateUpdate, Now, Peer, contains_members, decode_versions};
+use super::{
+    Effect, Engine, Host, LocalStateUpdate, Now, Peer, RefusedBy, contains_members, decode_versions,
+};
 use crate::id::NodeId;
 use crate::wire::{Frame, LogPosition, Refusal};
 
@@ -80,7 +82,7 @@ impl Engine {
     }
 
     /// Whether the log of every other member arrives. Versions from a member whose log does not
-    /// arrive come through sync sessions only.
+    /// arrive come through syncs only.
     pub(super) fn receives_every_log(&self) -> bool {
         let arrives =
             |peer: &Peer| peer.is_known_empty() || peer.is_log_arriving(self.last_step_at);
@@ -95,7 +97,7 @@ impl Engine {
         let Some(peer) = self.peers.get_mut(&id) else { return };
         peer.next_follow_at = now.uptime + self.config.catchup_interval;
         peer.stream = LogStream::Suspended(refusal.clone());
-        self.report_refusal(id, refusal, true);
+        self.report_refusal(id, refusal, RefusedBy::ThisNode);
     }
 
     pub(super) fn handle_log_stream_end(
@@ -114,7 +116,7 @@ impl Engine {
             peer.next_hello_at = now.uptime;
         }
         if let Ok(refusal) = reason {
-            self.report_refusal(id, refusal, false);
+            self.report_refusal(id, refusal, RefusedBy::Peer);
         }
     }
 }

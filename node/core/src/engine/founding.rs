@@ -205,7 +205,8 @@ impl Engine {
     /// This node's record if no other member admitted it.
     fn own_member(&self) -> Member {
         let Config { node, first_started, boot_id: boot, .. } = self.config;
-        let (name, state) = (self.config.name.clone(), MemberState::Joined);
+        let name = self.config.name.clone();
+        let state = MemberState::Joined;
         Member { node, name, first_started, admission: boot, state }
     }
 

@@ -7,7 +7,7 @@
 //!    hello with every node that it can reach. Both compare their lists of members and their watermarks
 //!    (`check_relation`).
 //! 3. Normally it has missed no purged tombstone. Then it follows the logs of its peers from where it was
-//!    (`follow_logs.rs`), and exchanges all differences with each member in a sync session (`initiator.rs`). After
+//!    (`follow_logs.rs`), and exchanges all differences with each member in a sync (`initiator.rs`). After
 //!    that, it serves (`is_synced` in `bootstrap.rs`).
 //! 4. If an administrator has removed it, or its disk is an old copy, it may have missed purged tombstones, and its
 //!    data could bring deleted keys back. Then it starts over (`start_over.rs`): it keeps its store as a backup,
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use super::peer::{ReportedIssue, SyncPriority};
 use super::{
-    Cause, Effect, Engine, Host, Now, Peer, Phase, RETRY, Report, RequestId, StartOver,
+    Cause, Effect, Engine, Host, Now, Peer, Phase, RETRY, RefusedBy, Report, RequestId, StartOver,
     check_timestamp,
 };
 use crate::format::Format;
@@ -53,7 +53,7 @@ impl Engine {
         if self.members.get(id).is_none() && self.peers.get(&id).is_some_and(is_stranger) {
             self.peers.remove(&id);
         }
-        self.abort_session_with(id, now);
+        self.abort_sync_with(id, now);
         self.bootstrap_request = self.bootstrap_request.filter(|(source, _)| *source != id);
     }
 
@@ -132,10 +132,10 @@ impl Engine {
         match response {
             Ok(PeerResponse::Hello(hello)) if hello.node == id => {
                 let refusal = self.handle_hello(*hello, now, host)?;
-                self.set_refusal(id, refusal, true);
+                self.set_refusal(id, refusal, RefusedBy::ThisNode);
             }
             Ok(PeerResponse::Refused(refusal)) => {
-                self.set_refusal(id, Some(refusal), false);
+                self.set_refusal(id, Some(refusal), RefusedBy::Peer);
             }
             Ok(_) => self.report_protocol_error(id, "its response does not match the hello"),
             // Not reachable yet. The failure detector reports it if it is gone.
@@ -172,7 +172,7 @@ impl Engine {
             peer.sync_priority = peer.sync_priority.max(SyncPriority::Soon);
             peer.next_follow_at = now.uptime;
             peer.wants_seen = true;
-            // Both nodes would start a session. The one with the lesser id goes first, and that is
+            // Both nodes would start a sync. The one with the lesser id goes first, and that is
             // usually enough.
             let first = self.config.node < id;
             peer.next_sync_at = now.uptime + if first { Duration::ZERO } else { RETRY };
@@ -181,7 +181,8 @@ impl Engine {
         peer.protocol = Some(hello.header.newest_protocol);
         peer.refusal.clone_from(&refusal);
         if refusal.is_none() {
-            let (watermarks, has_data) = (hello.watermarks, hello.phase.has_data());
+            let watermarks = hello.watermarks;
+            let has_data = hello.phase.has_data();
             peer.was_accepted = true;
             peer.hello = Some(hello);
             if self.has_data() && has_data {
@@ -196,7 +197,9 @@ impl Engine {
     /// Whether one of two nodes with data is stale, was forgotten, or has another store. Both decide from the same
     /// facts, so each finds out for itself.
     fn check_relation<H: Host>(&mut self, hello: &Hello, now: Now, host: &H) -> Option<Refusal> {
-        let (me, mine, theirs) = (self.config.node, self.members.summary(), &hello.membership);
+        let me = self.config.node;
+        let mine = self.members.summary();
+        let theirs = &hello.membership;
         let relation = ClusterRelation::between((me, &mine), (hello.node, theirs));
         let staleness =
             Staleness::between(&self.tracker.watermarks(host.clock()), &hello.watermarks);
@@ -231,7 +234,7 @@ impl Engine {
         if host.is_unused() {
             self.give_way_to(&hello);
         }
-        self.abort_session_with(id, now);
+        self.abort_sync_with(id, now);
         self.restart_handshake(id, now);
         let peer = self.peers.entry(id).or_default();
         peer.next_hello_at = now.uptime + 4 * RETRY;
@@ -275,10 +278,10 @@ impl Engine {
     }
 
     /// Reports a refusal, once until the two nodes sync again.
-    pub(super) fn report_refusal(&mut self, id: NodeId, refusal: Refusal, ours: bool) {
-        let reported = ReportedIssue::Refusal(mem::discriminant(&refusal), ours);
+    pub(super) fn report_refusal(&mut self, id: NodeId, refusal: Refusal, by: RefusedBy) {
+        let reported = ReportedIssue::Refusal { kind: mem::discriminant(&refusal), by };
         if self.peers.entry(id).or_default().reported.insert(reported) {
-            self.report(Report::Refused { peer: id, refusal, ours });
+            self.report(Report::Refused { peer: id, refusal, by });
         }
     }
 
@@ -295,7 +298,7 @@ impl Engine {
         }
         let keeps_its_store = hello.header.newest_protocol >= KEEPING_PROTOCOL;
         let refusal = self.handle_hello(hello, now, host)?;
-        self.set_refusal(id, refusal.clone(), true);
+        self.set_refusal(id, refusal.clone(), RefusedBy::ThisNode);
         Ok(match refusal {
             // See `may_greet`. Earlier releases do not know this refusal either.
             Some(refusal @ Refusal::FoundedApart) if !keeps_its_store => {
@@ -311,13 +314,13 @@ impl Engine {
         })
     }
 
-    fn set_refusal(&mut self, id: NodeId, refusal: Option<Refusal>, ours: bool) {
+    fn set_refusal(&mut self, id: NodeId, refusal: Option<Refusal>, by: RefusedBy) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.refusal.clone_from(&refusal);
         }
         // A node that starts over has reported why.
         if let Some(refusal) = refusal.filter(|_| !self.stopped) {
-            self.report_refusal(id, refusal, ours);
+            self.report_refusal(id, refusal, by);
         }
     }
 }

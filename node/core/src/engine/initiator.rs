@@ -1,4 +1,4 @@
-//! A sync session (anti-entropy with one peer) as the node that starts it: with which peer, when,
+//! A sync (anti-entropy with one peer) as the node that starts it: with which peer, when,
 //! each step, and how it ends. `responder.rs` answers.
 //!
 //! | step | initiator sends | responder answers |
@@ -12,7 +12,7 @@
 //!
 //! Steps 3 to 5 repeat until no difference is left; [`reconciliation`](crate::reconciliation) finds
 //! them. If one node has far fewer records, it is sent everything instead (`Push`, or `FetchAll` to
-//! fetch). After step 6, both have every version that either had when the session began, but for
+//! fetch). After step 6, both have every version that either had when the sync began, but for
 //! those that the log streams still carry.
 
 use std::collections::VecDeque;
@@ -20,8 +20,8 @@ use std::mem;
 
 use super::peer::{PeerSyncState, SyncPriority};
 use super::{
-    Engine, Host, MESSAGE_BYTES, Now, Peer, RETRY, Report, RequestId, check_timestamp, choose,
-    contains_members, decode_versions,
+    Engine, Host, MESSAGE_BYTES, Now, Peer, RETRY, RefusedBy, Report, RequestId, check_timestamp,
+    choose, contains_members, decode_versions,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -36,31 +36,31 @@ use crate::wire::{
     VersionBatch,
 };
 
-/// Sessions exchange current versions only.
+/// Syncs exchange current versions only.
 const NO_REVISIONS: UnixMillis = UnixMillis(u64::MAX);
 
 #[derive(Debug)]
-pub(super) struct SyncSession {
+pub(super) struct RunningSync {
     peer: NodeId,
     /// The request that is unanswered.
     pub(super) request_id: RequestId,
     /// By this node's wall clock.
     started_at: UnixMillis,
-    /// The clock of both nodes when the session began.
+    /// The clock of both nodes when the sync began.
     clock: Timestamp,
-    /// The peer's run that the session began with.
+    /// The peer's run that the sync began with.
     run: RunId,
     /// What the peer had seen when the comparison began. Nothing from peers of earlier releases.
     seen: Option<Box<Seen>>,
     /// Nothing until `Begin` is answered.
     reconciler: Option<Reconciler>,
     /// To be sent before the next comparison.
-    steps: VecDeque<SessionStep>,
+    steps: VecDeque<SyncStep>,
     pending: PendingStep,
 }
 
 #[derive(Debug)]
-enum SessionStep {
+enum SyncStep {
     Begin,
     Seen,
     Compare(DigestRequest),
@@ -73,7 +73,7 @@ enum SessionStep {
     ConfirmSync,
 }
 
-impl From<NextStep> for SessionStep {
+impl From<NextStep> for SyncStep {
     fn from(next: NextStep) -> Self {
         match next {
             NextStep::Send(request) => Self::Compare(request),
@@ -95,10 +95,12 @@ enum PendingStep {
     ConfirmSync,
 }
 
-/// Why a session was given up.
-enum SessionError<E> {
-    /// A refusal, and whether it was this node that refused.
-    Refused(Refusal, bool),
+/// Why a sync was given up.
+enum SyncError<E> {
+    Refused {
+        refusal: Refusal,
+        by: RefusedBy,
+    },
     Lost,
     /// The peer is rebuilding its digest tree.
     NotReady,
@@ -106,13 +108,13 @@ enum SessionError<E> {
     Store(E),
 }
 
-impl<E> From<Refusal> for SessionError<E> {
+impl<E> From<Refusal> for SyncError<E> {
     fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal, true)
+        Self::Refused { refusal, by: RefusedBy::ThisNode }
     }
 }
 
-impl SyncSession {
+impl RunningSync {
     /// Starts at the roots. Without `streamed`, versions in flight are fetched too, since this node
     /// does not receive every log, or needs what the peer has seen.
     fn start_reconciling<H: Host>(
@@ -134,14 +136,14 @@ impl SyncSession {
         &mut self,
         response: DigestResponse,
         host: &H,
-    ) -> Result<(), SessionError<H::Error>> {
+    ) -> Result<(), SyncError<H::Error>> {
         let reconciler = self.reconciler.as_mut().ok_or_else(unexpected_response)?;
         let round = reconciler.advance(response, host).map_err(reconcile_error)?;
         if !round.push.is_empty() {
-            self.steps.push_back(SessionStep::Push(round.push));
+            self.steps.push_back(SyncStep::Push(round.push));
         }
         if !round.fetch.is_empty() {
-            self.steps.push_back(SessionStep::Fetch(round.fetch));
+            self.steps.push_back(SyncStep::Fetch(round.fetch));
         }
         self.steps.push_back(round.next.into());
         Ok(())
@@ -149,9 +151,9 @@ impl SyncSession {
 }
 
 impl Engine {
-    /// Starts a session if one is due.
+    /// Starts a sync if one is due.
     pub(super) fn start_sync<H: Host>(&mut self, now: Now, random: u64, host: &mut H) {
-        if self.session.is_some() {
+        if self.running_sync.is_some() {
             return;
         }
         if !host.is_digest_ready() {
@@ -160,12 +162,12 @@ impl Engine {
         }
         let Some(peer) = self.choose_sync_peer(now, random) else { return };
         if let Some(chosen) = self.peers.get_mut(&peer) {
-            // A sync requested from here on needs another session.
+            // A request that arrives from here on needs another sync.
             chosen.sync_priority = SyncPriority::Soon;
         }
         let watermarks = self.tracker.watermarks(host.clock());
         let request_id = self.send_request(peer, PeerRequest::Begin(watermarks));
-        self.session = Some(SyncSession {
+        self.running_sync = Some(RunningSync {
             peer,
             request_id,
             started_at: now.wall,
@@ -205,7 +207,7 @@ impl Engine {
         }
         let chosen =
             ready.iter().map(|(id, _)| *id).min_by_key(|id| self.tracker.synced_up_to(*id));
-        // A peer that is in a session with this node takes over the periodic one, but does not send
+        // A peer that is in a sync with this node takes over the periodic one, but does not send
         // what is in flight. So a node that misses a log still starts its own once the peer is
         // done.
         if chosen.is_some() || self.receives_every_log() {
@@ -214,60 +216,60 @@ impl Engine {
         chosen
     }
 
-    pub(super) fn abort_session(&mut self, now: Now) {
-        if let Some(session) = self.session.take()
-            && let Some(peer) = self.peers.get_mut(&session.peer)
+    pub(super) fn abort_sync(&mut self, now: Now) {
+        if let Some(sync) = self.running_sync.take()
+            && let Some(peer) = self.peers.get_mut(&sync.peer)
         {
             peer.sync_priority = peer.sync_priority.max(SyncPriority::Soon);
             peer.next_sync_at = now.uptime + RETRY;
         }
     }
 
-    pub(super) fn abort_session_with(&mut self, peer: NodeId, now: Now) {
-        if self.session.as_ref().is_some_and(|session| session.peer == peer) {
-            self.abort_session(now);
+    pub(super) fn abort_sync_with(&mut self, peer: NodeId, now: Now) {
+        if self.running_sync.as_ref().is_some_and(|sync| sync.peer == peer) {
+            self.abort_sync(now);
         }
     }
 
-    /// Handles the response to the session's last request.
-    pub(super) fn handle_session_response<H: Host>(
+    /// Handles the response to the sync's last request.
+    pub(super) fn handle_sync_response<H: Host>(
         &mut self,
         response: Result<PeerResponse, String>,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let Some(mut session) = self.session.take() else { return Ok(()) };
-        let peer = session.peer;
+        let Some(mut sync) = self.running_sync.take() else { return Ok(()) };
+        let peer = sync.peer;
         let result = match response {
-            Ok(response) => self.handle_step_response(&mut session, response, now, host),
-            Err(_) => Err(SessionError::Lost),
+            Ok(response) => self.handle_step_response(&mut sync, response, now, host),
+            Err(_) => Err(SyncError::Lost),
         };
         let result = result.and_then(|complete| {
             if !complete {
-                self.send_next_step(&mut session, host).map_err(SessionError::Store)?;
+                self.send_next_step(&mut sync, host).map_err(SyncError::Store)?;
             }
             Ok(complete)
         });
         match result {
             Ok(true) => Ok(()),
             Ok(false) => {
-                self.session = Some(session);
+                self.running_sync = Some(sync);
                 Ok(())
             }
             Err(error) => {
-                self.session = Some(session);
-                self.abort_session(now);
-                self.fail_session(peer, error, now)
+                self.running_sync = Some(sync);
+                self.abort_sync(now);
+                self.fail_sync(peer, error, now)
             }
         }
     }
 
-    fn fail_session<E>(&mut self, id: NodeId, error: SessionError<E>, now: Now) -> Result<(), E> {
+    fn fail_sync<E>(&mut self, id: NodeId, error: SyncError<E>, now: Now) -> Result<(), E> {
         self.note_lasting_failure(id, &error);
         match error {
-            SessionError::Store(error) => return Err(error),
-            SessionError::Protocol(error) => self.report_protocol_error(id, &error),
-            SessionError::Refused(refusal, ours) => {
+            SyncError::Store(error) => return Err(error),
+            SyncError::Protocol(error) => self.report_protocol_error(id, &error),
+            SyncError::Refused { refusal, by } => {
                 let needs_handshake = matches!(
                     refusal,
                     Refusal::RefusedNodeIsStale
@@ -278,12 +280,12 @@ impl Engine {
                 if needs_handshake {
                     self.restart_handshake(id, now);
                 }
-                self.report_refusal(id, refusal, ours);
+                self.report_refusal(id, refusal, by);
             }
-            SessionError::Lost | SessionError::NotReady => {}
+            SyncError::Lost | SyncError::NotReady => {}
         }
         if let Some(peer) = self.peers.get_mut(&id) {
-            // After a session with this node, the peer starts none for twice that interval. If the
+            // After a sync with this node, the peer starts none for twice that interval. If the
             // two cannot sync, the peer must find out too, so this node waits for longer.
             let intervals = if peer.cannot_sync() { 3 } else { 1 };
             peer.next_sync_at = now.uptime + intervals * self.config.catchup_interval;
@@ -291,12 +293,12 @@ impl Engine {
         Ok(())
     }
 
-    /// Marks a peer if the next session with it would fail for the same reason.
-    fn note_lasting_failure<E>(&mut self, id: NodeId, error: &SessionError<E>) {
+    /// Marks a peer if the next sync with it would fail for the same reason.
+    fn note_lasting_failure<E>(&mut self, id: NodeId, error: &SyncError<E>) {
         let passes = match error {
-            SessionError::Refused(refusal, _) => *refusal == Refusal::Restarted,
-            SessionError::Protocol(_) => false,
-            SessionError::Lost | SessionError::NotReady | SessionError::Store(_) => true,
+            SyncError::Refused { refusal, .. } => *refusal == Refusal::Restarted,
+            SyncError::Protocol(_) => false,
+            SyncError::Lost | SyncError::NotReady | SyncError::Store(_) => true,
         };
         if let Some(peer) = self.peers.get_mut(&id).filter(|_| !passes) {
             peer.sync_state = PeerSyncState::CannotSync;
@@ -304,78 +306,79 @@ impl Engine {
     }
 
     /// Both nodes have every version that either had.
-    fn complete_session<H: Host>(
+    fn complete_sync<H: Host>(
         &mut self,
-        session: &SyncSession,
+        sync: &RunningSync,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let has_all = session.reconciler.as_ref().is_some_and(Reconciler::fetches_everything);
-        if let Some(seen) = session.seen.as_ref().filter(|_| has_all) {
-            self.note_seen(session.peer, seen);
+        let has_all = sync.reconciler.as_ref().is_some_and(Reconciler::fetches_everything);
+        if let Some(seen) = sync.seen.as_ref().filter(|_| has_all) {
+            self.note_seen(sync.peer, seen);
         }
-        self.tracker.record_sync(&self.members, session.peer, sync_point(session.clock));
+        self.tracker.record_sync(&self.members, sync.peer, sync_point(sync.clock));
         self.save_sync(host)?;
-        if let Some(peer) = self.peers.get_mut(&session.peer) {
+        if let Some(peer) = self.peers.get_mut(&sync.peer) {
             peer.mark_synced();
         }
-        let counts = session.reconciler.as_ref().map(Reconciler::counts).unwrap_or_default();
+        let counts = sync.reconciler.as_ref().map(Reconciler::counts).unwrap_or_default();
         if counts.differing > 0 {
             self.next_sync_at = now.uptime + self.config.catchup_interval;
         }
-        let (peer, started_at) = (session.peer, session.started_at);
+        let peer = sync.peer;
+        let started_at = sync.started_at;
         self.report(Report::Synced { peer, started_at, counts });
         Ok(())
     }
 
-    /// Handles a response; returns whether the session is complete.
+    /// Handles a response; returns whether the sync is complete.
     fn handle_step_response<H: Host>(
         &mut self,
-        session: &mut SyncSession,
+        sync: &mut RunningSync,
         response: PeerResponse,
         now: Now,
         host: &mut H,
-    ) -> Result<bool, SessionError<H::Error>> {
-        match (mem::replace(&mut session.pending, PendingStep::Begin), response) {
+    ) -> Result<bool, SyncError<H::Error>> {
+        match (mem::replace(&mut sync.pending, PendingStep::Begin), response) {
             // A purged tombstone is no difference. Start again: what was exchanged stays.
             (_, PeerResponse::Refused(Refusal::HorizonChanged)) => {
-                session.steps = [SessionStep::Begin].into();
-                session.started_at = now.wall;
+                sync.steps = [SyncStep::Begin].into();
+                sync.started_at = now.wall;
             }
             (_, PeerResponse::Refused(refusal)) => {
-                return Err(SessionError::Refused(refusal, false));
+                return Err(SyncError::Refused { refusal, by: RefusedBy::Peer });
             }
             (PendingStep::Begin, PeerResponse::Begun(watermarks, run)) => {
-                session.run = run;
+                sync.run = run;
                 check_timestamp(watermarks.clock, now.wall, self.config.max_clock_drift)?;
-                self.accept_peer_watermarks(session.peer, watermarks, now, host)?;
-                host.advance_clock(watermarks.clock).map_err(SessionError::Store)?;
-                session.clock = watermarks.clock;
-                if self.peers.get(&session.peer).is_some_and(Peer::supports_seen) {
-                    session.steps.push_back(SessionStep::Seen);
+                self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
+                host.advance_clock(watermarks.clock).map_err(SyncError::Store)?;
+                sync.clock = watermarks.clock;
+                if self.peers.get(&sync.peer).is_some_and(Peer::supports_seen) {
+                    sync.steps.push_back(SyncStep::Seen);
                 }
             }
-            (PendingStep::Seen, PeerResponse::Seen(seen)) => session.seen = Some(seen),
+            (PendingStep::Seen, PeerResponse::Seen(seen)) => sync.seen = Some(seen),
             (PendingStep::Compare, PeerResponse::Compared(response)) => {
-                session.plan_steps(response, host)?;
+                sync.plan_steps(response, host)?;
             }
             (PendingStep::Push, PeerResponse::Pushed(watermarks)) => {
-                self.accept_peer_watermarks(session.peer, watermarks, now, host)?;
+                self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
             }
             (PendingStep::Fetch(fetch), PeerResponse::Fetched(watermarks, batch, served)) => {
-                self.apply_batch(session.peer, watermarks, &batch, now, host)?;
+                self.apply_batch(sync.peer, watermarks, &batch, now, host)?;
                 let rest = fetch.without_first(served.max(1) as usize);
                 if !rest.is_empty() {
-                    session.steps.push_front(SessionStep::Fetch(rest));
+                    sync.steps.push_front(SyncStep::Fetch(rest));
                 }
             }
             (PendingStep::FetchAll, PeerResponse::FetchedAll(watermarks, batch, next)) => {
-                self.apply_batch(session.peer, watermarks, &batch, now, host)?;
-                session.steps.extend(next.map(SessionStep::FetchAll));
+                self.apply_batch(sync.peer, watermarks, &batch, now, host)?;
+                sync.steps.extend(next.map(SyncStep::FetchAll));
             }
             (PendingStep::ConfirmSync, PeerResponse::SyncConfirmed(watermarks)) => {
-                self.accept_peer_watermarks(session.peer, watermarks, now, host)?;
-                self.complete_session(session, now, host).map_err(SessionError::Store)?;
+                self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
+                self.complete_sync(sync, now, host).map_err(SyncError::Store)?;
                 return Ok(true);
             }
             _ => return Err(unexpected_response()),
@@ -385,60 +388,61 @@ impl Engine {
 
     fn send_next_step<H: Host>(
         &mut self,
-        session: &mut SyncSession,
+        sync: &mut RunningSync,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let (request, pending) = self.next_request(session, host)?;
-        session.request_id = self.send_request(session.peer, request);
-        session.pending = pending;
+        let (request, pending) = self.next_request(sync, host)?;
+        sync.request_id = self.send_request(sync.peer, request);
+        sync.pending = pending;
         Ok(())
     }
 
     fn next_request<H: Host>(
         &self,
-        session: &mut SyncSession,
+        sync: &mut RunningSync,
         host: &mut H,
     ) -> Result<(PeerRequest, PendingStep), H::Error> {
         let watermarks = self.tracker.watermarks(host.clock());
-        let (run, horizon) = (session.run, HorizonId::of(watermarks.purge_horizon));
+        let run = sync.run;
+        let horizon = HorizonId::of(watermarks.purge_horizon);
         let compare = |request| (PeerRequest::Compare(run, horizon, request), PendingStep::Compare);
-        Ok(match session.steps.pop_front() {
-            Some(SessionStep::Begin) => (PeerRequest::Begin(watermarks), PendingStep::Begin),
-            Some(SessionStep::Seen) => (PeerRequest::Seen(watermarks), PendingStep::Seen),
-            Some(SessionStep::Compare(request)) => compare(request),
-            Some(SessionStep::Push(records)) => {
+        Ok(match sync.steps.pop_front() {
+            Some(SyncStep::Begin) => (PeerRequest::Begin(watermarks), PendingStep::Begin),
+            Some(SyncStep::Seen) => (PeerRequest::Seen(watermarks), PendingStep::Seen),
+            Some(SyncStep::Compare(request)) => compare(request),
+            Some(SyncStep::Push(records)) => {
                 let (batch, rest) = pack(records, host)?;
                 if !rest.is_empty() {
-                    session.steps.push_front(SessionStep::Push(rest));
+                    sync.steps.push_front(SyncStep::Push(rest));
                 }
                 (PeerRequest::Push(watermarks, Some(run), batch), PendingStep::Push)
             }
-            Some(SessionStep::Fetch(fetch)) => {
+            Some(SyncStep::Fetch(fetch)) => {
                 (PeerRequest::Fetch(watermarks, run, fetch.clone()), PendingStep::Fetch(fetch))
             }
-            Some(SessionStep::FetchAll(position)) => {
+            Some(SyncStep::FetchAll(position)) => {
                 let from = FetchAllStart { position, revisions_since: NO_REVISIONS };
                 (PeerRequest::FetchAll(watermarks, from), PendingStep::FetchAll)
             }
-            Some(SessionStep::PushAll(position)) => {
+            Some(SyncStep::PushAll(position)) => {
                 let (sent, next) = host.read_page(position, NO_REVISIONS, MESSAGE_BYTES)?;
-                session.steps.extend(next.map(SessionStep::PushAll));
+                sync.steps.extend(next.map(SyncStep::PushAll));
                 (
                     PeerRequest::Push(watermarks, Some(run), VersionBatch::pack(&sent)),
                     PendingStep::Push,
                 )
             }
-            Some(SessionStep::ConfirmSync) => {
+            Some(SyncStep::ConfirmSync) => {
                 host.persist(&[])?;
-                let watermarks = Watermarks { clock: session.clock, ..watermarks };
+                let watermarks = Watermarks { clock: sync.clock, ..watermarks };
                 (PeerRequest::ConfirmSync(watermarks, run), PendingStep::ConfirmSync)
             }
             // The comparison begins; or everything was pushed or fetched, and it begins once more, for what
             // is left.
             None => {
-                let needs_all = self.peers.get(&session.peer).is_some_and(Peer::is_seen_due);
+                let needs_all = self.peers.get(&sync.peer).is_some_and(Peer::is_seen_due);
                 let streamed = self.receives_every_log() && !needs_all;
-                compare(session.start_reconciling(session.clock, streamed, host))
+                compare(sync.start_reconciling(sync.clock, streamed, host))
             }
         })
     }
@@ -449,8 +453,8 @@ impl Engine {
         watermarks: Watermarks,
         now: Now,
         host: &mut H,
-    ) -> Result<(), SessionError<H::Error>> {
-        match self.accept_watermarks(peer, watermarks, now, host).map_err(SessionError::Store)? {
+    ) -> Result<(), SyncError<H::Error>> {
+        match self.accept_watermarks(peer, watermarks, now, host).map_err(SyncError::Store)? {
             None => Ok(()),
             Some(refusal) => Err(refusal.into()),
         }
@@ -463,13 +467,13 @@ impl Engine {
         batch: &VersionBatch,
         now: Now,
         host: &mut H,
-    ) -> Result<(), SessionError<H::Error>> {
+    ) -> Result<(), SyncError<H::Error>> {
         self.accept_peer_watermarks(peer, watermarks, now, host)?;
         let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
         let members = contains_members(&versions);
-        host.apply(versions, &[]).map_err(SessionError::Store)?;
+        host.apply(versions, &[]).map_err(SyncError::Store)?;
         if members {
-            self.reload_members(now, host).map_err(SessionError::Store)?;
+            self.reload_members(now, host).map_err(SyncError::Store)?;
         }
         Ok(())
     }
@@ -481,7 +485,9 @@ fn pack<H: Host>(
     mut records: Vec<Vec<u8>>,
     host: &H,
 ) -> Result<(VersionBatch, Vec<Vec<u8>>), H::Error> {
-    let (mut sent, mut size, mut taken) = (Vec::new(), 0, 0);
+    let mut sent = Vec::new();
+    let mut size = 0;
+    let mut taken = 0;
     for record in &records {
         if size >= MESSAGE_BYTES {
             break;
@@ -497,14 +503,14 @@ fn pack<H: Host>(
     Ok((VersionBatch::pack(&sent), rest))
 }
 
-fn unexpected_response<E>() -> SessionError<E> {
-    SessionError::Protocol("its response does not match the request".into())
+fn unexpected_response<E>() -> SyncError<E> {
+    SyncError::Protocol("its response does not match the request".into())
 }
 
-fn reconcile_error<E: std::fmt::Display + 'static>(error: ReconcileError<E>) -> SessionError<E> {
+fn reconcile_error<E: std::fmt::Display + 'static>(error: ReconcileError<E>) -> SyncError<E> {
     match error {
-        ReconcileError::Read(error) => SessionError::Store(error),
-        ReconcileError::Rebuilding => SessionError::NotReady,
-        error => SessionError::Protocol(error.to_string()),
+        ReconcileError::Read(error) => SyncError::Store(error),
+        ReconcileError::Rebuilding => SyncError::NotReady,
+        error => SyncError::Protocol(error.to_string()),
     }
 }

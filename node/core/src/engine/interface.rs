@@ -38,9 +38,9 @@ pub struct Config {
     /// Whether the cluster is known to exist: empty nodes that reach only each other then wait for
     /// it instead of founding one.
     pub join_only: bool,
-    /// Between two anti-entropy sessions.
+    /// Between two syncs.
     pub sync_interval: Duration,
-    /// The same while the last session found differences.
+    /// The same while the last sync found differences.
     pub catchup_interval: Duration,
     /// How far ahead of the wall clock a timestamp may be.
     pub max_clock_drift: Duration,
@@ -119,13 +119,13 @@ pub enum Input {
         peer: NodeId,
         watermarks: Watermarks,
     },
-    /// A peer sent a further step of its sync session, which was served without the engine.
+    /// A peer sent a further step of its sync, which was served without the engine.
     PeerSyncs {
         peer: NodeId,
     },
     /// Records of members may have changed.
     MembersChanged,
-    /// Start a sync session with every peer now.
+    /// Start a sync with every peer now.
     SyncAll,
     /// Create a cluster if no reachable peer has data. Only the Kubernetes operator, which knows all nodes, sends this.
     CreateCluster,
@@ -211,18 +211,24 @@ pub enum Effect {
     Report(Report),
 }
 
+/// Which of two nodes refused the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RefusedBy {
+    ThisNode,
+    Peer,
+}
+
 /// Something for the log and the metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
     Refused {
         peer: NodeId,
         refusal: Refusal,
-        /// Whether this node refused the peer, or the peer this node.
-        ours: bool,
+        by: RefusedBy,
     },
     Phase(Phase),
     Waiting(Waiting),
-    /// This node completed a sync session, which repaired the differences in `counts`.
+    /// This node completed a sync, which repaired the differences in `counts`.
     Synced {
         peer: NodeId,
         /// By this node's wall clock.

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::mem::Discriminant;
 use std::time::Duration;
 
+use super::RefusedBy;
 use crate::clock::UnixMillis;
 use crate::engine::status::LogStream;
 use crate::engine::{Now, RequestId};
@@ -41,7 +42,7 @@ pub(super) struct Peer {
     pub(super) sync_state: PeerSyncState,
     pub(super) sync_priority: SyncPriority,
     pub(super) next_sync_at: Duration,
-    /// Whether this node is to start a session, to learn what the peer has seen.
+    /// Whether this node is to start a sync, to learn what the peer has seen.
     pub(super) wants_seen: bool,
     /// What has arrived of its log after writes that may be missing here.
     pub(super) after_gap: Option<LogInterval>,
@@ -62,26 +63,25 @@ pub(super) enum PeerSyncState {
     #[default]
     NotSynced,
     Synced,
-    /// A session failed for a reason that will not pass by itself.
+    /// A sync failed for a reason that will not pass by itself.
     CannotSync,
 }
 
-/// How soon the next sync session is due.
+/// How soon the next sync is due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SyncPriority {
     /// At the regular interval, with any peer.
     #[default]
     Periodic,
     Soon,
-    /// At once, and started by this node even if the peer completes a session first: an administrator
+    /// At once, and started by this node even if the peer completes a sync first: an administrator
     /// asked.
     Requested,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ReportedIssue {
-    /// The kind of refusal, and whether it was this node that refused.
-    Refusal(Discriminant<Refusal>, bool),
+    Refusal { kind: Discriminant<Refusal>, by: RefusedBy },
     ProtocolError,
 }
 
@@ -136,7 +136,7 @@ impl Peer {
         self.hello.as_ref().is_some_and(|hello| hello.phase.has_data())
     }
 
-    /// Whether the peer starts sync sessions, but refuses those of others.
+    /// Whether the peer starts syncs, but refuses those of others.
     pub(super) fn is_leaving(&self) -> bool {
         self.hello.as_ref().is_some_and(|hello| hello.header.is_leaving)
     }
@@ -146,12 +146,12 @@ impl Peer {
         self.hello.is_some() && !self.has_data()
     }
 
-    /// Whether the peer can be reached, but no session with it succeeds.
+    /// Whether the peer can be reached, but no sync with it succeeds.
     pub(super) const fn cannot_sync(&self) -> bool {
         self.hello.is_none() || matches!(self.sync_state, PeerSyncState::CannotSync)
     }
 
-    /// The peer is in a session with this node: one in the other direction would find, and send,
+    /// The peer is in a sync with this node: one in the other direction would find, and send,
     /// every difference twice.
     pub(super) fn delay_sync(&mut self, until: Duration) {
         self.next_sync_at = self.next_sync_at.max(until);

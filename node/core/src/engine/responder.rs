@@ -1,4 +1,4 @@
-//! Answers the requests of peers, in the order of a sync session (see `initiator.rs`): `Begin`, `Seen`, then
+//! Answers the requests of peers, in the order of a sync (see `initiator.rs`): `Begin`, `Seen`, then
 //! `Compare`, `Fetch`, `Push` and `FetchAll`, then `ConfirmSync`. The handshake and admissions have files of their
 //! own.
 //!
@@ -60,7 +60,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Starts a sync session for a peer: both clocks move to the greater one.
+    /// Starts a sync for a peer: both clocks move to the greater one.
     fn answer_begin<H: Host>(
         &mut self,
         id: NodeId,
@@ -79,13 +79,13 @@ impl Engine {
             host.advance_clock(watermarks.clock.max(self.trusted_time(now).unwrap_or_default()))?;
         self.defer_sync_with(id, now);
         if self.next_sync_at <= now.uptime && self.receives_every_log() {
-            // This session takes the place of the periodic one.
+            // This sync takes the place of the periodic one.
             self.next_sync_at = now.uptime + self.config.sync_interval;
         }
         Ok(PeerResponse::Begun(self.tracker.watermarks(clock), RunId::of(self.config.boot_id)))
     }
 
-    /// Starts no session with a peer while that peer is in one with this node.
+    /// Starts no sync with a peer while that peer is in one with this node.
     pub(super) fn defer_sync_with(&mut self, id: NodeId, now: Now) {
         let until = now.uptime + 2 * self.config.catchup_interval;
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -109,7 +109,7 @@ impl Engine {
         Ok(served.response)
     }
 
-    /// Completes a sync session: the peer has it on disk, and so has this node before it answers.
+    /// Completes a sync: the peer has it on disk, and so has this node before it answers.
     fn answer_confirm_sync<H: Host>(
         &mut self,
         id: NodeId,
@@ -132,7 +132,7 @@ impl Engine {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.mark_synced();
             if !streamed || peer.is_seen_due() {
-                // This node needs a session that it starts itself, and the peer may start the next one before that.
+                // This node needs a sync that it starts itself, and the peer may start the next one before that.
                 peer.next_sync_at = now.uptime;
             }
         }
@@ -171,7 +171,7 @@ impl Engine {
 #[derive(Clone, Copy, Debug)]
 pub struct PeerCheck {
     pub watermarks: Watermarks,
-    /// Steps of a sync session that began with another run are refused.
+    /// Steps of a sync that began with another run are refused.
     pub run: RunId,
     pub has_data: bool,
     /// How far ahead of the wall clock a timestamp may be.
@@ -191,7 +191,7 @@ impl PeerCheck {
         }
     }
 
-    /// Refuses a step of a sync session that began with another run of this node.
+    /// Refuses a step of a sync that began with another run of this node.
     fn check_run(&self, request: &PeerRequest) -> Result<(), Refusal> {
         let run = match request {
             PeerRequest::Compare(run, ..) | PeerRequest::Fetch(_, run, _) => Some(*run),
@@ -208,7 +208,7 @@ pub struct ServedRequest {
     pub response: PeerResponse,
     /// The watermarks that came with the request.
     watermarks: Option<Watermarks>,
-    /// Whether the request was a step of a sync session without watermarks.
+    /// Whether the request was a step of a sync without watermarks.
     is_sync_step: bool,
     /// Whether records of members came.
     has_members: bool,
@@ -305,7 +305,9 @@ fn read_requested<H: Host>(
     fetch: &FetchList,
     host: &H,
 ) -> Result<(Vec<EncodedVersion>, u32), H::Error> {
-    let (mut sent, mut size, mut served) = (Vec::new(), 0, 0);
+    let mut sent = Vec::new();
+    let mut size = 0;
+    let mut served = 0;
     for position in fetch.positions() {
         if size >= MESSAGE_BYTES {
             break;

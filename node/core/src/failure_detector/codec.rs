@@ -68,7 +68,8 @@ impl foca::Codec<SwimIdentity> for DatagramCodec {
     }
 
     fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<SwimIdentity>> {
-        let (id, incarnation) = (get_identity(&mut buf)?, buf.try_get_u16()?);
+        let id = get_identity(&mut buf)?;
+        let incarnation = buf.try_get_u16()?;
         let state = match buf.try_get_u8()? {
             0 => State::Alive,
             1 => State::Suspect,

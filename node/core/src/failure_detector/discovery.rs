@@ -9,6 +9,7 @@ use rand::{Rng, RngExt as _};
 
 use super::id_conflict::IdConflict;
 use super::interface::{Effect, NodeInfo};
+use super::swim::Broadcast;
 use super::swim::SwimIdentity;
 use super::{FailureDetector, Timer};
 
@@ -59,12 +60,14 @@ impl FailureDetector {
                 || self.roster.is_at(*address)
                 || self.seeds.answered.contains(address)
         };
-        let all_answer = |addresses: &[SocketAddr], is_ipv4| {
-            let mut family = addresses.iter().filter(|at| at.is_ipv4() == is_ipv4).peekable();
+        let all_answer = |addresses: &[SocketAddr], is_in_family: fn(&SocketAddr) -> bool| {
+            let mut family = addresses.iter().filter(|at| is_in_family(at)).peekable();
             family.peek().is_some() && family.all(answers)
         };
-        let is_silent =
-            |seed: &Seed| !all_answer(&seed.addresses, true) && !all_answer(&seed.addresses, false);
+        let is_silent = |seed: &Seed| {
+            !all_answer(&seed.addresses, SocketAddr::is_ipv4)
+                && !all_answer(&seed.addresses, SocketAddr::is_ipv6)
+        };
         (0..self.seeds.len()).filter(|at| is_silent(&self.seeds.all[*at])).collect()
     }
 
@@ -111,7 +114,7 @@ impl FailureDetector {
         for info in others {
             self.roster.update_info(info, self.now);
         }
-        self.apply(claims.into_iter(), is_news);
+        self.apply(claims.into_iter(), if is_news { Broadcast::Yes } else { Broadcast::No });
         for info in mine {
             self.handle_claim(info.identity());
         }
@@ -124,7 +127,7 @@ impl FailureDetector {
         if info.node != self.me.node {
             let claim = info.identity();
             self.roster.update_info(info, self.now);
-            return self.apply([claim].into_iter(), true);
+            return self.apply([claim].into_iter(), Broadcast::Yes);
         }
         if info.boot != self.me.boot {
             let silence = self.config.duplicate_silence();

@@ -22,6 +22,13 @@ pub(super) struct SwimIdentity {
     pub(super) gossip: SocketAddr,
 }
 
+/// Whether claims are passed on to other nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Broadcast {
+    Yes,
+    No,
+}
+
 impl SwimIdentity {
     /// Decides between two claims to one node id. Only copies of a node have the same incarnation;
     /// the rest makes the order total.
@@ -173,10 +180,15 @@ impl FailureDetector {
 
     /// Resumes probing right after a change of identity, without waiting for a datagram.
     pub(super) fn reconnect(&mut self) {
-        self.apply([].into_iter(), false);
+        self.apply([].into_iter(), Broadcast::No);
     }
 
-    pub(super) fn apply(&mut self, claims: impl Iterator<Item = SwimIdentity>, is_news: bool) {
+    pub(super) fn apply(
+        &mut self,
+        claims: impl Iterator<Item = SwimIdentity>,
+        broadcast: Broadcast,
+    ) {
+        let is_news = broadcast == Broadcast::Yes;
         // Only writing a claim can fail, and one always fits into an empty datagram.
         let _ = self.swim.apply_many(claims.map(foca::Member::alive), is_news, &mut self.outbox);
         self.run_swim_output(None);

@@ -259,7 +259,8 @@ pub struct Round {
 
 impl Round {
     pub(super) fn new(settled_up_to: Timestamp) -> Self {
-        let (push, suspects) = (Vec::new(), Vec::new());
+        let push = Vec::new();
+        let suspects = Vec::new();
         Self { push, fetch: FetchList::default(), suspects, next: NextStep::InSync(settled_up_to) }
     }
 }

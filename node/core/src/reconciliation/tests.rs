@@ -9,7 +9,7 @@ use crate::{Rank, Timestamp, UnixMillis};
 mod cases;
 mod store;
 
-/// The clock of all sessions. Versions written later than two seconds before it are in flight.
+/// The clock of all syncs. Versions written later than two seconds before it are in flight.
 const CLOCK: Timestamp = Timestamp::from_bits(10_000 << 16);
 const AGREED: Timestamp = Timestamp::from_bits(8_000 << 16);
 
@@ -80,7 +80,7 @@ fn in_flight(pairs: &[Pair]) -> usize {
 }
 
 prop_compose! {
-    /// Writes of a few records after the session began, each on one node or both.
+    /// Writes of a few records after the sync began, each on one node or both.
     fn later_writes()(
         writes in prop::collection::vec((0u64..400, 1u64..1_000, 1u8..4), 0..200),
     ) -> Vec<(u64, Rank, u8)> {

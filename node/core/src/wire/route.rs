@@ -46,7 +46,7 @@ pub enum PeerRoute {
     Members,
     /// Streams what this node accepts from its clients, from a position on.
     Stream,
-    /// Starts a sync session: both clocks move to the greater one.
+    /// Starts a sync: both clocks move to the greater one.
     Begin,
     /// One step of comparing the digest trees.
     Compare,
@@ -58,7 +58,7 @@ pub enum PeerRoute {
     FetchAll,
     /// Admits the sender to the cluster.
     Join,
-    /// Completes a sync session: the sender has everything on disk. Called `agree` on the wire.
+    /// Completes a sync: the sender has everything on disk. Called `agree` on the wire.
     ConfirmSync,
     /// Returns the cluster file to a new node on the same machine. Called `birth` on the wire.
     ClusterFile,
@@ -74,7 +74,7 @@ pub enum PeerRoute {
     /// Returns what the node has seen of each node's writes.
     Seen,
     /// Waits until the node has what the sender accepted up to a timestamp on disk, for `?acks=`. Called `confirm` on
-    /// the wire; no step of a sync session.
+    /// the wire; no step of a sync.
     ConfirmWrites,
     /// Returns everything from a key on, for the initial sync of the sender.
     Scan,
@@ -88,7 +88,6 @@ struct Row {
     request: usize,
     /// The most bytes of a response, or of each message of a streamed response.
     response: usize,
-    streams: bool,
 }
 
 const fn row(
@@ -96,9 +95,8 @@ const fn row(
     name: &'static str,
     callers: Callers,
     (request, response): (usize, usize),
-    streams: bool,
 ) -> Row {
-    Row { route, name, callers, request, response, streams }
+    Row { route, name, callers, request, response }
 }
 
 /// In the order of the enum.
@@ -107,24 +105,24 @@ static TABLE: [Row; PeerRoute::COUNT] = {
     use Callers::{Nodes, NodesAndOperator, Operator, ThisMachine};
     use PeerRoute as Is;
     [
-        row(Is::Hello,           "hello",   NodesAndOperator, (SMALL,  SMALL),  false),
-        row(Is::Members,         "members", NodesAndOperator, (MEDIUM, MEDIUM), false),
-        row(Is::Stream,          "stream",  Nodes,            (SMALL,  LARGE),  true),
-        row(Is::Begin,           "begin",   Nodes,            (SMALL,  SMALL),  false),
-        row(Is::Compare,         "compare", Nodes,            (MEDIUM, MEDIUM), false),
-        row(Is::Fetch,           "fetch",   Nodes,            (MEDIUM, LARGE),  false),
-        row(Is::Push,            "push",    Nodes,            (LARGE,  SMALL),  false),
-        row(Is::FetchAll,        "range",   Nodes,            (SMALL,  LARGE),  false),
-        row(Is::Join,            "join",    Nodes,            (SMALL,  MEDIUM), false),
-        row(Is::ConfirmSync,     "agree",   Nodes,            (SMALL,  SMALL),  false),
-        row(Is::ClusterFile,     "birth",   ThisMachine,      (SMALL,  SMALL),  false),
-        row(Is::Status,          "status",  NodesAndOperator, (SMALL,  MEDIUM), false),
-        row(Is::Audit,           "audit",   NodesAndOperator, (SMALL,  SMALL),  false),
-        row(Is::OperatorCommand, "duty",    Operator,         (SMALL,  SMALL),  false),
-        row(Is::Relay,           "relay",   Operator,         (SMALL,  MEDIUM), false),
-        row(Is::Seen,            "seen",    Nodes,            (SMALL,  MEDIUM), false),
-        row(Is::ConfirmWrites,   "confirm", Nodes,            (SMALL,  SMALL),  false),
-        row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE),  false),
+        row(Is::Hello,           "hello",   NodesAndOperator, (SMALL,  SMALL)),
+        row(Is::Members,         "members", NodesAndOperator, (MEDIUM, MEDIUM)),
+        row(Is::Stream,          "stream",  Nodes,            (SMALL,  LARGE)),
+        row(Is::Begin,           "begin",   Nodes,            (SMALL,  SMALL)),
+        row(Is::Compare,         "compare", Nodes,            (MEDIUM, MEDIUM)),
+        row(Is::Fetch,           "fetch",   Nodes,            (MEDIUM, LARGE)),
+        row(Is::Push,            "push",    Nodes,            (LARGE,  SMALL)),
+        row(Is::FetchAll,        "range",   Nodes,            (SMALL,  LARGE)),
+        row(Is::Join,            "join",    Nodes,            (SMALL,  MEDIUM)),
+        row(Is::ConfirmSync,     "agree",   Nodes,            (SMALL,  SMALL)),
+        row(Is::ClusterFile,     "birth",   ThisMachine,      (SMALL,  SMALL)),
+        row(Is::Status,          "status",  NodesAndOperator, (SMALL,  MEDIUM)),
+        row(Is::Audit,           "audit",   NodesAndOperator, (SMALL,  SMALL)),
+        row(Is::OperatorCommand, "duty",    Operator,         (SMALL,  SMALL)),
+        row(Is::Relay,           "relay",   Operator,         (SMALL,  MEDIUM)),
+        row(Is::Seen,            "seen",    Nodes,            (SMALL,  MEDIUM)),
+        row(Is::ConfirmWrites,   "confirm", Nodes,            (SMALL,  SMALL)),
+        row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE)),
     ]
 };
 
@@ -166,7 +164,7 @@ impl PeerRoute {
 
     /// Whether the response is a stream of messages.
     pub const fn streams(self) -> bool {
-        self.row().streams
+        matches!(self, Self::Stream)
     }
 
     /// The position in [`Self::all`].

@@ -77,7 +77,8 @@ impl PeerServer {
     /// connections that are still open after [`PeerLimits::shutdown`] are dropped.
     pub async fn serve(self, serving: PeerServing, shutdown: CancellationToken) {
         let limits = serving.limits;
-        let (tasks, abort) = (TaskTracker::new(), CancellationToken::new());
+        let tasks = TaskTracker::new();
+        let abort = CancellationToken::new();
         let builder = http2_builder(Tracked::new(tasks.clone(), abort.clone()), &limits);
         let admission = Admission::new(&limits);
         let connections =
@@ -235,7 +236,8 @@ struct UnauthenticatedPermit {
 
 impl Admission {
     fn new(limits: &PeerLimits) -> Self {
-        let (counts, limit) = (Mutex::default(), limits.unauthenticated_per_address);
+        let counts = Mutex::default();
+        let limit = limits.unauthenticated_per_address;
         Self {
             connections: Arc::new(Semaphore::new(limits.connections)),
             unauthenticated: Arc::new(Semaphore::new(limits.unauthenticated)),

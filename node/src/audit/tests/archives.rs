@@ -20,7 +20,7 @@ async fn archived() -> Site {
     for _ in 0..4 {
         maintain(&node).await;
     }
-    assert_eq!(node.audit().metrics().unwrap().archived, 768);
+    assert_eq!(node.database().audit().metrics().unwrap().archived, 768);
     drop(node);
     running.stop().await.unwrap();
     site
@@ -69,7 +69,7 @@ async fn a_missing_archive_is_an_error_unless_archives_are_known_to_be_elsewhere
     assert_eq!((report.first, report.summary.size), (768, 1_200));
     // The node works without these entries.
     let running = site.start();
-    let snapshot = running.node.store().snapshot();
+    let snapshot = running.node.database().store().snapshot();
     let log = LogReader::open(&*snapshot, &site.path()).unwrap();
     assert_eq!(log.row(300).unwrap(), None);
     assert!(log.row(200).unwrap().is_some());
@@ -77,7 +77,7 @@ async fn a_missing_archive_is_an_error_unless_archives_are_known_to_be_elsewhere
     for (since, missing) in
         [(255, None), (256, None), (257, Some(256)), (511, Some(510)), (512, None)]
     {
-        let response = running.node.audit().answer(HeadRequest { since: Some(since) });
+        let response = running.node.database().audit().answer(HeadRequest { since: Some(since) });
         match (response, missing) {
             (Ok(Some(response)), None) => assert!(response.proof.is_some(), "{since}"),
             (Err(ProofError::NoArchive(entry)), Some(missing)) => assert_eq!(entry, missing),
@@ -225,7 +225,7 @@ async fn a_crash_after_writing_an_archive_loses_nothing() {
     fill(&node, 100).await;
     maintain(&node).await;
     maintain(&node).await;
-    assert_eq!(node.audit().metrics().unwrap().archived, 256);
+    assert_eq!(node.database().audit().metrics().unwrap().archived, 256);
     drop(node);
     running.stop().await.unwrap();
     assert_eq!(site.verify().unwrap().summary.size, 601);
@@ -249,7 +249,7 @@ async fn error_after(change: impl FnOnce(&RocksStore, &mut Batch)) -> Tampered {
     fill(&node, 100).await;
     // Fails, unless the node itself has tried already, since it does not try again.
     let _ = try_to_maintain(&node).await;
-    let metrics = node.audit().metrics().unwrap();
+    let metrics = node.database().audit().metrics().unwrap();
     assert!(metrics.tampered);
     assert_eq!((metrics.archived, names(&site)), (0, Vec::new()));
     maintain(&node).await;
@@ -284,7 +284,7 @@ async fn archives_leave_the_reserve_free() {
     // The first attempt fails, unless the node itself has tried already. Then attempts are skipped.
     let _ = try_to_maintain(&node).await;
     maintain(&node).await;
-    let metrics = node.audit().metrics().unwrap();
+    let metrics = node.database().audit().metrics().unwrap();
     assert_eq!((metrics.archived, metrics.tampered, names(&site)), (0, false, Vec::new()));
     drop(node);
     running.stop().await.unwrap();
@@ -292,7 +292,7 @@ async fn archives_leave_the_reserve_free() {
     let running = site.start();
     let node = running.node.clone();
     maintain(&node).await;
-    assert_eq!(node.audit().metrics().unwrap().archived, 256);
+    assert_eq!(node.database().audit().metrics().unwrap().archived, 256);
     drop(node);
     running.stop().await.unwrap();
 }

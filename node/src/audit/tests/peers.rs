@@ -156,9 +156,10 @@ async fn metrics_count_members_only_and_the_logs_of_others_are_kept() {
     let alarmed = verify(Some(&fine), author.respond(4, None)).unwrap();
     let [member, former] = [1, 2].map(|number| NodeId::new(Uuid::from_u128(number)));
     let (node, logs) = (running.node.clone(), BTreeMap::from([(member, fine), (former, alarmed)]));
-    let saving = tokio::task::spawn_blocking(move || node.audit().save_peers(logs).unwrap());
+    let saving =
+        tokio::task::spawn_blocking(move || node.database().audit().save_peers(logs).unwrap());
     saving.await.unwrap();
-    let audit = running.node.audit();
+    let audit = running.node.database().audit();
     let count = |members: &[NodeId]| {
         let PeerLogMetrics { consistent, rewritten, silent } =
             audit.peer_metrics(&members.iter().copied().collect());

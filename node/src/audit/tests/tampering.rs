@@ -134,7 +134,7 @@ async fn a_node_reports_a_truncated_log_at_every_start() {
         let running = site.start();
         // The node signs the truncated log, and still reports it.
         maintain(&running.node).await;
-        assert!(running.node.audit().metrics().unwrap().tampered, "{size}");
+        assert!(running.node.database().audit().metrics().unwrap().tampered, "{size}");
         running.stop().await.unwrap();
         assert_eq!(tampered(&site).0, Tampered::Truncated { size, signed: ENTRIES });
     }
@@ -155,7 +155,7 @@ async fn a_node_reports_replaced_entries_at_every_start() {
     site.change(|_, batch| batch.put(Column::Local, layout::HEAD, &signed));
     for _ in 0..2 {
         let running = site.start();
-        assert!(running.node.audit().metrics().unwrap().tampered);
+        assert!(running.node.database().audit().metrics().unwrap().tampered);
         running.stop().await.unwrap();
         let error = tampered(&site).0;
         assert!(matches!(error, Tampered::Unsigned { size: 300, .. }), "{error}");

@@ -52,14 +52,20 @@ struct Cached {
     keys: Arc<KeySet>,
     /// When the keys were received.
     at: Option<Duration>,
-    /// When they were last requested, and whether that failed.
-    tried: Option<(Duration, bool)>,
+    /// The last request for them.
+    tried: Option<Attempt>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    at: Duration,
+    failed: bool,
 }
 
 impl Cached {
     /// Whether it is too early for another request.
     fn must_pause(&self, now: Duration) -> bool {
-        self.tried.is_some_and(|(at, failed)| {
+        self.tried.is_some_and(|Attempt { at, failed }| {
             now.saturating_sub(at) < if failed { PAUSE_AFTER_FAILURE } else { PAUSE }
         })
     }
@@ -118,7 +124,7 @@ impl KeyCache {
         });
         let now = self.clock.monotonic();
         let mut cached = self.cached.write().unwrap_or_else(PoisonError::into_inner);
-        cached.tried = Some((now, fetched.is_err()));
+        cached.tried = Some(Attempt { at: now, failed: fetched.is_err() });
         *cached = Cached { keys: Arc::new(fetched?), at: Some(now), tried: cached.tried };
         Ok(())
     }
@@ -184,7 +190,8 @@ impl KeySet {
 
 fn read(key: Value) -> Option<(Option<String>, PublicKey)> {
     let jwk: Jwk = serde_json::from_value(key).ok()?;
-    let (usage, operations) = (&jwk.common.public_key_use, &jwk.common.key_operations);
+    let usage = &jwk.common.public_key_use;
+    let operations = &jwk.common.key_operations;
     let signs = usage.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature);
     let verifies = operations.as_ref().is_none_or(|all| all.contains(&KeyOperations::Verify));
     if !signs || !verifies {

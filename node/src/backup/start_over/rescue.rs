@@ -59,7 +59,8 @@ fn write_lines(
 ) -> Result<u64, RescueError> {
     let failed = |source| RescueError::Write { path: path.to_owned(), source };
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
-    let (mut file, mut count) = (BufWriter::new(file.map_err(failed)?), 0);
+    let mut file = BufWriter::new(file.map_err(failed)?);
+    let mut count = 0;
     let metadata = MetaKeys::load(store)?;
     let mut rows = store.scan(Column::Data, &[], &[0xff]);
     while let Some((row_key, value)) = rows.next()? {
@@ -102,7 +103,8 @@ fn line(key: &str, version: &Version, is_private: bool, now: UnixMillis) -> Opti
     if let Some(at) = version.expires_at {
         line["expires"] = at.0.into();
     }
-    let (head, bytes) = (line.to_string(), value.bytes().ok()?);
+    let head = line.to_string();
+    let bytes = value.bytes().ok()?;
     // The value is appended as text, so that it keeps its bytes.
     Some(format!("{},{}}}", head.strip_suffix('}')?, content(value, &bytes)))
 }

@@ -34,7 +34,8 @@ impl Folder {
     }
 
     fn failed(&self, what: impl Into<String>) -> impl FnOnce(io::Error) -> BackupStorageError {
-        let (place, what) = (self.to_string(), what.into());
+        let place = self.to_string();
+        let what = what.into();
         move |error| BackupStorageError::failed(&place, what, error)
     }
 

@@ -59,7 +59,7 @@ async fn a_backup_under_load_is_a_consistent_snapshot_and_is_restored_completely
         let read = |key: &str| {
             let (node, record) = (running.node.clone(), RecordId::value(Key::client(key).unwrap()));
             async move {
-                let version = node.version(&record).await.unwrap();
+                let version = node.database().version(&record).await.unwrap();
                 let Some(Body::Value(value)) = version.map(|version| version.body) else {
                     return 0;
                 };
@@ -79,8 +79,8 @@ async fn a_backup_under_load_is_a_consistent_snapshot_and_is_restored_completely
 async fn every_row_is_restored_and_the_node_is_a_new_one() {
     let home = Home::new();
     let (running, made) = backed_up(&home, 40).await;
-    let old = running.node.identity().clone();
-    let root = running.node.digest().root().unwrap();
+    let old = running.node.database().identity().clone();
+    let root = running.node.database().digest().root().unwrap();
     assert_eq!(made.root.as_deref(), Some(root.to_string().as_str()));
     running.stop().await.unwrap();
 
@@ -95,11 +95,14 @@ async fn every_row_is_restored_and_the_node_is_a_new_one() {
 
     let running = Running::start(home.settings("restored"), home.clock.clone()).unwrap();
     let node = &running.node;
-    let root = eventually("the tree is rebuilt", || node.digest().root()).await;
-    assert_eq!(node.identity().node, restored.node);
-    assert_eq!(node.identity().cluster, Some(restored.cluster));
-    let derived =
-        crate::storage::digest::derive(node.store(), &node.identity().digest_key).unwrap();
+    let root = eventually("the tree is rebuilt", || node.database().digest().root()).await;
+    assert_eq!(node.database().identity().node, restored.node);
+    assert_eq!(node.database().identity().cluster, Some(restored.cluster));
+    let derived = crate::storage::digest::derive(
+        node.database().store(),
+        &node.database().identity().digest_key,
+    )
+    .unwrap();
     assert_eq!(root, derived);
     assert_eq!(u64::from(root.count), restored.records);
     running.stop().await.unwrap();
@@ -111,10 +114,10 @@ async fn a_member_is_restored_without_the_other_members() {
     let running = home.start_with(|settings| settings.clustering_enabled = true);
     running.node.wait_until_synced().await;
     put(&running.node, "a", "1").await;
-    let cluster = running.node.identity().cluster;
+    let cluster = running.node.database().identity().cluster;
     let made = back_up(&running.node).await;
     assert_eq!(made.records, Some(2), "the value and the member");
-    let old = running.node.identity().node;
+    let old = running.node.database().identity().node;
     running.stop().await.unwrap();
     assert_eq!(cluster, None, "as it was when the node started");
 
@@ -149,7 +152,7 @@ async fn a_backup_has_no_private_rows_of_the_node() {
     let secret = b"sealed-key-planted-by-a-test";
     let mut batch = crate::storage::store::Batch::default();
     batch.put(Column::Local, b"sealed", secret);
-    running.node.store().write(&batch, crate::storage::store::Flush::Synced).unwrap();
+    running.node.database().store().write(&batch, crate::storage::store::Flush::Synced).unwrap();
     let made = back_up(&running.node).await;
     running.stop().await.unwrap();
 

@@ -87,8 +87,8 @@ async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
     // The newest backup is damaged, so the one before it stays although it is old.
     let newest = BackupName::parse(&names[3]).unwrap();
     flip(&home.path("backups").join(newest.manifest()), 300);
-    let (storage, id) = (home.storage(), node.identity().node);
-    catalog::prune(&storage, id, HOUR, node.now()).unwrap();
+    let (storage, id) = (home.storage(), node.database().identity().node);
+    catalog::prune(&storage, id, HOUR, node.database().now()).unwrap();
     assert_eq!(intact(&home), names[2..3]);
     assert!(home.files().contains(&foreign.archive()));
     running.stop().await.unwrap();
@@ -110,7 +110,7 @@ async fn one_backup_is_made_at_a_time() {
 async fn the_next_backup_removes_what_a_killed_one_left() {
     let home = Home::new();
     let running = home.start();
-    let id = running.node.identity().node;
+    let id = running.node.database().identity().node;
     let (half, other) = (BackupName::new(id, UnixMillis(1)), kvs_core::NodeId::new(Uuid::nil()));
     let other = BackupName::new(other, UnixMillis(1));
     std::fs::create_dir_all(home.path("backups")).unwrap();

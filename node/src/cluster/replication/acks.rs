@@ -133,7 +133,8 @@ pub async fn confirm(
 ) -> Result<Bytes, ErrorReply> {
     let wanted = read_timestamp(body)
         .ok_or_else(|| ErrorReply::new(400, "malformed", "the request is not a timestamp"))?;
-    let (tag, mut snapshot) = (NodeTag::of(peer), engine.snapshot());
+    let tag = NodeTag::of(peer);
+    let mut snapshot = engine.snapshot();
     let arrived = snapshot.wait_for(|snapshot| snapshot.coverage.seen.covers(tag, wanted));
     let up_to = match timeout(CONFIRM_TIMEOUT, arrived).await {
         Ok(Ok(snapshot)) => snapshot.coverage.seen.interval_with(tag, wanted),

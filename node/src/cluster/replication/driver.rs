@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
     Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LogPosition, Now, PeerCheck,
-    Phase, ReplicationStatus, Report, StartOver, UpgradeError,
+    Phase, RefusedBy, ReplicationStatus, Report, StartOver, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::wire::{Frame, PeerRequest, PeerResponse, Refusal, StreamRequest};
@@ -392,10 +392,10 @@ fn log(report: &Report) {
              `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
         ),
         Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
-        Report::Refused { peer, refusal, ours: true } => {
+        Report::Refused { peer, refusal, by: RefusedBy::ThisNode } => {
             tracing::warn!(%peer, %refusal, "a peer was refused");
         }
-        Report::Refused { peer, refusal, ours: false } => {
+        Report::Refused { peer, refusal, by: RefusedBy::Peer } => {
             tracing::warn!(%peer, %refusal, "a peer refuses this node");
         }
         Report::Phase(phase) => tracing::info!("{}", describe(*phase)),

@@ -168,7 +168,9 @@ impl<C: Commit> Host for NodeHost<C> {
         bytes: usize,
     ) -> Result<(Vec<EncodedVersion>, Option<TreePosition>), SubmitError> {
         let mut index = self.store.scan(Column::DigestIndex, &from.0.to_be_bytes(), &[0xff; 9]);
-        let (mut sent, mut size, mut last) = (Vec::new(), 0, from);
+        let mut sent = Vec::new();
+        let mut size = 0;
+        let mut last = from;
         while let Some((row_key, value)) = index.next()? {
             let IndexRow { position, record, .. } = self.index_row(row_key, value)?;
             // All records at a position are sent together: the next page starts after it.
@@ -190,7 +192,8 @@ impl<C: Commit> Host for NodeHost<C> {
         bytes: usize,
     ) -> Result<ScannedPage, SubmitError> {
         let mut data = self.store.scan(Column::Data, from, &[0xff]);
-        let (mut sent, mut size) = (Vec::new(), 0);
+        let mut sent = Vec::new();
+        let mut size = 0;
         while let Some((record, value)) = data.next()? {
             if size >= bytes {
                 return Ok((sent, Some(record.to_vec())));
@@ -347,7 +350,8 @@ impl<C: Commit> NodeHost<C> {
         let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
         let room = MAX_RECORD_BYTES.saturating_sub(current.len());
         let older = self.revisions(record, &local, revisions_since, room)?;
-        let (record, before) = (Bytes::copy_from_slice(record), sent.len());
+        let record = Bytes::copy_from_slice(record);
+        let before = sent.len();
         let versions = std::iter::once(current.into()).chain(older);
         sent.extend(versions.map(|version| EncodedVersion { record: record.clone(), version }));
         Ok(sent[before..].iter().map(EncodedVersion::size).sum())

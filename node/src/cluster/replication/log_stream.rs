@@ -177,13 +177,15 @@ impl LogSender {
     }
 
     async fn read(&self) -> Result<LogPart<EncodedVersion>, ErrorReply> {
-        let (database, position) = (self.database.clone(), self.position);
+        let database = self.database.clone();
+        let position = self.position;
         if let Some(read) = read_tail(database.recent_writes(), position, MESSAGE_BYTES) {
             return Ok(read);
         }
         let reading = tokio::task::spawn_blocking(move || {
-            let (tail, store, node) =
-                (database.recent_writes(), database.store(), database.identity().node);
+            let tail = database.recent_writes();
+            let store = database.store();
+            let node = database.identity().node;
             read_log(tail, store, node, position, MESSAGE_BYTES)
         });
         match reading.await {
@@ -213,7 +215,9 @@ pub fn read_log(
     // replaced it is, here or in the log of the node that accepted it. So no interval is complete.
     let end = tail.start();
     let mut log = read.scan(Column::Log, &rows::log(position + 1), &rows::log(end + 1));
-    let (mut versions, mut size, mut reached) = (Vec::new(), 0, position);
+    let mut versions = Vec::new();
+    let mut size = 0;
+    let mut reached = position;
     for _ in 0..ROWS_PER_FRAME {
         if size >= bytes {
             break;

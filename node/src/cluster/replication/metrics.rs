@@ -12,7 +12,7 @@ use kvs_core::wire::Frame;
 use kvs_core::{NodeId, UnixMillis};
 use tokio::sync::watch;
 
-/// The counters are of sync sessions that this node started and completed.
+/// The counters are of syncs that this node started and completed.
 #[derive(Debug, Default)]
 pub struct ReplicationMetrics {
     pub syncs: AtomicU64,
@@ -32,9 +32,9 @@ pub struct ReplicationMetrics {
 pub struct PeerActivity {
     /// When this node last had all of the peer's log, as uptime of this one.
     pub log_complete_at: Option<Duration>,
-    /// When the last completed sync session started.
+    /// When the last completed sync started.
     pub last_sync: Option<UnixMillis>,
-    /// The last sync session that found differences.
+    /// The last sync that found differences.
     pub last_repair: Option<Repair>,
 }
 

@@ -54,7 +54,8 @@ impl Progress {
 
 impl Spread {
     pub fn new(engine: EngineHandle, connections: Arc<PeerConnections>) -> Self {
-        let (members, reported) = (Mutex::default(), watch::Sender::default());
+        let members = Mutex::default();
+        let reported = watch::Sender::default();
         Self { engine, connections, members, reported }
     }
 
@@ -68,8 +69,8 @@ impl Spread {
         self.wait(database, content, |coverage| &coverage.others_with_data).await;
     }
 
-    /// Waits until all members have everything in `content` that can be reached.
-    pub async fn within_reach(self: &Arc<Self>, database: &Database, content: &Session) {
+    /// Waits until all reachable members have everything in `content`.
+    pub async fn on_reachable_members(self: &Arc<Self>, database: &Database, content: &Session) {
         self.wait(database, content, |coverage| &coverage.confirming).await;
     }
 

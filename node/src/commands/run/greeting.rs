@@ -61,12 +61,12 @@ impl Greeting {
     pub(super) fn new(url: String, settings: &Settings, node: &Node) -> Self {
         let cluster = node.cluster();
         let cluster = cluster.map(|cluster| (cluster.failure_detector.view().me.peer, cluster.id));
-        let waits_for = if node.admin().has_left() {
+        let waits_for = if node.database().admin().has_left() {
             Some("`kvs cluster rejoin`, since it has left its cluster")
         } else {
             waits_for(node.phase(), cluster.is_some())
         };
-        let needs_space = node.is_disk_full();
+        let needs_space = node.database().is_disk_full();
         Self {
             url,
             data_dir: settings.data_dir.clone(),
@@ -147,10 +147,10 @@ impl Credentials {
         let path = settings.data_dir.join(ROOT_TOKEN);
         let Ok(token) = std::fs::read_to_string(&path) else { return Self::Required };
         let token = token.trim();
-        if node.authenticator().authenticate(token, node.now()).is_err() {
+        if node.database().authenticator().authenticate(token, node.database().now()).is_err() {
             return Self::Required;
         }
-        let new = node.authenticator().created_root_token().then(|| token.to_owned());
+        let new = node.database().authenticator().created_root_token().then(|| token.to_owned());
         Self::RootToken { path, new }
     }
 

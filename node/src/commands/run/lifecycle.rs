@@ -69,7 +69,7 @@ pub(super) async fn run(
         let running = start(&settings, platform, &server, &reload)?;
         let node = running.node.clone();
         let shutdown = CancellationToken::new();
-        let serving = node.spawn(server.serve(node.clone(), shutdown.clone()));
+        let serving = node.database().spawn(server.serve(node.clone(), shutdown.clone()));
         let end = serve(&node, serving, &shutdown, signals.handle(&mut reload, &node));
         let greeted = greet(&node, url, &settings, instance);
         let ended = greet_and_serve(&mut has_greeted, greeted, end).await;
@@ -77,11 +77,11 @@ pub(super) async fn run(
         stop(running).await?;
         match ended? {
             Ended::Signal => return Ok(()),
-            Ended::Failed => return Err(Failure::new(node.failure_reason())),
-            Ended::Restart if node.wants_new_settings() => reload.replace_settings(),
+            Ended::Failed => return Err(Failure::new(node.database().failure_reason())),
+            Ended::Restart if node.database().wants_new_settings() => reload.replace_settings(),
             Ended::Restart => {}
         }
-        if node.store().has_failed() && !store_failures.may_reopen(monotonic()) {
+        if node.database().store().has_failed() && !store_failures.may_reopen(monotonic()) {
             return Err(Failure::new(
                 "the store failed several times: see the errors in the log, and check the disk",
             ));
@@ -139,10 +139,10 @@ async fn greet(
     let ready = async {
         node.wait_until_synced().await;
         if settings.auth_enabled {
-            node.authenticator().ready().await;
+            node.database().authenticator().ready().await;
         }
     };
-    let message = if node.admin().has_left() {
+    let message = if node.database().admin().has_left() {
         "not ready: this node has left its cluster, and stays out until `kvs cluster rejoin`"
     } else if tokio::time::timeout(READY_TIMEOUT, ready).await.is_ok() {
         "ready"
@@ -172,12 +172,12 @@ async fn serve(
     tokio::pin!(serving);
     let ended = tokio::select! {
         _result = &mut serving => return Ended::Failed,
-        () = node.writer().ended() => {
+        () = node.database().writer().ended() => {
             tracing::error!("stopping: the writer has ended");
             Ended::Failed
         }
-        () = node.until_restart_requested() => Ended::Restart,
-        () = node.until_failed() => Ended::Failed,
+        () = node.database().until_restart_requested() => Ended::Restart,
+        () = node.database().until_failed() => Ended::Failed,
         signal = signal => {
             wait_for_load_balancers(node, signal).await;
             tracing::info!(signal, "stopping after requests in flight");
@@ -192,17 +192,17 @@ async fn serve(
 
 /// Serves for `drain_delay` while load balancers and clients switch to other nodes.
 async fn wait_for_load_balancers(node: &Node, signal: &'static str) {
-    let delay = Duration::from(node.settings().drain_delay);
+    let delay = Duration::from(node.database().settings().drain_delay);
     if delay.is_zero() {
         return;
     }
     tracing::info!(signal, ?delay, "draining: clients are asked to use other nodes");
-    node.begin_draining();
+    node.database().begin_draining();
     tokio::select! {
         () = tokio::time::sleep(delay) => {}
-        () = node.writer().ended() => {}
-        () = node.until_restart_requested() => {}
-        () = node.until_failed() => {}
+        () = node.database().writer().ended() => {}
+        () = node.database().until_restart_requested() => {}
+        () = node.database().until_failed() => {}
     }
 }
 
@@ -244,11 +244,11 @@ mod tests {
         let record = RecordId::value(Key::client("a").unwrap());
         let body = Body::Value(Value::plain(ContentType::JSON, "1".into()));
         let command = Command::put(body, VersionId::new(uuid::Uuid::new_v4()));
-        let written = running.node.write(vec![Write { record, command }]).await;
+        let written = running.node.database().write(vec![Write { record, command }]).await;
         assert!(matches!(written, Err(SubmitError::Stopping)), "{written:?}");
 
         let shutdown = CancellationToken::new();
-        let serving = running.node.spawn(server.serve(running.node.clone(), shutdown.clone()));
+        let serving = running.node.database().spawn(server.serve(running.node.clone(), shutdown.clone()));
         let end = serve(&running.node, serving, &shutdown, std::future::pending());
         let ended = tokio::time::timeout(TIMEOUT, end).await.expect("it stops by itself");
         assert_eq!(ended, Ended::Failed);

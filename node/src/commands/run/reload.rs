@@ -164,7 +164,7 @@ impl Reload {
         // The states are first: a change while the files are read is then found by the next check.
         self.peer_credentials = peer_credential_states(self.settings());
         let Some(cluster) = node.cluster() else { return };
-        match cluster.reload_credentials(node).await {
+        match cluster.reload_credentials(node.database()).await {
             Ok(true) => {
                 tracing::info!("reloaded the cluster file and the certificates between nodes");
             }

@@ -11,13 +11,13 @@ use crate::http::acks::{self, Acks};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::response::{json, json_with_status, no_content};
 use crate::http::{Call, HandlerResult, json_body};
-use crate::node::accounts::{AccountError, GroupChange};
+use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
 
 /// `GET /api/groups`.
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish(&["limit", "after"])?;
-    let directory = call.node.authenticator().directory();
+    let directory = call.node.database().authenticator().directory();
     json(&page.select(directory.groups().map(|group| (group.name.to_string(), view(group)))))
 }
 
@@ -49,7 +49,7 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 pub(in crate::http) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish(&[])?;
     let name = existing_name("group", &text)?;
-    let directory = call.node.authenticator().directory();
+    let directory = call.node.database().authenticator().directory();
     let group = directory.group(&name);
     json(&view(group.ok_or(AccountError::Unknown { what: "group", name: text })?))
 }
@@ -105,11 +105,11 @@ pub(in crate::http) async fn list_members(mut call: Call, text: String) -> Handl
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish(&["limit", "after"])?;
     let name = existing_name("group", &text)?;
-    let directory = call.node.authenticator().directory();
+    let directory = call.node.database().authenticator().directory();
     let group = directory.group(&name);
     let group = group.ok_or(AccountError::Unknown { what: "group", name: text })?;
     let members = directory.members_of(group.id).filter_map(|id| {
-        let name = directory.user_by_id(id, call.node.now())?.name.to_string();
+        let name = directory.user_by_id(id, call.node.database().now())?.name.to_string();
         Some((name.clone(), GroupMember { id: UserId::uuid(id), name }))
     });
     let mut members: Vec<_> = members.collect();
@@ -125,7 +125,7 @@ pub(in crate::http) fn describe_list_members(operation: OperationBuilder) -> Ope
 
 /// `PUT /api/groups/{name}/members/{user}`.
 pub(in crate::http) async fn add_member(call: Call, group: String, user: String) -> HandlerResult {
-    set_member(call, &group, &user, true).await
+    change_membership(call, &group, &user, MembershipChange::Add).await
 }
 
 pub(in crate::http) fn describe_add_member(operation: OperationBuilder) -> OperationBuilder {
@@ -140,7 +140,7 @@ pub(in crate::http) async fn remove_member(
     group: String,
     user: String,
 ) -> HandlerResult {
-    set_member(call, &group, &user, false).await
+    change_membership(call, &group, &user, MembershipChange::Remove).await
 }
 
 pub(in crate::http) fn describe_remove_member(operation: OperationBuilder) -> OperationBuilder {
@@ -149,9 +149,14 @@ pub(in crate::http) fn describe_remove_member(operation: OperationBuilder) -> Op
         .answers_with(204, response_with("The user is not a member of the group.", &[]))
 }
 
-async fn set_member(mut call: Call, group: &str, user: &str, is_member: bool) -> HandlerResult {
+async fn change_membership(
+    mut call: Call,
+    group: &str,
+    user: &str,
+    change: MembershipChange,
+) -> HandlerResult {
     let acks = Acks::of_parameter(&mut call).await?;
     let (group, user) = (existing_name("group", group)?, existing_name("user", user)?);
-    admin(&call).set_member(&group, &user, is_member).await?;
+    admin(&call).change_membership(&group, &user, change).await?;
     Ok(acks.wait(&call, no_content()).await)
 }

@@ -19,7 +19,7 @@ use crate::storage::caller::{AuthenticatedUser, Caller};
 pub(in crate::http) async fn whoami(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let user = call.caller.authenticated();
-    let directory = call.node.authenticator().directory();
+    let directory = call.node.database().authenticator().directory();
     let ids = user.map(|user| user.rights.groups.clone()).unwrap_or_default();
     let groups = ids.iter().filter_map(|id| Some(directory.group_by_id(*id)?.name.to_string()));
     json(&WhoAmI {
@@ -62,7 +62,7 @@ pub(in crate::http) async fn explain(mut call: Call) -> HandlerResult {
     call.query.finish(&["key", "action", "user"])?;
     let (subject, user) = subject(&call, user)?;
     let acl = key_access::context(&call, &key).await?;
-    let now = call.node.now();
+    let now = call.node.database().now();
     // A caller who may not read the key gets the answer for a key that does not exist.
     let may_read = call.caller.decide(Action::Read, &acl.to_read(&key), now).is_allowed();
     let resource = match (may_read, action) {
@@ -119,8 +119,8 @@ fn subject(call: &Call, user: Option<Name>) -> Result<(Caller, Option<String>), 
 
 /// A caller with all rights of a user, as with a token for all of their scopes.
 fn as_user(call: &Call, name: &Name) -> Result<Caller, Problem> {
-    let now = call.node.now();
-    let directory = call.node.authenticator().directory();
+    let now = call.node.database().now();
+    let directory = call.node.database().authenticator().directory();
     let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
     let user = directory.user(name, now).ok_or_else(unknown)?;
     let rights = Rights {

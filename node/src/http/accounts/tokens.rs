@@ -22,8 +22,8 @@ pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
     call.query.finish(&["limit", "after", "user"])?;
-    let now = call.node.now();
-    let directory = call.node.authenticator().directory();
+    let now = call.node.database().now();
+    let directory = call.node.database().authenticator().directory();
     let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
     let selected = directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user));
     json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
@@ -49,7 +49,11 @@ pub(in crate::http) async fn create(mut call: Call) -> HandlerResult {
         ttl: ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?,
     };
     let created = admin(&call).create_token(new).await?;
-    let about = view(&call.node.authenticator().directory(), &created.record, call.node.now());
+    let about = view(
+        &call.node.database().authenticator().directory(),
+        &created.record,
+        call.node.database().now(),
+    );
     let response =
         json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })?;
     Ok(acks.wait(&call, response).await)
@@ -66,8 +70,9 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 /// `GET /api/tokens/{token}`.
 pub(in crate::http) async fn read(call: Call, id: String) -> HandlerResult {
     call.query.finish(&[])?;
-    let (id, now) = (parse_id(&id)?, call.node.now());
-    let directory = call.node.authenticator().directory();
+    let id = parse_id(&id)?;
+    let now = call.node.database().now();
+    let directory = call.node.database().authenticator().directory();
     let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
     json(&view(&directory, token, now))
 }
@@ -120,8 +125,8 @@ fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
 pub(in crate::http) async fn list_keys(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish(&["limit", "after"])?;
-    let directory = call.node.authenticator().directory();
-    let keys = directory.signing_keys(call.node.now()).map(|(_, key)| {
+    let directory = call.node.database().authenticator().directory();
+    let keys = directory.signing_keys(call.node.database().now()).map(|(_, key)| {
         let kid = key.kid.to_string();
         (kid.clone(), TokenKey { kid, created: key.created_at.0 })
     });

@@ -17,8 +17,8 @@ use crate::node::accounts::{AccountError, UserChange};
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish(&["limit", "after"])?;
-    let directory = call.node.authenticator().directory();
-    let users = directory.users(call.node.now());
+    let directory = call.node.database().authenticator().directory();
+    let users = directory.users(call.node.database().now());
     json(&page.select(users.map(|user| (user.name.to_string(), view(&directory, user)))))
 }
 
@@ -36,7 +36,7 @@ pub(in crate::http) async fn create(mut call: Call) -> HandlerResult {
     let user = admin(&call).create_user(new_name(&name)?, parse_scopes(&scopes)?).await?;
     let response = json_with_status(
         StatusCode::CREATED,
-        &view(&call.node.authenticator().directory(), &user),
+        &view(&call.node.database().authenticator().directory(), &user),
     )?;
     Ok(acks.wait(&call, response).await)
 }
@@ -53,8 +53,8 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 pub(in crate::http) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish(&[])?;
     let name = existing_name("user", &text)?;
-    let directory = call.node.authenticator().directory();
-    let user = directory.user(&name, call.node.now());
+    let directory = call.node.database().authenticator().directory();
+    let user = directory.user(&name, call.node.database().now());
     let user = user.ok_or(AccountError::Unknown { what: "user", name: text })?;
     json(&view(&directory, user))
 }
@@ -71,7 +71,7 @@ pub(in crate::http) async fn update(mut call: Call, name: String) -> HandlerResu
     let scopes = scopes.map(|texts| parse_scopes(&texts)).transpose()?;
     let change = UserChange { scopes, disabled };
     let user = admin(&call).update_user(&existing_name("user", &name)?, change).await?;
-    let response = json(&view(&call.node.authenticator().directory(), &user))?;
+    let response = json(&view(&call.node.database().authenticator().directory(), &user))?;
     Ok(acks.wait(&call, response).await)
 }
 

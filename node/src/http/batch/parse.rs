@@ -86,7 +86,8 @@ impl<'de> Visitor<'de> for Items {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut listed: A) -> Result<Self::Value, A::Error> {
-        let (mut items, max_items) = (Vec::new(), self.0.max_items);
+        let mut items = Vec::new();
+        let max_items = self.0.max_items;
         while let Some(item) = listed.next_element()? {
             if items.len() == max_items {
                 let error = format!("it has more than {max_items} items, the most that is allowed");

@@ -17,7 +17,7 @@ const TYPICAL_SIZE: usize = 112;
 
 /// The response to a batch after all writes.
 pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
-    let limit = call.node.settings().limits.answer_size.as_len();
+    let limit = call.node.database().settings().limits.answer_size.as_len();
     let text = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
         let write = move |view: &View<'_>| {
             let mut hidden = Vec::new();

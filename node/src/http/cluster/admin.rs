@@ -26,7 +26,7 @@ pub(in crate::http) async fn mode(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     json_body::expect_json(&call, &[], "application/json")?;
     let ModeRequest { mode } = json_body::read(&call)?;
-    call.node.set_read_only(mode == NodeMode::ReadOnly).await?;
+    call.node.database().set_read_only(mode == NodeMode::ReadOnly).await?;
     tracing::info!(mode = call.node.health_mode().name(), "the mode was set");
     health::state(call).await
 }
@@ -44,7 +44,7 @@ pub(in crate::http) async fn drain(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     begin_drain(&call.node);
     let to = match call.node.cluster() {
-        Some(cluster) => cluster.hand_over(&call.node, FLUSH_TIMEOUT).await,
+        Some(cluster) => cluster.hand_over(call.node.database(), FLUSH_TIMEOUT).await,
         None => None,
     };
     json(&Drained { flushed: to.is_some(), to: to.map(NodeId::uuid) })
@@ -60,7 +60,7 @@ pub(in crate::http) fn describe_drain(operation: OperationBuilder) -> OperationB
 
 /// Makes the node unready. It still answers requests.
 pub(in crate::http) fn begin_drain(node: &Node) {
-    node.admin().set_draining(true);
+    node.database().admin().set_draining(true);
     tracing::info!("draining: /readyz returns 503 from now on");
 }
 
@@ -68,7 +68,7 @@ pub(in crate::http) fn begin_drain(node: &Node) {
 pub(in crate::http) async fn restart(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     tracing::info!("restarting with the present configuration");
-    call.node.request_restart_with_new_settings();
+    call.node.database().request_restart_with_new_settings();
     health::state(call).await
 }
 
@@ -98,10 +98,11 @@ pub(in crate::http) fn describe_leave(operation: OperationBuilder) -> OperationB
 
 /// Begins to leave the cluster, unless the node is leaving already.
 pub(in crate::http) async fn begin_leave(node: &Node, cluster: &Cluster) -> Result<(), Problem> {
-    if node.admin().departure().is_some() {
+    if node.database().admin().departure().is_some() {
         return Ok(());
     }
-    let (view, me) = (view(cluster).await?, node.identity().node);
+    let view = view(cluster).await?;
+    let me = node.database().identity().node;
     if view.phase == Phase::Uninitialized || !view.members.is_joined(me) {
         return Err(Problem::NotMember);
     }
@@ -109,7 +110,7 @@ pub(in crate::http) async fn begin_leave(node: &Node, cluster: &Cluster) -> Resu
         return Err(Problem::OnlyMember);
     }
     tracing::warn!("leaving the cluster permanently: client writes are refused from now on");
-    cluster.leave(node).await;
+    cluster.leave(node.database()).await;
     Ok(())
 }
 
@@ -117,7 +118,9 @@ pub(in crate::http) async fn begin_leave(node: &Node, cluster: &Cluster) -> Resu
 pub(in crate::http) async fn rejoin(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let status = status_of(&call.node).await?;
-    if !call.node.admin().has_left() && !status.peers.iter().any(|peer| peer.founded_apart) {
+    if !call.node.database().admin().has_left()
+        && !status.peers.iter().any(|peer| peer.founded_apart)
+    {
         return Err(Problem::NothingToRejoin);
     }
     cluster(&call.node)?.rejoin().await;
@@ -161,7 +164,7 @@ pub(in crate::http) async fn forget_member(
     cluster: &Cluster,
     member: NodeId,
 ) -> Result<(), Problem> {
-    if member == node.identity().node {
+    if member == node.database().identity().node {
         return Err(NotForgotten::Itself.into());
     }
     let view = cluster.failure_detector.view();

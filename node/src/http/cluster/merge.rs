@@ -34,11 +34,12 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     if !is_dry_run {
         check_lag(&call.node, batch.began).await?;
     }
-    let purged_up_to = batch.replicated_up_to.min(call.node.purge_horizon());
+    let purged_up_to = batch.replicated_up_to.min(call.node.database().purge_horizon());
     let planner = Planner { purged_up_to, may_open: batch.may_open, is_dry_run };
     let steps = call.view(move |view| planner.plan(view, offers)).await?;
     let mut merged = Merged::default();
-    let (mut writes, mut written) = (Vec::new(), Vec::new());
+    let mut writes = Vec::new();
+    let mut written = Vec::new();
     for (record, step) in steps {
         let (action, command) = match step {
             MergeStep::Unchanged => {
@@ -73,7 +74,7 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
         writes.push(Write { record, command });
     }
     if !is_dry_run && !writes.is_empty() {
-        let results = call.node.write_for(call.caller.subject(), writes).await?;
+        let results = call.node.database().write_for(call.caller.subject(), writes).await?;
         for (record, result) in written.iter_mut().zip(results) {
             match result {
                 Ok(_) => {}
@@ -124,7 +125,8 @@ async fn check_lag(node: &Node, began: UnixMillis) -> Result<(), Problem> {
                 && peer.synced_up_to.is_some_and(|synced| synced.millis() > began)
         })
     };
-    let mut others = status.members.joined().filter(|member| member.node != node.identity().node);
+    let mut others =
+        status.members.joined().filter(|member| member.node != node.database().identity().node);
     let Some(behind) = others.find(|member| !is_recent(member.node)) else { return Ok(()) };
     cluster.sync_all().await;
     Err(Problem::NotInSync(format!("{} ({})", behind.name, behind.node)))

@@ -13,8 +13,9 @@ use crate::http::{Call, HandlerResult};
 
 /// `GET /v1/agent/self`. Terraform's provider needs the datacenter, and `consul watch` the name.
 pub(in crate::http) async fn this_node(call: Call) -> HandlerResult {
-    let settings = call.node.settings();
-    let (name, datacenter) = (call.node.name(), &settings.consul_datacenter);
+    let settings = call.node.database().settings();
+    let name = call.node.database().name();
+    let datacenter = &settings.consul_datacenter;
     let address = address(&call).ip().to_string();
     let body = json!({
         "Config": { "Datacenter": datacenter, "NodeName": name },
@@ -31,7 +32,7 @@ pub(in crate::http) async fn leader(call: Call) -> HandlerResult {
 
 /// `GET /v1/catalog/datacenters`.
 pub(in crate::http) async fn datacenters(call: Call) -> HandlerResult {
-    let body = json!([call.node.settings().consul_datacenter]);
+    let body = json!([call.node.database().settings().consul_datacenter]);
     constant(call, body).await
 }
 
@@ -53,7 +54,7 @@ async fn constant(mut call: Call, body: Value) -> HandlerResult {
 }
 
 fn address(call: &Call) -> SocketAddr {
-    let settings = call.node.settings();
+    let settings = call.node.database().settings();
     let configured = || SocketAddr::new(settings.bind_address, settings.port);
     call.shared.address.get().copied().unwrap_or_else(configured)
 }

@@ -74,20 +74,23 @@ impl Selection {
         if self.is_single() {
             return self.read_key(node, caller).await;
         }
-        let (selection, limits) = (self.clone(), &node.settings().limits);
+        let selection = self.clone();
+        let limits = &node.database().settings().limits;
         let limit = Limit { keys: limits.scan_keys, bytes: limits.answer_size.as_len() };
-        let (found, shown) =
-            node.view_and_note(caller, move |view| selection.read_prefix(view, limit)).await?;
+        let (found, shown) = node
+            .database()
+            .view_and_note(caller, move |view| selection.read_prefix(view, limit))
+            .await?;
         Ok(Answer { shown, ..found? })
     }
 
     async fn read_key(&self, node: &Arc<Node>, caller: &Caller) -> Result<Answer, Problem> {
         let mut answer = Answer::default();
         let Ok(key) = self.path.key() else { return Ok(answer) };
-        let Some(version) = node.newest(caller, &key).await? else { return Ok(answer) };
+        let Some(version) = node.database().newest(caller, &key).await? else { return Ok(answer) };
         let head = version.head();
         answer.shown.add(head.origin.node, head.timestamp);
-        if answer.add(&key, &head, node.now()) {
+        if answer.add(&key, &head, node.database().now()) {
             let bytes = value_of(&version)?;
             let is_raw = self.form == Form::Raw;
             answer.body =
@@ -101,8 +104,11 @@ impl Selection {
         view: &View<'_>,
         limit: Limit,
     ) -> Result<Result<Answer, ConsulError>, StoreError> {
-        let (mut answer, mut found) = (Answer::default(), Vec::new());
-        let (mut examined, mut size, mut exceeded) = (0, 0, None);
+        let mut answer = Answer::default();
+        let mut found = Vec::new();
+        let mut examined = 0;
+        let mut size = 0;
+        let mut exceeded = None;
         view.visit_prefix(&self.rows(), |key, head, (row, value)| {
             examined += 1;
             if answer.add(&key, &head, view.now) {

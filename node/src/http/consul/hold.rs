@@ -71,24 +71,25 @@ impl Blocking {
         call: &mut Call,
         selection: &Selection,
     ) -> Result<(Arc<Answer>, u64), Problem> {
-        let (node, started) = (call.node.clone(), Instant::now());
+        let node = call.node.clone();
+        let started = Instant::now();
         if self.index == 0 {
             let answer = selection.read(&node, &call.caller).await?;
             return Ok(self.finish(&node, selection, answer.into()).await);
         }
         let mut watch = call.shared.blocking_queries.watch(&node, selection.clone())?;
         watch.catch_up(&node).await;
-        let mut accounts = node.authenticator().changes();
+        let mut accounts = node.database().authenticator().changes();
         let has_rights = call.caller.authenticated().is_some();
-        let was_draining = node.is_draining();
+        let was_draining = node.database().is_draining();
         let wait = if was_draining { self.wait.min(DRAINING_WAIT) } else { self.wait };
         loop {
             let answer = watch.read(&node, &call.caller).await?;
             let is_empty = answer.content.index() == MISSING && !selection.is_single();
             let wait = if is_empty { wait.min(EMPTY_WAIT) } else { wait };
-            let end = started + self.patience(&node, &answer)?.min(wait);
-            let is_draining = node.is_draining() && !was_draining;
-            if is_draining || node.finishing_requests().is_cancelled() {
+            let end = started + self.hold_time(&node, &answer)?.min(wait);
+            let is_draining = node.database().is_draining() && !was_draining;
+            if is_draining || node.database().finishing_requests().is_cancelled() {
                 let index = self.response_index(&node, selection, &answer);
                 return Ok((answer, index));
             }
@@ -104,11 +105,11 @@ impl Blocking {
                 () = sleep_until(end) => {}
                 () = until(&node, expiry) => {}
                 () = until_everywhere(&node, spreading) => {}
-                () = node.until_draining(), if !was_draining => {}
-                () = node.ending_streams().cancelled() => {}
+                () = node.database().until_draining(), if !was_draining => {}
+                () = node.database().ending_streams().cancelled() => {}
                 Ok(()) = accounts.changed(), if has_rights => {}
             }
-            if node.admin().has_left() {
+            if node.database().admin().has_left() {
                 return Err(Problem::Departing(Departure::Left));
             }
             update_rights(call)?;
@@ -126,8 +127,8 @@ impl Blocking {
         if self.response_index(node, selection, &answer) != answer.content.index()
             && !self.is_provisional(&answer)
         {
-            let spreading = node.wait_until_within_reach(&answer.shown, SPREADING_TIME);
-            node.finishing_requests().run_until_cancelled(spreading).await;
+            let spreading = node.wait_until_on_reachable_members(&answer.shown, SPREADING_TIME);
+            node.database().finishing_requests().run_until_cancelled(spreading).await;
         }
         let index = self.response_index(node, selection, &answer);
         (answer, index)
@@ -149,7 +150,7 @@ impl Blocking {
     }
 
     /// How long after its start a request is held for the present response.
-    fn patience(self, node: &Node, answer: &Answer) -> Result<Duration, ConsulError> {
+    fn hold_time(self, node: &Node, answer: &Answer) -> Result<Duration, ConsulError> {
         if answer.content.index() == self.index {
             return Ok(Duration::MAX);
         }
@@ -177,11 +178,11 @@ fn has_others(cluster: &Cluster) -> bool {
 
 /// Waits as long as a request of something that never changes is held.
 pub(super) async fn hold_constant(node: &Node, blocking: Blocking) {
-    let wait = if node.is_draining() { DRAINING_WAIT } else { blocking.wait };
+    let wait = if node.database().is_draining() { DRAINING_WAIT } else { blocking.wait };
     tokio::select! {
         () = sleep(wait) => {}
-        () = node.until_draining(), if !node.is_draining() => {}
-        () = node.finishing_requests().cancelled() => {}
+        () = node.database().until_draining(), if !node.database().is_draining() => {}
+        () = node.database().finishing_requests().cancelled() => {}
     }
 }
 
@@ -189,7 +190,7 @@ pub(super) async fn hold_constant(node: &Node, blocking: Blocking) {
 /// next change or the end of its time.
 async fn until(node: &Node, expiry: Option<UnixMillis>) {
     let Some(expiry) = expiry else { return std::future::pending().await };
-    let left = expiry.0.saturating_sub(node.now().0).max(1);
+    let left = expiry.0.saturating_sub(node.database().now().0).max(1);
     sleep(Duration::from_millis(left) + CLOCK_DIFFERENCE).await;
 }
 
@@ -206,8 +207,9 @@ fn update_rights(call: &mut Call) -> Result<(), Problem> {
     let Some(user) = call.caller.authenticated() else { return Ok(()) };
     let current = call
         .node
+        .database()
         .authenticator()
-        .with_current_rights(user, call.node.now())
+        .with_current_rights(user, call.node.database().now())
         .map_err(Denial::Token)?;
     call.caller = call.caller.with_user(current);
     Ok(())

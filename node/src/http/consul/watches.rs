@@ -117,9 +117,9 @@ impl Watches {
             return Err(ConsulError::TooManyHeld(self.limit));
         }
         if !watched.is_announcing {
-            let position = *node.writer().committed().borrow();
+            let position = *node.database().writer().committed().borrow();
             self.announced.send_replace(position);
-            node.spawn(self.clone().announce(node.clone(), position));
+            node.database().spawn(self.clone().announce(node.clone(), position));
             watched.is_announcing = true;
         }
         let change = if let Some(change) = watched.changes.get(&rows) {
@@ -137,14 +137,16 @@ impl Watches {
 
     /// Announces commits after `position` until no request is held any more.
     async fn announce(self: Arc<Self>, node: Arc<Node>, mut position: u64) {
-        let mut committed = node.writer().committed();
+        let mut committed = node.database().writer().committed();
         while !self.ends() {
-            let changed = node.finishing_requests().run_until_cancelled(committed.changed()).await;
+            let changed =
+                node.database().finishing_requests().run_until_cancelled(committed.changed()).await;
             // Held requests are answered when the node stops.
             let Some(Ok(())) = changed else { return };
             let last = *committed.borrow_and_update();
             let everyone = Caller::local_admin();
-            let changes = node.view(&everyone, move |view| view.committed_after(position));
+            let changes =
+                node.database().view(&everyone, move |view| view.committed_after(position));
             match changes.await {
                 Ok(records) => self.wake(&records),
                 Err(error) => {
@@ -212,10 +214,10 @@ pub(super) struct Watch {
 impl Watch {
     /// Waits until everything is announced that was committed before. Otherwise a client could miss its own write.
     pub(super) async fn catch_up(&self, node: &Node) {
-        let last = *node.writer().committed().borrow();
+        let last = *node.database().writer().committed().borrow();
         let mut announced = self.watches.announced.subscribe();
         let waiting = announced.wait_for(|position| *position >= last);
-        let _finishing = node.finishing_requests().run_until_cancelled(waiting).await;
+        let _finishing = node.database().finishing_requests().run_until_cancelled(waiting).await;
     }
 
     /// The present response. Changes from now on end the next [`Self::changed`].
@@ -224,13 +226,14 @@ impl Watch {
         node: &Arc<Node>,
         caller: &Caller,
     ) -> Result<Arc<Answer>, Problem> {
-        let (selection, change) = (&self.selection, *self.change.borrow_and_update());
+        let selection = &self.selection;
+        let change = *self.change.borrow_and_update();
         if selection.is_single() {
             return selection.read(node, caller).await.map(Arc::new);
         }
         let answers = &self.watches.answers;
         let id = AnswerId { selection: selection.clone(), audience: Audience::of(caller), change };
-        let now = node.now();
+        let now = node.database().now();
         let has_expired = |answer: &Answer| answer.expiry.is_some_and(|expiry| expiry <= now);
         answers.remove_if(&id, |answer| has_expired(answer));
         let reading = async { selection.read(node, caller).await.map(Arc::new) };
@@ -280,7 +283,7 @@ mod tests {
             Kind::Meta => Body::Meta(Meta::default()),
         };
         let command = Command::put(body, new_version_id());
-        node.write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
+        node.database().write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
     }
 
     /// Which requests a write wakes.

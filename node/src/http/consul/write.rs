@@ -44,14 +44,14 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
     // By default, as many nodes as the metadata of the key asks for.
     let acks = Acks::check(&call, None, std::iter::once(&key)).await?;
     let body = Body::Value(value_of(&call).await?);
-    let ttl = call.node.default_ttl(&key).await?;
+    let ttl = call.node.database().default_ttl(&key).await?;
     let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
     let expiry = ttl.map_or(Expiry::Never, Expiry::After);
     let uuid = with_flags(value::new_version_id(), flags);
     let uuid = if path.had_double_slash() { with_double_slash(uuid) } else { uuid };
     // The same bytes are written again, too. Consul would skip that, but here another value may be on its way to this
     // node, which would win over the value that the client has written last.
-    match kv::put_authorized(&call, &key, needs, body, expiry, condition, uuid).await {
+    match kv::put_authorized(&call, &key, needs, kv::Put { body, expiry, condition, uuid }).await {
         Ok(_) => acknowledge(&call, acks).await,
         Err(Problem::Precondition(_)) => response::json(&false),
         Err(problem) => Err(problem),
@@ -98,8 +98,9 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
 async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Result<(), Problem> {
     let owned = key.clone();
     let history = call.view(move |view| view.history(&owned, UnixMillis(0))).await?;
-    let values =
-        history.iter().take_while(|revision| revision.version.absence(call.node.now()).is_none());
+    let values = history
+        .iter()
+        .take_while(|revision| revision.version.absence(call.node.database().now()).is_none());
     let spellings: Vec<bool> =
         values.map(|revision| has_double_slash(revision.version.uuid)).collect();
     if spellings.first() == Some(&!with_double_slash) && spellings.contains(&true) {
@@ -110,7 +111,7 @@ async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Resu
 
 /// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
 async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
-    let limit = call.node.settings().limits.scan_keys;
+    let limit = call.node.database().settings().limits.scan_keys;
     let found = call.view(move |view| {
         let mut keys = Vec::new();
         view.visit_prefix(&path.rows_of_prefix(), |key, head, _row| {
@@ -129,13 +130,14 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
     for key in &keys {
         let guard = key_access::check_delete(call, key, WriteNeeds::default()).await?;
         let write = tombstone(call, key, Condition::Always, guard);
-        writes.push(call.session.knowing(&call.node, write));
+        writes.push(call.session.add_context(&call.node, write));
     }
     let acks = Acks::check(call, None, keys.iter()).await?;
-    let (group, mut writes) = (call.node.settings().limits.batch_items, writes.into_iter());
+    let group = call.node.database().settings().limits.batch_items;
+    let mut writes = writes.into_iter();
     for keys in keys.chunks(group) {
         let group = writes.by_ref().take(group).collect();
-        let results = call.node.write_for(call.caller.subject(), group).await?;
+        let results = call.node.database().write_for(call.caller.subject(), group).await?;
         for (key, result) in keys.iter().zip(results) {
             match result {
                 Ok(_) => {}
@@ -198,15 +200,18 @@ async fn acknowledge(call: &Call, acks: Acks) -> HandlerResult {
 
 /// The condition that the version with this index is still the current one; `None` if it is not.
 async fn version_with(call: &Call, key: &Key, index: u64) -> Result<Option<Condition>, Problem> {
-    let Some(version) = call.node.newest(&call.caller, key).await? else { return Ok(None) };
+    let Some(version) = call.node.database().newest(&call.caller, key).await? else {
+        return Ok(None);
+    };
     let head = version.head();
-    let is_current = head.absence(call.node.now()).is_none() && modify_index(key, &head) == index;
+    let is_current =
+        head.absence(call.node.database().now()).is_none() && modify_index(key, &head) == index;
     Ok(is_current.then(|| Condition::Is(vec![head.uuid])))
 }
 
 async fn is_absent(call: &Call, key: &Key) -> Result<bool, Problem> {
-    let version = call.node.newest(&call.caller, key).await?;
-    Ok(version.is_none_or(|version| version.absence(call.node.now()).is_some()))
+    let version = call.node.database().newest(&call.caller, key).await?;
+    Ok(version.is_none_or(|version| version.absence(call.node.database().now()).is_some()))
 }
 
 /// Takes the parameter `cas`, which only one node can check for all.
@@ -214,7 +219,7 @@ fn take_cas(node: &Node, query: &mut Query) -> Result<Option<u64>, Problem> {
     let cas = query.take_number("cas")?;
     let others =
         node.cluster().map_or(0, |cluster| cluster.engine.latest().coverage.others_with_data.len());
-    if cas.is_some() && others > 0 && !node.settings().consul_cas_in_cluster {
+    if cas.is_some() && others > 0 && !node.database().settings().consul_cas_in_cluster {
         return Err(ConsulError::Unsupported(SEVERAL_NODES).into());
     }
     Ok(cas)
@@ -224,7 +229,7 @@ fn take_cas(node: &Node, query: &mut Query) -> Result<Option<u64>, Problem> {
 async fn value_of(call: &Call) -> Result<Value, Problem> {
     let (node, body) = (call.node.clone(), call.body.clone());
     let building = move || {
-        let settings = node.settings();
+        let settings = node.database().settings();
         let content_type = content_type(&body, settings.limits.json_depth);
         value::compressed(settings, content_type, body)
     };

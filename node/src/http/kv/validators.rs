@@ -29,7 +29,8 @@ impl TagList {
         if text.trim() == "*" {
             return Some(Self::Any);
         }
-        let (mut tags, mut rest) = (Vec::new(), skip_separators(text));
+        let mut tags = Vec::new();
+        let mut rest = skip_separators(text);
         while !rest.is_empty() {
             let (tag, behind) = Tag::parse(rest)?;
             tags.push(tag);

@@ -26,7 +26,8 @@ pub(super) struct TreeWriter {
 
 impl TreeWriter {
     pub(super) fn new(skip: usize, limit: usize) -> Self {
-        let (open, pending) = (Vec::new(), None);
+        let open = Vec::new();
+        let pending = None;
         Self { text: b"{".to_vec(), skip, open, pending, has_members: false, used: 0, limit }
     }
 

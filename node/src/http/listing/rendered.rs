@@ -74,7 +74,8 @@ pub(super) fn item(entry: &Entry, value: &RenderedValue) -> Vec<u8> {
     let mut text = Vec::with_capacity(value.len() + 128 + entry.key.as_str().len());
     text.extend_from_slice(b"{\"key\":");
     text.extend_from_slice(quoted(entry.key.as_str()).as_bytes());
-    let (uuid, timestamp) = (version.uuid.uuid(), version.timestamp.millis().0);
+    let uuid = version.uuid.uuid();
+    let timestamp = version.timestamp.millis().0;
     let head = format!(",\"uuid\":\"{uuid}\",\"timestamp\":{timestamp},");
     text.extend_from_slice(head.as_bytes());
     if let Some(expires) = version.expires_at {
@@ -98,6 +99,7 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 fn fields(content_type: &str, bytes: &[u8]) -> String {
-    let (kind, data) = (quoted(content_type), STANDARD.encode(bytes));
+    let kind = quoted(content_type);
+    let data = STANDARD.encode(bytes);
     format!("\"content_type\":{kind},\"data_base64\":\"{data}\"")
 }

@@ -45,7 +45,7 @@ pub(in crate::http) async fn read(mut call: Call, prefix: Prefix) -> HandlerResu
     let lines = call.accepts(LINES)?;
     let format = take_format(&mut call.query, lines)?;
     call.query.finish(&["limit", "after", "depth", "self", "format"])?;
-    let bytes = call.node.settings().limits.answer_size.as_len();
+    let bytes = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
     let body = call.view(move |view| {
@@ -147,7 +147,8 @@ fn lines(
     next: impl Fn(Option<&Entry>) -> Option<String>,
 ) -> Result<Vec<u8>, StoreError> {
     let mut text = Vec::new();
-    let (mut last, mut cut) = (None, None);
+    let mut last = None;
+    let mut cut = None;
     for entry in entries {
         let line = item(entry, &RenderedValue::of(entry)?.compact());
         if !text.is_empty() && text.len() + line.len() + LIST_END > answer_size {
@@ -171,7 +172,8 @@ fn nested(
     next: impl Fn(Option<&Entry>) -> Option<String>,
 ) -> Result<Vec<u8>, StoreError> {
     let mut tree = TreeWriter::new(prefix.depth(), answer_size.saturating_sub(LIST_END));
-    let (mut last, mut cut) = (None, None);
+    let mut last = None;
+    let mut cut = None;
     for entry in entries {
         if !tree.add(&entry.key, &RenderedValue::of(entry)?) {
             cut = last;

@@ -45,7 +45,7 @@ impl Scrape {
         status: &ClusterStatus,
         encoder: &mut MetricsEncoder<'_, '_>,
     ) -> fmt::Result {
-        let now = self.node.now().0;
+        let now = self.node.database().now().0;
         for (name, help, timestamp) in [
             (
                 "held_age",

@@ -43,7 +43,7 @@ impl Scrape {
     fn node(&self, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
         let build = [("version", env!("CARGO_PKG_VERSION"))];
         encoder.info("build", "The version of this program", &build)?;
-        let started = i64::try_from(self.node.started().0 / 1_000).unwrap_or(i64::MAX);
+        let started = i64::try_from(self.node.database().started().0 / 1_000).unwrap_or(i64::MAX);
         encoder.gauge("start_time", "Unix time at which the node started", SECONDS, &started)?;
         let modes =
             [HealthMode::Normal, HealthMode::Syncing, HealthMode::ReadOnly].map(HealthMode::name);
@@ -96,7 +96,7 @@ impl Scrape {
     }
 
     fn writer(&self, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
-        let of = self.node.writer().metrics();
+        let of = self.node.database().writer().metrics();
         encoder.counter("commits", "Committed versions", load(&of.versions))?;
         encoder.counter(
             "commit_groups",
@@ -115,14 +115,14 @@ impl Scrape {
         encoder.counters("conflicts", help, None, conflicts)?;
         let waiting = of.waiting_bytes.load(Ordering::Relaxed) as u64;
         encoder.gauge("write_queue", "Size of queued writes", BYTES, &waiting)?;
-        let sequence = *self.node.writer().committed().borrow();
+        let sequence = *self.node.database().writer().committed().borrow();
         encoder.gauge("commit_sequence", "Sequence number of the last commit", None, &sequence)
     }
 
     fn store(&self, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
-        let ready = u64::from(self.node.digest().is_ready());
+        let ready = u64::from(self.node.database().digest().is_ready());
         encoder.gauge("digest_ready", "1 once the digest tree covers the store", None, &ready)?;
-        let sizes = self.node.store().sizes();
+        let sizes = self.node.database().store().sizes();
         let sizes = sizes.into_iter().map(|(part, bytes)| ([("part", part)], bytes));
         encoder.gauges(
             "store",
@@ -130,7 +130,7 @@ impl Scrape {
             BYTES,
             sizes,
         )?;
-        let settings = self.node.settings();
+        let settings = self.node.database().settings();
         let reserve = settings.disk_reserve.as_len() as u64;
         let help = "Free disk space below which writes are refused with status 507";
         encoder.gauge("disk_reserve", help, BYTES, &reserve)?;
@@ -146,7 +146,7 @@ impl Scrape {
     }
 
     fn audit(&self, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
-        let Some(audit) = self.node.audit().metrics() else { return Ok(()) };
+        let Some(audit) = self.node.database().audit().metrics() else { return Ok(()) };
         let help = "Entries of the audit log under its signed head";
         encoder.gauge("audit_entries", help, None, &audit.signed)?;
         let help = "Audit log entries in archives";
@@ -170,7 +170,7 @@ impl Scrape {
         let members =
             peers.filter(|peer| is_member(peer)).map(|peer| NodeId::new(peer.id)).collect();
         let PeerLogMetrics { consistent, rewritten, silent } =
-            self.node.audit().peer_metrics(&members);
+            self.node.database().audit().peer_metrics(&members);
         let states = [("consistent", consistent), ("rewritten", rewritten), ("silent", silent)];
         let states = states.into_iter().map(|(state, count)| ([("state", state)], count));
         encoder.gauges("audit_peers", "Members by the state of their audit log", None, states)

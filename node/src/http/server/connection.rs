@@ -95,7 +95,8 @@ impl Connections {
         let requests = Requests::new(app, unread);
         // Child tokens avoid contention: a connection locks its token at each poll.
         let (shutdown, closed) = (self.shutdown.child_token(), self.closed.child_token());
-        let (builder, timeouts) = (self.builder.clone(), self.timeouts);
+        let builder = self.builder.clone();
+        let timeouts = self.timeouts;
         match self.tls.clone() {
             None => {
                 let serving = serve(builder, stream, requests, shutdown, timeouts);
@@ -170,8 +171,8 @@ async fn serve(
     let timeout = HeaderTimeout::new(requests.unread().clone(), timeouts);
     let state = Arc::new(ConnectionState::default());
     let service_state = state.clone();
-    let closing = requests.node().draining().child_token();
-    let mut departure = requests.node().admin().watch_departure();
+    let closing = requests.node().database().draining().child_token();
+    let mut departure = requests.node().database().admin().watch_departure();
     let service = service_fn(move |request: Request<Incoming>| {
         service_state.record(request.version());
         requests.handle(request)

@@ -111,8 +111,8 @@ impl Feed {
     ) -> Self {
         let now = Instant::now();
         Self {
-            committed: call.node.writer().committed(),
-            accounts: call.node.authenticator().changes(),
+            committed: call.node.database().writer().committed(),
+            accounts: call.node.database().authenticator().changes(),
             node: call.node,
             caller: call.caller,
             prefix,
@@ -137,7 +137,7 @@ impl Feed {
         if let Some(event) = self.first_event.take() {
             return Some((Ok(event.into()), Some(self)));
         }
-        while !self.node.ending_streams().is_cancelled() && self.update_rights() {
+        while !self.node.database().ending_streams().is_cancelled() && self.update_rights() {
             let chunk = match self.read().await {
                 Ok(chunk) => chunk,
                 Err(error) => return Some((Err(stream_error(&error)), None)),
@@ -169,7 +169,12 @@ impl Feed {
     fn update_rights(&mut self) -> bool {
         self.accounts.borrow_and_update();
         let Some(user) = self.caller.authenticated() else { return true };
-        match self.node.authenticator().with_current_rights(user, self.node.now()) {
+        match self
+            .node
+            .database()
+            .authenticator()
+            .with_current_rights(user, self.node.database().now())
+        {
             Ok(user) => {
                 self.caller = self.caller.with_user(user);
                 self.caller.denied_everywhere(Right::Read).is_none()
@@ -201,12 +206,14 @@ impl Feed {
         time::sleep_until(self.next_read).await;
         // Commits from here on end the next wait.
         self.committed.borrow_and_update();
-        let (prefix, position, live) = (self.prefix.clone(), self.position.clone(), self.live);
-        let backlog = self.node.settings().limits.stream_backlog.as_len();
+        let prefix = self.prefix.clone();
+        let position = self.position.clone();
+        let live = self.live;
+        let backlog = self.node.database().settings().limits.stream_backlog.as_len();
         // Before the read, which then has all of it.
         let seen = self.node.seen();
         let mut sent = std::mem::take(&mut self.sent_conflicts);
-        let read = self.node.view(&self.caller, move |view| {
+        let read = self.node.database().view(&self.caller, move |view| {
             let chunk = read_chunk(view, &prefix, position, live, backlog, &mut sent)?;
             Ok((chunk.with_seen(seen), sent))
         });
@@ -218,7 +225,8 @@ impl Feed {
     }
 
     async fn wait(&mut self) -> Wakeup {
-        let (end, token_expiry) = (self.node.ending_streams().clone(), self.token_expiry());
+        let end = self.node.database().ending_streams().clone();
+        let token_expiry = self.token_expiry();
         tokio::select! {
             biased;
             () = end.cancelled() => Wakeup::End,
@@ -246,7 +254,7 @@ fn read_interval(open: usize) -> Duration {
 async fn wait_until(node: &Node, deadline: Option<UnixMillis>) {
     let Some(deadline) = deadline else { return std::future::pending().await };
     loop {
-        let left = Duration::from_millis(deadline.0.saturating_sub(node.now().0));
+        let left = Duration::from_millis(deadline.0.saturating_sub(node.database().now().0));
         if left.is_zero() {
             return;
         }

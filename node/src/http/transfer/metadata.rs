@@ -14,7 +14,7 @@ use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
 use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, Version};
 
-use super::{Transfer, is_at_or_below, renamed};
+use super::{Pass, Transfer, is_at_or_below, renamed};
 use crate::http::{Problem, key_access, kv, value};
 use crate::storage::records::{AclContext, Page};
 use crate::storage::writer::Write;
@@ -30,11 +30,11 @@ struct Pair<'a> {
 }
 
 impl Transfer<'_> {
-    /// Checks, or with `writes` transfers, a page of metadata. Returns where the next page begins.
+    /// Checks or transfers a page of metadata. Returns where the next page begins.
     pub(super) async fn transfer_metadata(
         &mut self,
         after: Option<Key>,
-        writes: bool,
+        pass: Pass,
     ) -> Result<Option<Key>, Problem> {
         let reading = self.read_page(Kind::Meta, after, |view, keys| {
             let mut items = Vec::new();
@@ -49,15 +49,15 @@ impl Transfer<'_> {
         for (value, key) in &page.items {
             let target = self.target(key)?;
             if let Some(value) = value {
-                self.protect_value(key, &target, value, writes).await?;
+                self.protect_value(key, &target, value, pass).await?;
                 continue;
             }
             let pair = self.pair(key, &target).await?;
             let Some(meta) = self.wanted(&pair, None).await? else { continue };
-            let has_value = pair.new.to_write(&target, self.call.node.now()).has_value;
+            let has_value = pair.new.to_write(&target, self.call.node.database().now()).has_value;
             if !has_value && !self.has_values_below(&target).await? {
-                self.set(&pair, meta, writes).await?;
-            } else if writes && pair.old.own.is_some() {
+                self.set(&pair, meta, pass).await?;
+            } else if pass == Pass::Write && pair.old.own.is_some() {
                 self.notes.push(format!(
                     "{target} keeps its metadata, since it has other keys; the metadata of {key} was set on each new key instead"
                 ));
@@ -66,13 +66,13 @@ impl Transfer<'_> {
         Ok(page.next)
     }
 
-    /// Checks, or with `writes` sets, the metadata that the copy of a value needs. Returns the first writer of the copy.
+    /// Checks or sets the metadata that the copy of a value needs. Returns the first writer of the copy.
     pub(super) async fn protect_value(
         &self,
         key: &Key,
         target: &Key,
         value: &Head,
-        writes: bool,
+        pass: Pass,
     ) -> Result<Option<UserId>, Problem> {
         let pair = self.pair(key, target).await?;
         if let Some(meta) = self.wanted(&pair, Some(value)).await? {
@@ -82,13 +82,14 @@ impl Transfer<'_> {
                      below it already; set them there first, or choose another key"
                 )));
             }
-            self.set(&pair, meta, writes).await?;
+            self.set(&pair, meta, pass).await?;
         }
         Ok(self.first_writer(&pair, value.owner))
     }
 
     async fn pair<'k>(&self, key: &'k Key, target: &'k Key) -> Result<Pair<'k>, Problem> {
-        let (call, now) = (self.call, self.call.node.now());
+        let call = self.call;
+        let now = self.call.node.database().now();
         let old = key_access::context(call, key).await?;
         let new = key_access::context(call, target).await?;
         let decision = call.caller.decide(Action::ChangeOwner, &new.to_write(target, now), now);
@@ -97,7 +98,7 @@ impl Transfer<'_> {
 
     /// A moved key keeps its owner, as does a copy that is made without a user.
     fn keeps_owner(&self, pair: &Pair<'_>) -> bool {
-        self.moves || pair.may_chown && self.call.caller.user().is_none()
+        self.is_move() || pair.may_chown && self.call.caller.user().is_none()
     }
 
     /// The first writer of a new record, by that of the old one.
@@ -111,7 +112,9 @@ impl Transfer<'_> {
         if source.is_none() && value.is_none() {
             return Ok(None);
         }
-        let (was, is, place) = (meta_of(source), meta_of(current), self.place(pair).await?);
+        let was = meta_of(source);
+        let is = meta_of(current);
+        let place = self.place(pair).await?;
         let is_carried = source.is_some_and(|source| is_at_or_below(&source.key, &self.from));
         let carried = if is_carried { was.clone() } else { Meta::default() };
         let kept_owner = self.kept_owner(pair, &was, &place, value);
@@ -158,7 +161,7 @@ impl Transfer<'_> {
         if was.owner.is_some() {
             return (!is_callers || pair.may_chown).then_some(owner);
         }
-        let replaced = pair.new.to_write(pair.target, self.call.node.now());
+        let replaced = pair.new.to_write(pair.target, self.call.node.database().now());
         let next = if replaced.has_value {
             replaced.first_writer
         } else {
@@ -196,7 +199,7 @@ impl Transfer<'_> {
     }
 
     fn may_assign(&self, pair: &Pair<'_>, group: GroupId) -> bool {
-        let now = self.call.node.now();
+        let now = self.call.node.database().now();
         let action = Action::ChangeMetadata { group: Some(group), above_others: false };
         let decision = self.call.caller.decide(action, &pair.new.to_write(pair.target, now), now);
         !matches!(decision.reason(), Reason::ForeignGroup(_))
@@ -207,14 +210,17 @@ impl Transfer<'_> {
         Ok(self.call.view(move |view| view.has_values_below(&key)).await?)
     }
 
-    /// Checks that the caller may set the metadata of the new key, and with `writes` does so.
-    async fn set(&self, pair: &Pair<'_>, meta: Meta, writes: bool) -> Result<(), Problem> {
+    /// Checks that the caller may set the metadata of the new key, and in [`Pass::Write`] does so.
+    async fn set(&self, pair: &Pair<'_>, meta: Meta, pass: Pass) -> Result<(), Problem> {
         let (call, Pair { key, target, .. }) = (self.call, pair);
         let own = meta_of(pair.new.own.as_ref());
         if !call.caller.is_unrestricted() {
-            let (above, user) = ((*target).clone(), call.caller.user());
-            let reading =
-                call.node.view(&call.caller, move |view| view.is_above_others(&above, user));
+            let above = (*target).clone();
+            let user = call.caller.user();
+            let reading = call
+                .node
+                .database()
+                .view(&call.caller, move |view| view.is_above_others(&above, user));
             let group = meta.group.filter(|group| Some(*group) != own.group);
             let change = Action::ChangeMetadata { group, above_others: reading.await? };
             let mut actions = vec![Action::Read, change];
@@ -226,15 +232,16 @@ impl Transfer<'_> {
                 "{target} has another default ttl than {key}"
             )));
         }
-        if !writes {
+        if pass == Pass::Check {
             return Ok(());
         }
         let record = RecordId::meta((*target).clone());
-        let current = call.node.version(&record).await?;
-        let (before, body) = (Body::Meta(own), Body::Meta(meta));
+        let current = call.node.database().version(&record).await?;
+        let before = Body::Meta(own);
+        let body = Body::Meta(meta);
         // The stored mode may grant more than the one that applies, if it is inherited.
         let is_unchanged = |version: &Version| {
-            version.absence(call.node.now()).is_none()
+            version.absence(call.node.database().now()).is_none()
                 && (version.body == before || fields::is_inherited(version, Field::Mode))
         };
         let (condition, stored) =

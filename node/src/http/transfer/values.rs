@@ -6,7 +6,7 @@ use http::StatusCode;
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, UnixMillis, Version, consul};
 
-use super::Transfer;
+use super::{Pass, Transfer};
 use crate::http::acks::Acks;
 use crate::http::key_access::{self, WriteNeeds};
 use crate::http::{Problem, denial, dispatch, response, value};
@@ -20,9 +20,10 @@ impl Transfer<'_> {
         &self,
         after: Option<Key>,
     ) -> Result<Page<Entry, Key>, Problem> {
-        let limit = self.call.node.settings().limits.batch_size.as_len();
+        let limit = self.call.node.database().settings().limits.batch_size.as_len();
         let reading = self.read_page(Kind::Value, after, move |view, keys| {
-            let (mut items, mut bytes) = (Vec::new(), 0);
+            let mut items = Vec::new();
+            let mut bytes = 0;
             for key in keys.items {
                 let Ok(version) = view.current(&key)? else { continue };
                 if let Body::Value(value) = &version.body {
@@ -41,15 +42,15 @@ impl Transfer<'_> {
     /// The error if there is no value to transfer.
     pub(super) async fn nothing_found(&self) -> Result<Problem, Problem> {
         denial::record_if_hidden(self.call, &self.from).await;
-        let version = self.call.node.newest(&self.call.caller, &self.from).await?;
-        let absence = version.and_then(|version| version.absence(self.call.node.now()));
+        let version = self.call.node.database().newest(&self.call.caller, &self.from).await?;
+        let absence = version.and_then(|version| version.absence(self.call.node.database().now()));
         Ok(Problem::Absent(absence.unwrap_or(Absence::NeverWritten)))
     }
 
     /// Finds what would make [`Self::write_values`] fail, and changes nothing.
     pub(super) async fn check_values(&self, entries: &[Entry]) -> Result<(), Problem> {
         for entry in entries {
-            self.prepare_copy(entry, false).await?;
+            self.prepare_copy(entry, Pass::Check).await?;
             self.prepare_delete(entry).await?;
         }
         self.required_acks(entries).await.map(drop)
@@ -59,7 +60,7 @@ impl Transfer<'_> {
         dispatch::check_writable(&self.call.node)?;
         let (mut copies, mut deletes) = (Vec::new(), Vec::new());
         for entry in entries {
-            copies.push(self.prepare_copy(entry, true).await?);
+            copies.push(self.prepare_copy(entry, Pass::Write).await?);
             deletes.push(self.prepare_delete(entry).await?);
         }
         let acks = self.required_acks(entries).await?;
@@ -100,13 +101,13 @@ impl Transfer<'_> {
         })
     }
 
-    /// The write of the new key. With `protects`, the metadata that it needs is written now.
-    async fn prepare_copy(&self, entry: &Entry, protects: bool) -> Result<Write, Problem> {
+    /// The write of the new key. In [`Pass::Write`], the metadata that it needs is written now.
+    async fn prepare_copy(&self, entry: &Entry, pass: Pass) -> Result<Write, Problem> {
         let (call, Entry { key, version }) = (self.call, entry);
         let target = self.target(key)?;
         let condition = self.condition(&target, version).await?;
-        let author = self.protect_value(key, &target, &version.head(), protects).await?;
-        let left = |at: UnixMillis| at.0.saturating_sub(call.node.now().0);
+        let author = self.protect_value(key, &target, &version.head(), pass).await?;
+        let left = |at: UnixMillis| at.0.saturating_sub(call.node.database().now().0);
         let ttl = version.expires_at.map(left).map(Duration::from_millis);
         let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
         let guard = key_access::check_put(call, &target, needs).await?;
@@ -127,8 +128,8 @@ impl Transfer<'_> {
             return Ok(Condition::Always);
         }
         let node = &self.call.node;
-        let existing = node.newest(&self.call.caller, target).await?;
-        match existing.filter(|existing| existing.absence(node.now()).is_none()) {
+        let existing = node.database().newest(&self.call.caller, target).await?;
+        match existing.filter(|existing| existing.absence(node.database().now()).is_none()) {
             None => Ok(Condition::Absent),
             Some(existing) if is_copy(&existing, version) => Ok(Condition::Is(vec![existing.uuid])),
             Some(_) => Err(Problem::TargetExists(format!("{target} has another value"))),
@@ -136,7 +137,7 @@ impl Transfer<'_> {
     }
 
     async fn prepare_delete(&self, entry: &Entry) -> Result<Option<Write>, Problem> {
-        if !self.moves {
+        if !self.is_move() {
             return Ok(None);
         }
         let condition = Condition::Is(vec![entry.version.uuid]);
@@ -150,7 +151,7 @@ impl Transfer<'_> {
         let targets: Vec<Key> =
             entries.iter().map(|entry| self.target(&entry.key)).collect::<Result<_, _>>()?;
         let deleted: Vec<&Key> =
-            entries.iter().filter(|_| self.moves).map(|entry| &entry.key).collect();
+            entries.iter().filter(|_| self.is_move()).map(|entry| &entry.key).collect();
         Acks::check(self.call, self.acks, targets.iter().chain(deleted)).await
     }
 
@@ -160,7 +161,7 @@ impl Transfer<'_> {
             return Ok(Vec::new());
         }
         let call = self.call;
-        let results = call.node.write_for(call.caller.subject(), writes).await?;
+        let results = call.node.database().write_for(call.caller.subject(), writes).await?;
         let written = results.into_iter().map(|result| match result {
             Ok(_) => Ok(true),
             Err(WriteError::Rejected(_)) => Ok(false),

@@ -38,6 +38,13 @@ pub struct GroupChange {
     pub scopes: Option<ScopeSet>,
 }
 
+/// Whether a user joins a group or leaves it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MembershipChange {
+    Add,
+    Remove,
+}
+
 /// Changes accounts on behalf of a caller.
 #[derive(Debug)]
 pub struct AccountAdmin<'a> {
@@ -69,7 +76,8 @@ impl AccountAdmin<'_> {
     /// The name is in use, or the caller lacks a scope that the user would have.
     pub async fn create_user(&self, name: Name, scopes: ScopeSet) -> Result<User, AccountError> {
         may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
-        let (id, created_at) = (UserId::new(Uuid::new_v4()), self.node.now());
+        let id = UserId::new(Uuid::new_v4());
+        let created_at = self.node.database().now();
         let user = User { id, name: name.clone(), scopes, disabled: false, created_at };
         self.create(AccountRecord::User(user.clone()), "user", name).await?;
         Ok(user)
@@ -82,7 +90,8 @@ impl AccountAdmin<'_> {
     /// The name is in use, or the caller lacks a scope that its members would have.
     pub async fn create_group(&self, name: Name, scopes: ScopeSet) -> Result<Group, AccountError> {
         may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
-        let (id, created_at) = (GroupId::new(Uuid::new_v4()), self.node.now());
+        let id = GroupId::new(Uuid::new_v4());
+        let created_at = self.node.database().now();
         let group = Group { id, name: name.clone(), scopes, created_at };
         self.create(AccountRecord::Group(group.clone()), "group", name).await?;
         Ok(group)
@@ -94,7 +103,7 @@ impl AccountAdmin<'_> {
         what: &'static str,
         name: Name,
     ) -> Result<(), AccountError> {
-        let now = self.node.now();
+        let now = self.node.database().now();
         // The record of a deleted user may have come back, which does not restore the user.
         let condition = match self.record(&record.path()).await? {
             Some((version, AccountRecord::User(former))) if self.is_deleted(&former) => {
@@ -121,7 +130,7 @@ impl AccountAdmin<'_> {
             changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
             changed.disabled = change.disabled.unwrap_or(changed.disabled);
             let (before, after) = {
-                let directory = self.node.authenticator().directory();
+                let directory = self.node.database().authenticator().directory();
                 (directory.scopes_of(&user), directory.scopes_of(&changed))
             };
             may_change(&self.scopes, &before, &after)?;
@@ -169,11 +178,11 @@ impl AccountAdmin<'_> {
         let (version, user) = self.user_record(name).await?;
         let revocation = AccountRecord::Revocation(Revocation::user(user.id));
         let mut writes = vec![
-            put(&revocation, Condition::Always, self.node.now())?,
+            put(&revocation, Condition::Always, self.node.database().now())?,
             delete_account(&AccountPath::User(name.clone()), version)?,
         ];
         {
-            let directory = self.node.authenticator().directory();
+            let directory = self.node.database().authenticator().directory();
             may_change(&self.scopes, &directory.scopes_of(&user), &ScopeSet::EMPTY)?;
             for group in directory.groups_of(user.id) {
                 writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
@@ -193,7 +202,7 @@ impl AccountAdmin<'_> {
             let (version, group) = self.group_record(name).await?;
             may_change(&self.scopes, &group.scopes, &ScopeSet::EMPTY)?;
             let mut writes = vec![delete_account(&AccountPath::Group(name.clone()), version)?];
-            for user in self.node.authenticator().directory().members_of(group.id) {
+            for user in self.node.database().authenticator().directory().members_of(group.id) {
                 writes.push(delete(&AccountPath::Membership(group.id, user))?);
             }
             if self.try_write(writes).await? {
@@ -208,24 +217,24 @@ impl AccountAdmin<'_> {
     /// # Errors
     ///
     /// One of them does not exist, or the user has or would have a scope that the caller lacks.
-    pub async fn set_member(
+    pub async fn change_membership(
         &self,
         group_name: &Name,
         user_name: &Name,
-        is_member: bool,
+        change: MembershipChange,
     ) -> Result<(), AccountError> {
         let write = {
-            let directory = self.node.authenticator().directory();
-            let user = user(&directory, user_name, self.node.now())?;
+            let directory = self.node.database().authenticator().directory();
+            let user = user(&directory, user_name, self.node.database().now())?;
             let group = group(&directory, group_name)?;
             let (group_id, user_id) = (group.id, user.id);
             // Includes the scopes of the group in either case, since a removal revokes them.
             let most = directory.scopes_of(user).union(&group.scopes);
             may_change(&self.scopes, &most, &most)?;
-            if is_member {
+            if change == MembershipChange::Add {
                 let record =
                     AccountRecord::Membership(GroupMembership { group: group_id, user: user_id });
-                put(&record, Condition::Always, self.node.now())?
+                put(&record, Condition::Always, self.node.database().now())?
             } else if directory.members_of(group_id).any(|member| member == user_id) {
                 delete(&AccountPath::Membership(group_id, user_id))?
             } else {
@@ -246,7 +255,11 @@ impl AccountAdmin<'_> {
     }
 
     fn is_deleted(&self, user: &User) -> bool {
-        self.node.authenticator().directory().is_revoked(&Revoked::User(user.id), self.node.now())
+        self.node
+            .database()
+            .authenticator()
+            .directory()
+            .is_revoked(&Revoked::User(user.id), self.node.database().now())
     }
 
     async fn group_record(&self, name: &Name) -> Result<(VersionId, Group), AccountError> {
@@ -261,8 +274,8 @@ impl AccountAdmin<'_> {
         place: &AccountPath,
     ) -> Result<Option<(VersionId, AccountRecord)>, AccountError> {
         let key = place.key()?;
-        let version = self.node.version(&RecordId::value(key.clone())).await?;
-        let live = version.filter(|version| version.absence(self.node.now()).is_none());
+        let version = self.node.database().version(&RecordId::value(key.clone())).await?;
+        let live = version.filter(|version| version.absence(self.node.database().now()).is_none());
         let Some(version) = live else { return Ok(None) };
         let Body::Value(value) = &version.body else { return Ok(None) };
         let Ok(body) = value.bytes() else { return Err(WriteError::Damaged.into()) };
@@ -276,7 +289,8 @@ impl AccountAdmin<'_> {
         version: VersionId,
         fields: Vec<Field>,
     ) -> Result<bool, AccountError> {
-        let Write { record, command } = put(record, Condition::Is(vec![version]), self.node.now())?;
+        let Write { record, command } =
+            put(record, Condition::Is(vec![version]), self.node.database().now())?;
         self.try_write(vec![Write { record, command: command.editing(Edited::of(fields)) }]).await
     }
 
@@ -300,7 +314,7 @@ pub(super) async fn write(
     subject: Subject,
     writes: Vec<Write>,
 ) -> Result<(), AccountError> {
-    for result in node.write_for(subject, writes).await? {
+    for result in node.database().write_for(subject, writes).await? {
         match result {
             // Deleting an absent record succeeds.
             Ok(_) | Err(WriteError::Rejected(Rejection::Absent(_))) => {}
@@ -332,7 +346,8 @@ pub(super) fn delete(place: &AccountPath) -> Result<Write, AccountError> {
 
 /// Deletes the user or group of this version, and none that gets the same name meanwhile, here or on another node.
 fn delete_account(place: &AccountPath, version: VersionId) -> Result<Write, AccountError> {
-    let (condition, uuid) = (Condition::Is(vec![version]), VersionId::new(Uuid::new_v4()));
+    let condition = Condition::Is(vec![version]);
+    let uuid = VersionId::new(Uuid::new_v4());
     let command = Command::Delete { condition, uuid }.editing(Edited::of(vec![Field::Id]));
     Ok(Write { record: RecordId::value(place.key()?), command })
 }

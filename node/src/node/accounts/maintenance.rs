@@ -33,21 +33,21 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maintains the accounts of a node until it stops. Without authentication, only signing keys are maintained: the
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
-    let shutdown = node.ending_tasks().clone();
-    let auth_enabled = node.settings().auth_enabled;
+    let shutdown = node.database().ending_tasks().clone();
+    let auth_enabled = node.database().settings().auth_enabled;
     if auth_enabled && shutdown.run_until_cancelled(create_first_accounts(&node)).await.is_none() {
         return;
     }
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut changes = node.authenticator().changes();
+    let mut changes = node.database().authenticator().changes();
     loop {
         tokio::select! {
             () = shutdown.cancelled() => return,
             _ = ticks.tick() => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
-        node.authenticator().purge_expired(node.now());
+        node.database().authenticator().purge_expired(node.database().now());
         if let Err(error) = reseal_keys(&node).await {
             tracing::warn!(%error, "maintenance of accounts failed; trying again");
         }
@@ -56,9 +56,9 @@ pub async fn maintain(node: Arc<Node>) {
 
 /// Seals signing keys that were sealed with an older secret of the cluster.
 async fn reseal_keys(node: &Arc<Node>) -> Result<(), AccountError> {
-    let keys = node.authenticator().resealed_keys(node.now()).into_iter();
-    let writes =
-        keys.map(|key| put(&AccountRecord::SigningKey(key), Condition::Always, node.now()));
+    let keys = node.database().authenticator().resealed_keys(node.database().now()).into_iter();
+    let writes = keys
+        .map(|key| put(&AccountRecord::SigningKey(key), Condition::Always, node.database().now()));
     let writes = writes.collect::<Result<Vec<_>, _>>()?;
     if writes.is_empty() { Ok(()) } else { write(node, Subject::Node, writes).await }
 }
@@ -79,7 +79,7 @@ async fn create_first_accounts(node: &Arc<Node>) {
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
-    node.authenticator().set_ready();
+    node.database().authenticator().set_ready();
 }
 
 async fn try_create_first_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
@@ -87,10 +87,10 @@ async fn try_create_first_accounts(node: &Arc<Node>) -> Result<(), AccountError>
         return Ok(());
     }
     let created = create_root_token(node).await?;
-    let path = node.settings().data_dir.join(ROOT_TOKEN);
+    let path = node.database().settings().data_dir.join(ROOT_TOKEN);
     match save_token(&path, &created.token) {
         Ok(()) => {
-            node.authenticator().set_created_root_token();
+            node.database().authenticator().set_created_root_token();
             tracing::info!(path = %path.display(), "created the first user; this file has its token");
         }
         Err(error) => tracing::error!(
@@ -103,11 +103,12 @@ async fn try_create_first_accounts(node: &Arc<Node>) -> Result<(), AccountError>
 
 /// Writes the first signing key and, if there was never a user, the first user. Returns whether the user was created.
 async fn write_root_records(node: &Node) -> Result<bool, AccountError> {
-    let accounts = node.authenticator();
+    let accounts = node.database().authenticator();
     let cluster_keys = accounts.cluster_keys().ok_or(AccountError::NoKey)?;
     let (kid, public) = cluster_keys.first().ok_or(AccountError::NoKey)?;
     let is_new = accounts.directory().is_new();
-    let (mut users, mut writes) = (Vec::new(), Vec::new());
+    let mut users = Vec::new();
+    let mut writes = Vec::new();
     for (record, version) in root_records(cluster_keys.cluster, kid, &public)? {
         let place = AccountPath::parse(&record.key);
         if is_new || matches!(place, Some(AccountPath::SigningKey(_))) {
@@ -115,7 +116,7 @@ async fn write_root_records(node: &Node) -> Result<bool, AccountError> {
             writes.push(Write { record, command: Command::Merge(version) });
         }
     }
-    let results = node.write(writes).await?;
+    let results = node.database().write(writes).await?;
     let is_created =
         |(is_user, result): (bool, _)| is_user && matches!(result, Ok(Applied::Committed(_)));
     Ok(users.into_iter().zip(results).any(is_created))
@@ -123,7 +124,7 @@ async fn write_root_records(node: &Node) -> Result<bool, AccountError> {
 
 /// Creates a token for the first user, with all scopes.
 async fn create_root_token(node: &Arc<Node>) -> Result<CreatedToken, AccountError> {
-    let longest = node.authenticator().lifetimes().max;
+    let longest = node.database().authenticator().lifetimes().max;
     let new = NewToken {
         user: ROOT_USER.parse().ok(),
         scopes: Some(ScopeSet::everything()),

@@ -63,7 +63,8 @@ impl AccountAdmin<'_> {
         new: NewToken,
         replicated: Timestamp,
     ) -> Result<(CreatedToken, Write), AccountError> {
-        let (authenticator, now) = (self.node.authenticator(), self.node.now());
+        let authenticator = self.node.database().authenticator();
+        let now = self.node.database().now();
         let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
         let directory = authenticator.directory();
         let user = self.token_user(&directory, new.user.as_ref(), now)?;
@@ -115,12 +116,13 @@ impl AccountAdmin<'_> {
     /// this node knows nothing about may have any scope.
     pub async fn revoke_token(&self, id: TokenId) -> Result<(), AccountError> {
         let revocation = AccountRecord::Revocation(self.revocation_of(id)?);
-        let revoke = put(&revocation, Condition::Always, self.node.now())?;
+        let revoke = put(&revocation, Condition::Always, self.node.database().now())?;
         self.write(vec![revoke, delete(&AccountPath::Token(id))?]).await
     }
 
     fn revocation_of(&self, id: TokenId) -> Result<Revocation, AccountError> {
-        let (authenticator, now) = (self.node.authenticator(), self.node.now());
+        let authenticator = self.node.database().authenticator();
+        let now = self.node.database().now();
         let directory = authenticator.directory();
         if directory.is_revoked(&Revoked::Token(id), now) {
             return Err(AccountError::NoToken(id));
@@ -154,8 +156,9 @@ impl AccountAdmin<'_> {
         if !self.scopes.covers(&Scope::everything()) {
             return Err(MissingScope(Scope::everything()).into());
         }
-        let now = self.node.now();
-        let (authenticator, seed) = (self.node.authenticator(), rand::random::<[u8; 32]>());
+        let now = self.node.database().now();
+        let (authenticator, seed) =
+            (self.node.database().authenticator(), rand::random::<[u8; 32]>());
         let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
         let kid: KeyId =
             Uuid::new_v4().simple().to_string().parse().map_err(|_name| AccountError::NoKey)?;
@@ -181,7 +184,7 @@ async fn replicated_up_to(node: &Node) -> Timestamp {
     let first = Timestamp::MIN.next();
     let Some(cluster) = node.cluster() else { return Timestamp::from_bits(u64::MAX) };
     let Some(view) = cluster.engine.status().await else { return first };
-    let me = node.identity().node;
+    let me = node.database().identity().node;
     let agreed =
         |id| view.peers.iter().find(|peer| peer.node == id).and_then(|peer| peer.synced_up_to);
     let others = view.members.joined().filter(|member| member.node != me);

@@ -40,24 +40,25 @@ fn record(key: &str) -> RecordId {
 async fn put(node: &Node, key: &str) {
     let body = Body::Value(Value::plain(ContentType::JSON, "1".into()));
     let command = Command::put(body, VersionId::new(Uuid::new_v4()));
-    let results = node.write(vec![Write { record: record(key), command }]).await.unwrap();
+    let results =
+        node.database().write(vec![Write { record: record(key), command }]).await.unwrap();
     results[0].unwrap();
 }
 
 /// The root of the digest tree, computed from the rows on disk.
 fn derived(node: &Node) -> kvs_core::digest::Summary {
-    digest::derive(node.store(), &node.identity().digest_key).unwrap()
+    digest::derive(node.database().store(), &node.database().identity().digest_key).unwrap()
 }
 
 async fn ready_root(node: &Node) -> kvs_core::digest::Summary {
     let deadline = std::time::Duration::from_secs(20);
     let ready = async {
-        while node.digest().root().is_none() {
+        while node.database().digest().root().is_none() {
             tokio::task::yield_now().await;
         }
     };
     tokio::time::timeout(deadline, ready).await.unwrap();
-    node.digest().root().unwrap()
+    node.database().digest().root().unwrap()
 }
 
 #[tokio::test]
@@ -65,21 +66,21 @@ async fn writes_and_the_digest_tree_survive_a_clean_restart() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(dir.path());
     put(&running.node, "a/b").await;
-    let before = running.node.present_position();
-    let identity = running.node.identity().node;
+    let before = running.node.database().present_position();
+    let identity = running.node.database().identity().node;
     running.stop().await.unwrap();
     assert!(dir.path().join("digest.tree").exists());
 
     let running = start(dir.path());
     let node = &running.node;
-    assert!(node.digest().is_ready());
-    assert_eq!(node.digest().root(), Some(derived(node)));
-    assert_eq!(node.identity().node, identity);
+    assert!(node.database().digest().is_ready());
+    assert_eq!(node.database().digest().root(), Some(derived(node)));
+    assert_eq!(node.database().identity().node, identity);
     assert_eq!(node.resume(before.into()).unwrap(), Some(before.into()));
-    let newest = node.newest(&Caller::without_auth(), &record("a/b").key).await.unwrap();
+    let newest = node.database().newest(&Caller::without_auth(), &record("a/b").key).await.unwrap();
     assert!(newest.is_some());
     put(node, "c").await;
-    assert!(node.present_position().sequence > before.sequence);
+    assert!(node.database().present_position().sequence > before.sequence);
     running.stop().await.unwrap();
 }
 
@@ -99,14 +100,26 @@ async fn the_only_member_purges_with_clustering_switched_off_too() {
     tokio::time::timeout(Duration::from_secs(20), serves).await.unwrap();
     put(&running.node, "gone").await;
     let delete = Command::delete(VersionId::new(Uuid::new_v4()));
-    running.node.write(vec![Write { record: record("gone"), command: delete }]).await.unwrap();
+    running
+        .node
+        .database()
+        .write(vec![Write { record: record("gone"), command: delete }])
+        .await
+        .unwrap();
     running.stop().await.unwrap();
 
     let standalone = settings(dir.path());
     clock.advance(2 * Duration::from(standalone.tombstone_retention));
     let running = Running::start(standalone, clock).unwrap();
     let purged = async {
-        while running.node.store().get(Column::Data, &record("gone").encode()).unwrap().is_some() {
+        while running
+            .node
+            .database()
+            .store()
+            .get(Column::Data, &record("gone").encode())
+            .unwrap()
+            .is_some()
+        {
             tokio::task::yield_now().await;
         }
     };
@@ -135,11 +148,11 @@ async fn a_position_is_known_as_soon_as_its_commit_can_be_read() {
     let node = &running.node;
     put(node, "a").await;
     // Like the writer, before it publishes the commit.
-    let LocalPosition { sequence, .. } = node.present_position();
+    let LocalPosition { sequence, .. } = node.database().present_position();
     let mut batch = Batch::default();
     batch.put(Column::Log, &rows::log(sequence + 1), &record("b").encode());
-    node.store().write(&batch, Flush::Later).unwrap();
-    let at = |sequence| LocalPosition { sequence, ..node.present_position() };
+    node.database().store().write(&batch, Flush::Later).unwrap();
+    let at = |sequence| LocalPosition { sequence, ..node.database().present_position() };
     assert_eq!(node.resume(at(sequence + 1).into()).unwrap(), Some(at(sequence + 1).into()));
     assert_eq!(node.resume(at(sequence + 2).into()).unwrap(), None);
 }
@@ -150,8 +163,8 @@ async fn a_follower_beyond_the_end_of_the_log_resumes_at_its_end() {
     let running = start(dir.path());
     let node = &running.node;
     put(node, "a").await;
-    let LocalPosition { log_epoch, sequence, .. } = node.present_position();
-    let at = |position| node.log_position(engine::LogPosition { log_epoch, position });
+    let LocalPosition { log_epoch, sequence, .. } = node.database().present_position();
+    let at = |position| node.database().log_position(engine::LogPosition { log_epoch, position });
     assert_eq!(
         (at(sequence - 1), at(sequence), at(sequence + 9)),
         (sequence - 1, sequence, sequence)
@@ -234,11 +247,11 @@ async fn a_position_before_purged_tombstones_is_unknown() {
     let running = Running::start(settings(dir.path()), clock.clone()).unwrap();
     let node = &running.node;
     put(node, "a").await;
-    let old = node.present_position();
-    let first = node.first_position();
+    let old = node.database().present_position();
+    let first = node.database().first_position();
     clock.advance(Duration::from_secs(1));
-    let recent = node.present_position();
-    node.advance_purge_horizon(Timestamp::at(node.now()));
+    let recent = node.database().present_position();
+    node.database().advance_purge_horizon(Timestamp::at(node.database().now()));
     assert_eq!(node.resume(old.into()).unwrap(), None);
     assert_eq!(node.resume(recent.into()).unwrap(), Some(recent.into()));
     assert_eq!(node.resume(first.into()).unwrap(), Some(first.into()));
@@ -251,15 +264,18 @@ async fn the_default_ttl_is_that_of_the_governing_metadata() {
     let running = start(dir.path());
     let node = &running.node;
     let key = Key::client("a/b").unwrap();
-    assert_eq!(node.default_ttl(&key).await.unwrap(), None);
+    assert_eq!(node.database().default_ttl(&key).await.unwrap(), None);
     let meta = kvs_core::Meta { ttl: Some(Duration::from_secs(9)), ..Default::default() };
     let command = Command::put(Body::Meta(meta), VersionId::new(Uuid::new_v4()));
     let record = RecordId::meta(Key::client("a").unwrap());
-    node.write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
-    assert_eq!(node.default_ttl(&key).await.unwrap(), Some(Duration::from_secs(9)));
+    node.database().write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
+    assert_eq!(node.database().default_ttl(&key).await.unwrap(), Some(Duration::from_secs(9)));
     running.stop().await.unwrap();
 
     let running = start(dir.path());
-    assert_eq!(running.node.default_ttl(&key).await.unwrap(), Some(Duration::from_secs(9)));
+    assert_eq!(
+        running.node.database().default_ttl(&key).await.unwrap(),
+        Some(Duration::from_secs(9))
+    );
     running.stop().await.unwrap();
 }

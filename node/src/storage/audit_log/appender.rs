@@ -56,7 +56,8 @@ impl Appender {
     /// Adds an entry to the batch. [`Self::finish`] must follow after the last one.
     pub fn append(&mut self, batch: &mut Batch, time: UnixMillis, content: EntryContent) {
         let EntryContent { event, subject, key, outcome } = content;
-        let (sequence, previous) = (self.size(), self.end.previous);
+        let sequence = self.size();
+        let previous = self.end.previous;
         let entry = Entry { sequence, time, previous, event, subject, key, outcome };
         let row = row(&entry.encode());
         batch.put(Column::Audit, &layout::entry(sequence), &row);

@@ -64,8 +64,8 @@ impl MetaKeys {
         for record in self.near(key).into_iter().map(RecordId::meta) {
             let Some(version) = current(&record)? else { continue };
             let Body::Meta(meta) = &version.body else { continue };
-            let (mode, is_inherited) =
-                (meta.effective_mode(), fields::is_inherited(&version, Field::Mode));
+            let mode = meta.effective_mode();
+            let is_inherited = fields::is_inherited(&version, Field::Mode);
             if let Body::Meta(nearest) = &mut governing.get_or_insert((record.key, version)).1.body
             {
                 nearest.limit_mode(mode);

@@ -238,7 +238,8 @@ impl View<'_> {
         let Some(conflict) = conflict.filter(|conflict| !conflict.key.is_system()) else {
             return Ok(None);
         };
-        let (operation, key) = (Operation::Conflict, conflict.key.clone());
+        let operation = Operation::Conflict;
+        let key = conflict.key.clone();
         Ok(Some(Change { operation, key, head, conflict: Some(Box::new(conflict)), position }))
     }
 

@@ -158,7 +158,8 @@ impl View<'_> {
         from: &ChangesCursor,
         limit: usize,
     ) -> Result<(Page<Change<ChangesCursor>, ChangesCursor>, bool), StoreError> {
-        let (mut at, mut items) = (from.clone(), Vec::new());
+        let mut at = from.clone();
+        let mut items = Vec::new();
         if !self.unseen_changes(prefix, &mut at, limit, &mut items)? {
             return Ok((Page { items, next: Some(at) }, true));
         }

@@ -151,7 +151,8 @@ impl View<'_> {
         let from = after.map_or(&start, |position| &position.row_key).max(&start);
         let mut rows = self.read.scan(Column::Data, from, &end);
         let deepest = prefix.depth() + bounds.depth;
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for _ in 0..self.scan_keys {
             let Some((row_key, value)) = rows.next()? else {
                 return Ok(Page { items, next: None });

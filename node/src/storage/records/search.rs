@@ -88,7 +88,8 @@ impl View<'_> {
             } else if self.is_shown(&key, row_key, value)? {
                 let summary = || Ok(Summary::of(&decode(row_key, value.to_vec())?.1));
                 if !search.add(&key, summary)? {
-                    let (row_key, last) = (row_key.to_vec(), search.last);
+                    let row_key = row_key.to_vec();
+                    let last = search.last;
                     let next = SearchPosition { row_key, last, is_pending: false };
                     return Ok(Page { items: search.items, next: Some(next) });
                 }
@@ -98,7 +99,8 @@ impl View<'_> {
             search.finish_pending(None);
             return Ok(Page { items: search.items, next: None });
         };
-        let (row_key, is_pending) = (row_key.to_vec(), search.pending.is_some());
+        let row_key = row_key.to_vec();
+        let is_pending = search.pending.is_some();
         let next = SearchPosition { row_key, last: search.last, is_pending };
         Ok(Page { items: search.items, next: Some(next) })
     }

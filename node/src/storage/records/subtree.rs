@@ -19,7 +19,8 @@ impl View<'_> {
         let past = |key: &Key| [RecordId { kind, key: key.clone() }.encode(), vec![0]].concat();
         let start = after.map(past).unwrap_or_default().max(start);
         let mut rows = self.read.scan(Column::Data, &start, &end);
-        let (mut items, mut scanned) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut scanned = 0;
         while let Some((row_key, value)) = rows.next()? {
             let key = record_of(row_key)?.key;
             if head_of(row_key, value)?.absence(self.now).is_none() {

@@ -107,7 +107,8 @@ pub(crate) fn delete_range<E: From<StoreError>>(
     let mut from = start.to_vec();
     loop {
         // Each scan starts at the last row deleted: from the start it would step over every tombstone again.
-        let (mut batch, mut rows) = (Batch::default(), store.scan(column, &from, end));
+        let mut batch = Batch::default();
+        let mut rows = store.scan(column, &from, end);
         for _ in 0..RANGE_BATCH {
             let Some((row, _)) = rows.next()? else { break };
             batch.delete(column, row);

@@ -80,7 +80,8 @@ impl RocksStore {
             ColumnFamilyDescriptor::new(column.name(), options.column(column, &block_cache))
         });
         let db = open(&path, columns.collect()).map_err(|error| open_error(&path, error))?;
-        let (health, compactions) = (Health::default(), Mutex::new(Size::Small));
+        let health = Health::default();
+        let compactions = Mutex::new(Size::Small);
         Ok(Self { db, path, block_cache, row_cache, health, options: *options, compactions })
     }
 

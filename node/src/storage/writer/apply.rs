@@ -39,6 +39,14 @@ use crate::storage::store::{
 /// How far ahead the clock's floor is written, so that not every group has to write it.
 const CLOCK_STEP: Duration = Duration::from_secs(1);
 
+/// How a version reached the writer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Arrival {
+    /// It is written on this node.
+    Local,
+    FromPeer,
+}
+
 /// Size of the rows of a small overwrite, for the initial capacity of a batch.
 const TYPICAL_ROWS_BYTES: usize = 1_024;
 
@@ -274,18 +282,18 @@ impl Applier {
 
     /// Logs a committed version if the tamper-evident log is to have it: one that a client wrote here, or a peer's
     /// version of an account.
-    fn log_commit(&self, group: &mut Group<'_>, record: &RecordId, from_peer: bool, head: &Head) {
+    fn log_commit(&self, group: &mut Group<'_>, record: &RecordId, arrival: Arrival, head: &Head) {
         if group.audit.is_none() {
             return;
         }
-        let (event, subject) = match (from_peer, head.body, record.kind) {
-            (false, _, Kind::Meta) => (Event::Metadata(head.uuid), group.author),
-            (false, BodyKind::Tombstone, _) => (Event::Delete(head.uuid), group.author),
-            (false, ..) => (Event::Write(head.uuid), group.author),
-            (true, ..) if AccountPath::parse(&record.key).is_some() => {
+        let (event, subject) = match (arrival, head.body, record.kind) {
+            (Arrival::Local, _, Kind::Meta) => (Event::Metadata(head.uuid), group.author),
+            (Arrival::Local, BodyKind::Tombstone, _) => (Event::Delete(head.uuid), group.author),
+            (Arrival::Local, ..) => (Event::Write(head.uuid), group.author),
+            (Arrival::FromPeer, ..) if AccountPath::parse(&record.key).is_some() => {
                 (Event::AccountApplied(head.uuid), Subject::Peer(head.origin.node))
             }
-            (true, ..) => return,
+            (Arrival::FromPeer, ..) => return,
         };
         let key = Some(self.key_hasher.hash(record));
         group.log(EntryContent { event, subject, key, outcome: AuditOutcome::Done });
@@ -314,7 +322,7 @@ impl Applier {
         let mut clock = self.clock.clone();
         let timestamp = clock.tick(group.now, head.map(|head| head.timestamp));
         let (known, command) = match write.command {
-            Command::Knowing(known, command) => (known, *command),
+            Command::WithContext(known, command) => (known, *command),
             command => (VersionVector::new(), command),
         };
         let context = WriteContext {
@@ -333,7 +341,7 @@ impl Applier {
                 self.note_conflicts(group, (&write.record, &key), current, version);
             }
         }
-        let from_peer = received.is_some();
+        let arrival = if received.is_some() { Arrival::FromPeer } else { Arrival::Local };
         let last_received = received.max(current.as_ref().and_then(|found| found.last_received));
         let decision = decide_on(&write.record, current.as_ref(), command, &context);
         if let Decision::Commit { version, .. } | Decision::Lost { version, .. } = &decision
@@ -341,7 +349,10 @@ impl Applier {
         {
             group.overlay.insert(key, current);
             // A peer sends its versions in order, and repeats them all if one is refused.
-            return if from_peer { Err(group.space.error()) } else { Ok(Err(WriteError::Full)) };
+            return match arrival {
+                Arrival::FromPeer => Err(group.space.error()),
+                Arrival::Local => Ok(Err(WriteError::Full)),
+            };
         }
         let (result, current) = match decision {
             Decision::Commit { version, superseded } => {
@@ -352,9 +363,9 @@ impl Applier {
                 let replaced = current.zip(superseded);
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {
-                    self.list_accepted(group, &key, &current, from_peer);
+                    self.list_accepted(group, &key, &current, arrival);
                 }
-                self.log_commit(group, &write.record, from_peer, &current.head);
+                self.log_commit(group, &write.record, arrival, &current.head);
                 (Ok(Applied::Committed(receipt)), Some(current))
             }
             Decision::Lost { version, reason } => {

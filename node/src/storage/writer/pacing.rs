@@ -45,7 +45,7 @@ impl State {
     }
 
     /// For how long a group may still wait.
-    fn patience(&self, now: Instant) -> Duration {
+    fn remaining_wait(&self, now: Instant) -> Duration {
         let deadline = self.deadline.filter(|_| !self.is_complete());
         deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(now))
     }
@@ -74,10 +74,10 @@ impl Pacer {
     /// Blocks until the group is complete, or its sync is due.
     pub(super) fn wait_for_group(&self) {
         let mut state = self.lock();
-        let patience = state.patience(monotonic());
-        if !patience.is_zero() {
+        let timeout = state.remaining_wait(monotonic());
+        if !timeout.is_zero() {
             state.writer_waits = true;
-            let waited = self.complete.wait_timeout_while(state, patience, |it| it.writer_waits);
+            let waited = self.complete.wait_timeout_while(state, timeout, |it| it.writer_waits);
             (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             state.writer_waits = false;
         }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     fn would_wait(pacer: &Pacer) -> bool {
-        !pacer.lock().patience(monotonic()).is_zero()
+        !pacer.lock().remaining_wait(monotonic()).is_zero()
     }
 
     #[test]
@@ -182,6 +182,6 @@ mod tests {
         assert!(monotonic() >= deadline);
         pacer.committed(1, 1);
         submit(&pacer, 1);
-        assert!(pacer.lock().patience(deadline).is_zero());
+        assert!(pacer.lock().remaining_wait(deadline).is_zero());
     }
 }

@@ -101,7 +101,8 @@ impl RecentWrites {
             return None;
         }
         let from = recent.after(position);
-        let (mut versions, mut taken) = (Vec::new(), 0);
+        let mut versions = Vec::new();
+        let mut taken = 0;
         let mut reached = recent.end.max(position);
         for (_, accepted) in recent.versions.range(from..) {
             if taken >= bytes {

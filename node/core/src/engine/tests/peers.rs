@@ -1,4 +1,4 @@
-//! Handshakes and sync sessions.
+//! Handshakes and syncs.
 
 use super::*;
 
@@ -75,7 +75,7 @@ fn a_node_that_starts_to_serve_says_hello_again() {
 
 /// Both would find every difference, and send it.
 #[test]
-fn a_node_starts_no_session_with_a_peer_that_is_in_one_with_it() {
+fn a_node_starts_no_sync_with_a_peer_that_is_in_one_with_it() {
     let push = || PeerRequest::Push(Watermarks::default(), None, VersionBatch::pack(&[]));
     let compares = || Input::PeerSyncs { peer: node(0) };
     let pushes = || Input::Request { peer: node(0), request: push() };
@@ -112,7 +112,7 @@ fn the_peer_that_synced_the_longest_time_ago_is_next() {
     }
 }
 
-/// A member that has just met a peer with a lesser id, which starts the first session.
+/// A member that has just met a peer with a lesser id, which starts the first sync.
 fn met_by_lesser() -> (Engine, Empty) {
     met_by(&[0])
 }
@@ -139,7 +139,7 @@ fn met_by(others: &[u8]) -> (Engine, Empty) {
 
 /// The peer must find out by itself that the two cannot sync.
 #[test]
-fn a_refused_node_leaves_its_peer_time_to_start_a_session() {
+fn a_refused_node_leaves_its_peer_time_to_start_a_sync() {
     let (mut engine, mut host) = met_by_lesser();
     let started = |effects: Vec<Effect>| {
         let begin = |effect: &Effect| match effect {
@@ -156,7 +156,7 @@ fn a_refused_node_leaves_its_peer_time_to_start_a_session() {
     let response = Ok(PeerResponse::Refused(refusal));
     let answered = Input::Response { request_id: request_id.unwrap(), response };
     assert_eq!(started(engine.step(answered, at(21), 0, &mut host)), None);
-    // The request was sent at 20 s at the latest, so the peer starts no session before 22 s.
+    // The request was sent at 20 s at the latest, so the peer starts no sync before 22 s.
     for second in [22, 23] {
         assert_eq!(started(engine.step(Input::Tick, at(second), 0, &mut host)), None, "{second} s");
     }
@@ -164,7 +164,7 @@ fn a_refused_node_leaves_its_peer_time_to_start_a_session() {
 }
 
 #[test]
-fn a_session_ends_with_the_run_and_the_horizon_that_it_began_with() {
+fn a_sync_ends_with_the_run_and_the_horizon_that_it_began_with() {
     let (engine, mut host) = founder();
     let check = engine.peer_check(&host);
     let wall = at(1).wall;

@@ -1,4 +1,4 @@
-//! Single sessions: limits, corrupt trees, collisions, responses that do not match, and the cost of
+//! Single syncs: limits, corrupt trees, collisions, responses that do not match, and the cost of
 //! a repair.
 
 use std::collections::BTreeMap;

@@ -79,7 +79,8 @@ impl PeerConnection {
     ) -> Self {
         let guard = closing.token.clone().drop_guard();
         let shared = Arc::new(Shared { send, closing, _guard: guard });
-        let (metrics, reply_timeout) = (client.metrics.clone(), client.limits.reply);
+        let metrics = client.metrics.clone();
+        let reply_timeout = client.limits.reply;
         Self { node, address, shared, metrics, reply_timeout }
     }
 

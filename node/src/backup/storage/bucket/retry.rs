@@ -10,7 +10,7 @@ use object_store::client::{HttpError, HttpErrorKind};
 use object_store::{Error, RetryConfig};
 
 /// Total time that a transfer waits for a busy or unreachable server.
-const PATIENCE: Duration = Duration::from_hours(1);
+const MAX_WAIT: Duration = Duration::from_hours(1);
 /// The first and the longest pause between attempts. Each is twice as long as the one before.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
@@ -39,7 +39,7 @@ fn pauses() -> impl Iterator<Item = Duration> {
     let pauses = successors(Some(PAUSES.0), |pause| Some((*pause * 2).min(PAUSES.1)));
     pauses.scan(Duration::ZERO, |waited, pause| {
         *waited += pause;
-        (*waited <= PATIENCE).then_some(pause)
+        (*waited <= MAX_WAIT).then_some(pause)
     })
 }
 
@@ -101,7 +101,7 @@ mod tests {
         let first: Vec<u64> = pauses().take(8).map(|pause| pause.as_secs()).collect();
         assert_eq!(first, [1, 2, 4, 8, 16, 32, 60, 60]);
         let all: Duration = pauses().sum();
-        assert!(all <= PATIENCE && all + PAUSES.1 > PATIENCE, "{all:?}");
+        assert!(all <= MAX_WAIT && all + PAUSES.1 > MAX_WAIT, "{all:?}");
     }
 
     #[tokio::test]

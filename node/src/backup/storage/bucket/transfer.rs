@@ -40,7 +40,9 @@ pub(super) struct Upload {
 
 impl Upload {
     pub(super) fn new(store: Arc<AmazonS3>, path: Path) -> Self {
-        let (buffer, parts, sending) = (BytesMut::new(), Vec::new(), JoinSet::new());
+        let buffer = BytesMut::new();
+        let parts = Vec::new();
+        let sending = JoinSet::new();
         Self { store, path, buffer, id: None, parts, sending, size: 0 }
     }
 
@@ -98,7 +100,9 @@ impl Upload {
         while self.sending.len() >= PARALLEL_PARTS {
             self.part_sent().await?;
         }
-        let (store, path, payload) = (self.store.clone(), self.path.clone(), self.payload());
+        let store = self.store.clone();
+        let path = self.path.clone();
+        let payload = self.payload();
         self.buffer.reserve(PART);
         let number = self.parts.len();
         self.parts.push(None);
@@ -154,7 +158,8 @@ pub(super) async fn download(
     path: Path,
 ) -> Result<impl Stream<Item = io::Result<Bytes>> + Unpin + Send + 'static, Error> {
     let got = store.get_opts(&path, GetOptions::default()).await?;
-    let (etag, size) = (got.meta.e_tag.clone(), got.meta.size);
+    let etag = got.meta.e_tag.clone();
+    let size = got.meta.size;
     let object = Object { store, path, etag };
     let download = Download { object, pieces: got.into_stream(), at: 0, size };
     let pieces = stream::try_unfold(download, |mut download| async move {
@@ -169,7 +174,8 @@ impl Download {
         let piece = match self.pieces.next().await {
             Some(Err(error)) if self.at < self.size => {
                 tracing::warn!(%error, "a download from S3 was interrupted, and continues");
-                let (object, at) = (&self.object, self.at);
+                let object = &self.object;
+                let at = self.at;
                 let (piece, rest) = with_retries(Phase::Transfer, || object.read(at)).await?;
                 self.pieces = rest;
                 piece

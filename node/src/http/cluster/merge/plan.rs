@@ -37,8 +37,11 @@ impl Planner {
         view: &View<'_>,
         offers: Vec<Offered>,
     ) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
-        let merged =
-            offers.into_iter().filter(|offered| is_merged(&offered.record, &offered.version, true));
+        // The sender knows both cluster files, and has left out the tokens and signing keys if they differ.
+        let has_same_cluster_file = true;
+        let merged = offers
+            .into_iter()
+            .filter(|offered| is_merged(&offered.record, &offered.version, has_same_cluster_file));
         merged.map(|offered| Ok((offered.record.clone(), self.step(view, &offered)?))).collect()
     }
 

@@ -92,7 +92,7 @@ impl ResponseMarker {
         if answer.extensions().get::<BodyUnread>().is_some() {
             self.unread.refuse();
         }
-        if self.version < Version::HTTP_2 && self.node.is_draining() {
+        if self.version < Version::HTTP_2 && self.node.database().is_draining() {
             answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         answer
@@ -129,7 +129,7 @@ impl<F: Future<Output: Send> + Send + 'static> Future for RunToCompletion<F> {
 impl<F: Future<Output: Send> + Send + 'static> Drop for RunToCompletion<F> {
     fn drop(&mut self) {
         if let Some(work) = self.work.take() {
-            self.node.spawn(work);
+            self.node.database().spawn(work);
         }
     }
 }

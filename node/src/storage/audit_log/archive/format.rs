@@ -138,7 +138,9 @@ impl ArchiveWriter {
     pub(super) fn begin(path: &Path, part: &Part<'_>) -> Result<Self, ArchiveError> {
         let file = File::create(path).map_err(failed(path))?;
         let position = part.begin.clone();
-        let (node, first, count) = (part.node, position.size(), part.count);
+        let node = part.node;
+        let first = position.size();
+        let count = part.count;
         let header = Header { node, first, count, begin: hex(&position.to_bytes()) };
         let mut writer = Self {
             path: path.to_owned(),

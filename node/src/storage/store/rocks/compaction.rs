@@ -81,7 +81,8 @@ impl Limits {
     }
 
     fn large(options: &RocksOptions, flushed_files: u64) -> Self {
-        let (small, write_buffer) = (Self::small(options), options.write_buffer as u64);
+        let small = Self::small(options);
+        let write_buffer = options.write_buffer as u64;
         Self {
             input: small.input.max(8 * write_buffer),
             first_level: small.first_level.max(2 * write_buffer),

@@ -7,7 +7,7 @@ use kvs_core::fields::Field;
 use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
-use super::{Applier, Group};
+use super::{Applier, Arrival, Group};
 use crate::storage::store::StoreError;
 
 impl Applier {
@@ -39,7 +39,8 @@ impl Applier {
         current: &Current,
         received: &Version,
     ) -> Option<Vec<Conflict>> {
-        let (key, horizon) = (&record.key, self.purge_horizon);
+        let key = &record.key;
+        let horizon = self.purge_horizon;
         let found = match merge(&current.head.rank(), &received.rank()) {
             MergeOutcome::Same => None,
             _ if !Field::of(record).is_empty() => {
@@ -79,7 +80,7 @@ impl Applier {
                 let timestamp = self.clock.tick(UnixMillis(0), None);
                 let version = conflict.version(timestamp, self.origin, self.format);
                 let written = self.stage_version(group, &record, &key, &version, None);
-                self.list_accepted(group, &key, &written, false);
+                self.list_accepted(group, &key, &written, Arrival::Local);
                 is_any_new = true;
                 written
             });

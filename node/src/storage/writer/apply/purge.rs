@@ -4,7 +4,7 @@
 //!
 //! 1. A delete writes a tombstone; a value with a time to live has the time of its expiry. From that time on, reads do
 //!    not find the key. Its row in [`Column::ByAbsenceTime`] has the same time.
-//! 2. Nodes agree in sync sessions up to where every member has everything. `tombstone_retention` before that is the
+//! 2. In syncs, nodes agree up to where every member has everything. `tombstone_retention` before that is the
 //!    purge horizon (`node/core/src/watermarks.rs`). A node without a cluster only waits for `tombstone_retention`
 //!    (`purge_without_cluster` in `database/tasks.rs`).
 //! 3. When the horizon rises, the replication engine (`purge` in `node/core/src/engine.rs`) has the writer's thread
@@ -43,7 +43,8 @@ impl Applier {
             let bits = horizon.bits().to_be_bytes();
             group.batch.put(Column::Local, rows::local::PURGE_HORIZON, &bits);
         }
-        let (mut found, mut last) = (0, None);
+        let mut found = 0;
+        let mut last = None;
         let mut expired = store.scan(Column::ByAbsenceTime, from, &horizon.bits().to_be_bytes());
         while found < limit
             && let Some((row_key, _)) = expired.next()?

@@ -37,7 +37,8 @@ impl ScrubPosition {
         if !digest.is_ready() {
             return Ok(Some(self.clone()));
         }
-        let (snapshot, depth) = (store.snapshot(), digest.depth());
+        let snapshot = store.snapshot();
+        let depth = digest.depth();
         let in_tree: Vec<_> = self.leaves().map(|leaf| digest.summary(depth, leaf)).collect();
         // The key changes when the node joins a cluster.
         let Some(identity) = local::identity(&*snapshot)? else { return Ok(None) };
@@ -105,7 +106,8 @@ impl Inspector<'_> {
     /// Checks that records are in the index. After the last one, the next scrub begins at the first again.
     fn inspect_data(&self, from: &[u8], batch: &mut Batch) -> Result<(u64, Vec<u8>), StoreError> {
         let mut data = self.store.scan(Column::Data, from, &[0xff]);
-        let (mut repaired, mut next) = (0, Vec::new());
+        let mut repaired = 0;
+        let mut next = Vec::new();
         for _ in 0..ROWS {
             next.clear();
             let Some((row_key, value)) = data.next()? else { break };

@@ -6,7 +6,7 @@ use kvs_core::digest::{DigestItem, VersionRef};
 use kvs_core::seen::Interval;
 use kvs_core::{Head, Kind, Rank, RecordId, Superseded, Version};
 
-use super::{AcceptedVersion, Applier, Group};
+use super::{AcceptedVersion, Applier, Arrival, Group};
 use crate::storage::audit_log::EntryContent;
 use crate::storage::store::{Column, StoreError, rows};
 
@@ -70,16 +70,16 @@ impl Applier {
         Current { head, local_fields, value, last_received: None }
     }
 
-    /// Adds a committed version that this node accepted to the outcome. With `from_peer`, the node had lost the version
-    /// and got it back.
+    /// Adds a committed version that this node accepted to the outcome. If it arrived from a peer, the node had lost the
+    /// version and got it back.
     pub(super) fn list_accepted(
         &mut self,
         group: &mut Group<'_>,
         key: &[u8],
         current: &Current,
-        from_peer: bool,
+        arrival: Arrival,
     ) {
-        let timestamp = (!from_peer).then_some(current.head.timestamp);
+        let timestamp = (arrival == Arrival::Local).then_some(current.head.timestamp);
         if let Some(timestamp) = timestamp {
             let interval = group.outcome.accepted_interval.get_or_insert(Interval::of(timestamp));
             interval.up_to = timestamp;
