@@ -9,7 +9,7 @@ use rcgen::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, signal, stdout, wait_until};
+use crate::support::{Machine, one_line, signal, stdout, wait};
 
 /// A machine with one node that has authentication enabled.
 struct SecuredNode {
@@ -179,7 +179,7 @@ fn the_audit_log_names_subjects_and_requires_a_scope() {
         let entries = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         entries.map(|entry| entry["event"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
-    wait_until("all is signed", || listed().len() == 3);
+    wait::block_until("all is signed", || listed().len() == 3);
     assert_eq!(listed(), ["write", "metadata", "denial"]);
     one_line(&node.kvs(&ann, about).assert().code(1), ["admin:audit:read"]);
     one_line(&node.kvs("", about).assert().code(1), ["credentials"]);
@@ -283,7 +283,7 @@ fn commands_authenticate_with_a_certificate_and_a_reload_changes_limits() {
 
     machine.file("node1.yaml", &format!("{CONFIG}rate_limit: 1\nrate_limit_window: 24h\n"));
     signal(machine.pid("node1"), Signal::HUP);
-    wait_until("the new limit holds", || {
+    wait::block_until("the new limit holds", || {
         let asked = kvs(["get", "x"]).output().unwrap();
         String::from_utf8(asked.stderr).unwrap().contains("more than 1 reads in 86400s")
     });

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, stdout, wait_until};
+use crate::support::{Machine, one_line, stdout, wait};
 
 fn start(machine: &Machine, name: &str) -> String {
     let text = format!(
@@ -27,7 +27,7 @@ fn a_log_is_listed_and_verified() {
     machine.put(&url, "home/sock", "2");
     machine.kvs(["delete", "home/lamp", "--server", &url]).assert().success();
     // One of them is the node's own membership record.
-    wait_until("every entry is signed", || signed_size(&machine, &url) >= 5);
+    wait::block_until("every entry is signed", || signed_size(&machine, &url) >= 5);
     let by_key = ["audit", "list", "--key", "home/lamp", "--json", "--server", &url];
     let listed = stdout(&machine.kvs(by_key).assert().success());
     let events: Vec<Value> =
@@ -75,7 +75,7 @@ fn a_restore_keeps_the_log_of_the_backup_as_an_archive() {
     let machine = Machine::new();
     let url = start(&machine, "node1");
     machine.put(&url, "a", "1");
-    wait_until("every entry is signed", || signed_size(&machine, &url) >= 3);
+    wait::block_until("every entry is signed", || signed_size(&machine, &url) >= 3);
     let made = machine.kvs(["backup", "create", "--json", "--server", &url]).assert().success();
     let made: Value = serde_json::from_str(&stdout(&made)).unwrap();
     let head =
@@ -94,7 +94,9 @@ fn a_restore_keeps_the_log_of_the_backup_as_an_archive() {
     let archive = archive.to_str().unwrap();
     machine.kvs(["audit", "verify", archive, "--heads", "head.json"]).assert().success();
     let url = start(&machine, "node2");
-    wait_until("the restored node has a log of its own", || signed_size(&machine, &url) >= 1);
+    wait::block_until("the restored node has a log of its own", || {
+        signed_size(&machine, &url) >= 1
+    });
     machine.kvs(["stop", "node2"]).assert().success();
     machine.kvs(["audit", "verify", "data-node2"]).assert().success();
     let other = ["audit", "verify", archive, "--heads", "data-node2"];

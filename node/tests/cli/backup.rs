@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, stdout, wait_until};
+use crate::support::{Machine, one_line, stdout, wait};
 
 fn import(machine: &Machine, url: &str, keys: usize, size: usize) {
     let mut lines = String::new();
@@ -84,7 +84,9 @@ fn a_node_does_not_start_on_an_interrupted_restore() {
     let (partial, complete) =
         (machine.path("data-node2/restoring"), machine.path("data-node2/store"));
     let mut child = machine.spawn(restore);
-    wait_until("the restore has begun", || partial.join("store").exists() || complete.exists());
+    wait::block_until("the restore has begun", || {
+        partial.join("store").exists() || complete.exists()
+    });
     child.kill().unwrap();
     child.wait().unwrap();
     if partial.exists() {

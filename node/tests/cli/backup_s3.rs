@@ -1,7 +1,5 @@
 //! Backups in S3. `KVS_TEST_S3` is the URL of a server that has a bucket `kvs-test` and accepts the key `S3RVER`;
-//! `e2e/interop/backup-s3` starts two kinds. Without it, tests that need a server are skipped.
-
-#![expect(clippy::print_stdout, reason = "a test says what it skips")]
+//! `e2e/interop/backup-s3` starts two kinds.
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
@@ -13,7 +11,7 @@ use std::thread;
 use assert_cmd::Command;
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, stdout};
+use crate::support::{Machine, one_line, stdout};
 
 const KEY: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "S3RVER"),
@@ -41,11 +39,10 @@ fn start(machine: &Machine, endpoint: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs an S3 server in KVS_TEST_S3"]
 fn a_backup_is_uploaded_to_a_bucket_and_restored_from_it() {
-    let Ok(endpoint) = std::env::var("KVS_TEST_S3") else {
-        println!("skipped: KVS_TEST_S3 names no server");
-        return;
-    };
+    let endpoint =
+        std::env::var("KVS_TEST_S3").expect("KVS_TEST_S3 must be the URL of an S3 server");
     let machine = Machine::new();
     let url = start(&machine, &endpoint);
     // More than one part of a multipart upload; a part has 16 MiB.

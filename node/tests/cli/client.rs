@@ -4,9 +4,7 @@ use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 
-use assert_cmd::Command;
-
-use crate::machine::{Machine, OneNode, one_line, stderr, stdout};
+use crate::support::{KVS, Machine, OneNode, fetch, one_line, stderr, stdout};
 
 #[test]
 fn values_come_from_the_argument_a_file_or_standard_input() {
@@ -99,8 +97,8 @@ fn modes_and_owners_are_set_on_a_key_and_its_subtree() {
     node.kvs(["chown", ":", "home"]).assert().code(2);
 }
 
-#[test]
-fn a_mode_of_files_is_refused_with_the_corresponding_mode() {
+#[tokio::test]
+async fn a_mode_of_files_is_refused_with_the_corresponding_mode() {
     let node = OneNode::new();
     node.run(["put", "diary/c", "1"]);
     node.run(["chmod", "cdwr--------", "diary/c"]);
@@ -128,16 +126,16 @@ fn a_mode_of_files_is_refused_with_the_corresponding_mode() {
     }
     let refused = node.kvs(["chmod", "700", "diary/c"]).assert().code(2);
     assert!(stderr(&refused).contains("700 corresponds to cdwr--------"), "{}", stderr(&refused));
-    let metadata = curl(&format!("{}/kv/diary/c/_metadata", node.url));
+    let metadata = get_json(&format!("{}/kv/diary/c/_metadata", node.url)).await;
     assert_eq!(metadata["mode"]["text"], "cdwr--------");
 }
 
-#[test]
-fn a_watch_prints_changes_after_its_cursor() {
+#[tokio::test]
+async fn a_watch_prints_changes_after_its_cursor() {
     let node = OneNode::new();
     let cursor = {
         node.run(["put", "home/before", "1"]);
-        let all = curl(&format!("{}/kv/_changes", node.url));
+        let all = get_json(&format!("{}/kv/_changes", node.url)).await;
         all["items"][0]["cursor"].as_str().unwrap().to_owned()
     };
     node.run(["put", "home/after", "1"]);
@@ -151,9 +149,8 @@ fn a_watch_prints_changes_after_its_cursor() {
     assert_eq!((&change["op"], &change["key"]), (&"put".into(), &"home/after".into()));
 }
 
-fn curl(url: &str) -> serde_json::Value {
-    let answer = Command::new("curl").args(["-s", "--noproxy", "*", url]).assert().success();
-    serde_json::from_str(&stdout(&answer)).unwrap()
+async fn get_json(url: &str) -> serde_json::Value {
+    serde_json::from_slice(&fetch(url).await.unwrap()).unwrap()
 }
 
 #[test]
@@ -189,6 +186,23 @@ fn a_benchmark_reports_latencies_and_deletes_its_keys() {
     assert_eq!(node.run(["ls"]), "");
     node.run(["put", "kvs-bench/mine", "1"]);
     one_line(&node.kvs(arguments).assert().code(1), ["kvs-bench", "--prefix"]);
+}
+
+#[test]
+fn the_version_and_a_benchmark_name_a_build_that_is_not_a_release() {
+    // Cargo puts the program into the folder of its profile.
+    let profile = env!("CARGO_BIN_EXE_kvs").rsplit('/').nth(1).unwrap();
+    let build = format!("{profile} build, not a release");
+    let is_named = profile != "release";
+    let node = OneNode::new();
+    let version = node.machine.run(["--version"]);
+    assert_eq!(version.split_whitespace().nth(1), Some(env!("CARGO_PKG_VERSION")));
+    assert_eq!(version.contains(&build), is_named, "{version}");
+    let bench = node.kvs(["bench", "-c", "1", "-s", "1", "--keys", "1"]).assert().success();
+    let notices = stderr(&bench);
+    for program in ["the node", "this program"] {
+        assert_eq!(notices.contains(&format!("{program} is a {build}")), is_named, "{notices}");
+    }
 }
 
 #[test]
@@ -377,8 +391,7 @@ fn a_value_is_changed_in_an_editor_unless_it_was_written_meanwhile() {
     assert_eq!(node.run(["history", "a"]), before);
     assert_eq!(left(), Vec::<String>::new());
 
-    let program = env!("CARGO_BIN_EXE_kvs");
-    let meanwhile = editor("meanwhile", &format!("{program} put a 7 && echo 8 > \"$1\""));
+    let meanwhile = editor("meanwhile", &format!("{KVS} put a 7 && echo 8 > \"$1\""));
     one_line(&edit("a", &meanwhile).code(1), ["412", "your text is in", "kvs-a-"]);
     assert_eq!(node.run(["get", "a"]), "7\n");
     let wrong = editor("wrong", r#"echo '{"on":' > "$1""#);

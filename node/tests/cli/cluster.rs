@@ -8,7 +8,7 @@ use kvs_client::ClusterFile;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, signal, stderr, stdout, text, wait_until};
+use crate::support::{Machine, kvs, one_line, signal, stderr, stdout, text, wait};
 
 fn mode(path: &Path) -> u32 {
     std::fs::metadata(path).unwrap().permissions().mode() & 0o7777
@@ -39,10 +39,7 @@ fn a_new_cluster_file_can_be_printed_and_redirected() {
     let path = machine.file("cluster.kvs", "");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     let out = std::fs::File::create(&path).unwrap();
-    let status = std::process::Command::new(env!("CARGO_BIN_EXE_kvs"))
-        .args(["cluster", "new"])
-        .stdout(Stdio::from(out))
-        .status();
+    let status = kvs().args(["cluster", "new"]).stdout(Stdio::from(out)).status();
     assert!(status.unwrap().success());
     assert_eq!(mode(&path), 0o600);
     ClusterFile::load(&path).unwrap();
@@ -220,7 +217,7 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
     machine.run(["stop", "node2"]);
     let forget =
         || machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]).output();
-    wait_until("node2 is known to be away", || forget().unwrap().status.success());
+    wait::block_until("node2 is known to be away", || forget().unwrap().status.success());
     let standing = |name: &str| {
         let status = machine.cluster_status(&first);
         let peers = status["peers"].as_array().unwrap().clone();
@@ -260,7 +257,7 @@ fn the_secret_is_replaced_while_the_cluster_runs() {
         machine.kvs(rotate).args(step).assert().success();
         for name in ["node1", "node2"] {
             signal(machine.pid(name), Signal::HUP);
-            wait_until(&format!("{name} has step {at}"), || taken(name) == at + 1);
+            wait::block_until(&format!("{name} has step {at}"), || taken(name) == at + 1);
         }
         for (from, to) in [(0, 1), (1, 0)] {
             let value = format!("\"{at} {from}\"");

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::machine::{Machine, one_line, signal, stderr, stdout, text, wait_until};
+use crate::support::{Machine, one_line, signal, stderr, stdout, text, wait};
 
 #[test]
 fn a_node_is_found_stopped_and_restarted_from_any_folder() {
@@ -47,7 +47,9 @@ fn a_killed_process_is_reported_as_not_running_and_cleaned_up() {
     let machine = Machine::new();
     machine.start("node1");
     signal(machine.pid("node1"), Signal::KILL);
-    wait_until("the killed node is not running", || machine.status("node1")["running"] == false);
+    wait::block_until("the killed node is not running", || {
+        machine.status("node1")["running"] == false
+    });
     let listed = machine.run(["status"]);
     assert!(listed.contains("not running"), "{listed}");
     let stopped = machine.kvs(["stop", "node1"]).assert().code(3);
@@ -61,7 +63,9 @@ fn a_node_starts_again_after_it_was_killed() {
     machine.start("node1");
     let first = machine.pid("node1");
     signal(first, Signal::KILL);
-    wait_until("the killed node is not running", || machine.status("node1")["running"] == false);
+    wait::block_until("the killed node is not running", || {
+        machine.status("node1")["running"] == false
+    });
     machine.run(["start", "node1"]);
     assert_ne!(machine.pid("node1"), first);
 }
@@ -120,12 +124,12 @@ fn a_reload_applies_the_log_level_and_reports_other_changes() {
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, format!("{text}log_level: debug\nrevisions: 5\n")).unwrap();
     signal(machine.pid("node1"), Signal::HUP);
-    wait_until("the log has it", || {
+    wait::block_until("the log has it", || {
         let log = machine.log("node1");
         log.contains("changed=\"log_level\"") && log.contains("revisions")
     });
     std::fs::write(&config, "log_level: loud\n").unwrap();
-    wait_until("the file is seen to be wrong", || machine.log("node1").contains("loud"));
+    wait::block_until("the file is seen to be wrong", || machine.log("node1").contains("loud"));
     assert_eq!(machine.status("node1")["running"], true);
 }
 
@@ -137,8 +141,10 @@ fn a_reload_reopens_a_rotated_log() {
     let moved = machine.path("moved.log");
     std::fs::rename(&log, &moved).unwrap();
     machine.run(["reload", "node1"]);
-    wait_until("there is a new log file", || log.exists());
-    wait_until("it is written to", || machine.log("node1").contains("reloaded the configuration"));
+    wait::block_until("there is a new log file", || log.exists());
+    wait::block_until("it is written to", || {
+        machine.log("node1").contains("reloaded the configuration")
+    });
     let before = std::fs::read_to_string(&moved).unwrap();
     machine.run(["stop", "node1"]);
     assert_eq!(std::fs::read_to_string(&moved).unwrap(), before);

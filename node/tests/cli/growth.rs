@@ -1,6 +1,6 @@
 //! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
 
-use crate::machine::{Machine, one_line, stderr, stdout, wait_until};
+use crate::support::{Machine, one_line, stderr, stdout, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
 pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
@@ -62,7 +62,7 @@ fn nodes_that_joined_by_one_invitation_find_each_other_without_the_first() {
     let mut starting = machine.spawn(["start", "node2"]);
     let third = machine.start_configured("node3");
     assert!(starting.wait().unwrap().success());
-    wait_until("node3 serves", || machine.cluster_status(&third)["life"] == "serving");
+    wait::block_until("node3 serves", || machine.cluster_status(&third)["life"] == "serving");
     machine.put(&third, "a", "1");
     machine.wait_for(&second, "a", "1");
 
@@ -102,7 +102,7 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     let read = |key| {
         machine.kvs(["get", key, "--server", &first, "--token", token.trim()]).output().unwrap()
     };
-    wait_until("node1 has the keys", || read("open").status.success());
+    wait::block_until("node1 has the keys", || read("open").status.success());
     assert!(!read("hr/salary").status.success());
     assert!(machine.run(["stat", "open", "--json", "--local", "node1"]).contains("\"expires\":"));
 }
@@ -136,7 +136,7 @@ fn an_invitation_brings_back_a_node_that_has_left_whether_it_runs_or_not() {
             machine.start_configured("node2");
         }
         let get = || machine.kvs(["get", "a", "--local", "node2"]).output().unwrap();
-        wait_until("node2 serves", || get().status.success());
+        wait::block_until("node2 serves", || get().status.success());
         assert_eq!(
             machine.run(["cluster", "kept", "--local", "node2"]),
             "this node keeps no earlier store\n"

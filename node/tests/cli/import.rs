@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::machine::{OneNode, stderr, stdout, text};
+use crate::support::{OneNode, stderr, stdout, text};
 
 /// `consul kv export`: a folder marker, text, numbers, bytes, and a name that is reserved here.
 const CONSUL: &str = r#"[

@@ -1,7 +1,7 @@
 //! `kvs cluster merge`: what it must not open or bring back.
 
-use crate::growth::start;
-use crate::machine::{Machine, stderr, stdout, wait_until};
+use crate::cli::growth::start;
+use crate::support::{Machine, stderr, stdout, wait};
 
 fn on<const N: usize>(machine: &Machine, node: &str, arguments: [&str; N]) -> String {
     stdout(&machine.kvs(arguments).args(["--local", node]).assert().success())
@@ -66,7 +66,7 @@ fn what_would_open_keys_of_either_store_is_withheld_until_a_person_allows_it() {
 #[test]
 fn the_only_node_gets_nothing_back_from_its_own_backup_that_it_has_deleted_and_purged() {
     let machine = Machine::new();
-    let settings = "backup_target: backups-here\ntombstone_retention: 1s\nsync_interval: 1s\n";
+    let settings = "backup_target: backups-here\ntombstone_retention: 1s\n";
     start(&machine, "here", settings);
     machine.run(["put", "gone", "1"]);
     machine.run(["user", "create", "bob"]);
@@ -75,7 +75,7 @@ fn the_only_node_gets_nothing_back_from_its_own_backup_that_it_has_deleted_and_p
     machine.run(["group", "remove", "admin", "bob"]);
     machine.run(["rm", "gone"]);
     let status = || machine.run(["cluster", "status", "--json"]);
-    wait_until("the tombstones are purged", || status().contains("\"dead_waiting\":0"));
+    wait::block_until("the tombstones are purged", || status().contains("\"dead_waiting\":0"));
     let output = machine.run(["cluster", "merge", &archive]);
     assert!(output.contains("keep membership admin/bob: it was deleted later here"), "{output}");
     assert!(output.contains("0 added, 0 replaced"), "{output}");

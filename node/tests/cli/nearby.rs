@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use assert_cmd::Command;
 use rustix::process::Signal;
 
-use crate::machine::{Foreground, Machine, one_line, signal, stderr, stdout, wait_until};
+use crate::support::{Foreground, KVS, Machine, one_line, signal, stderr, stdout, wait};
 
 /// Writes a configuration with authentication enabled.
 fn config(machine: &Machine, name: &str) {
@@ -56,9 +56,8 @@ fn the_hint_for_a_missing_configuration_names_a_yaml_file() {
 fn the_commands_that_a_node_in_the_foreground_prints_work_in_another_terminal() {
     let machine = Machine::new();
     let (mut node, greeting) = foreground(&machine, "node1");
-    let program = env!("CARGO_BIN_EXE_kvs");
     let commands: Vec<&str> =
-        greeting.lines().filter(|line| line.starts_with(&format!("  {program} "))).collect();
+        greeting.lines().filter(|line| line.starts_with(&format!("  {KVS} "))).collect();
     assert_eq!(commands.len(), 3, "{greeting}");
     for (command, wanted) in commands.iter().zip(["-", r#"["red","blue"]"#, "socks"]) {
         let mut shell = Command::new("sh");
@@ -115,7 +114,7 @@ fn an_unregistered_node_is_found_by_the_configuration_in_the_current_directory()
     let machine = Machine::new();
     machine.file("config.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data\n");
     let mut child = machine.spawn_without_home(["run"]);
-    wait_until("the node's socket is there", || machine.path("data/admin.sock").exists());
+    wait::block_until("the node's socket is there", || machine.path("data/admin.sock").exists());
     let mut ready = String::new();
     let mut out = BufReader::new(child.stdout.take().unwrap());
     while !ready.contains("is ready at") {

@@ -4,7 +4,7 @@ use kvs_core::{Key, Superseded};
 use kvs_node::storage::planted_conflict;
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, stdout, text};
+use crate::support::{Machine, one_line, stdout, text};
 
 #[test]
 fn settings_are_listed_with_their_origin() {

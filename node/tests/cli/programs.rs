@@ -7,7 +7,7 @@ use std::process::ChildStderr;
 
 use rustix::process::Signal;
 
-use crate::machine::{Foreground, Machine, OneNode, one_line, signal, stderr, stdout};
+use crate::support::{Foreground, Machine, OneNode, one_line, signal, stderr, stdout};
 
 /// A command that follows keys, with its messages.
 struct Following {

@@ -10,7 +10,7 @@ use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::Value;
 
 use self::interface::lost;
-use crate::machine::{Machine, stdout, text};
+use crate::support::{Machine, stdout, text};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 

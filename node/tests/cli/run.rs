@@ -5,7 +5,7 @@ use std::process::Stdio;
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 use rustix::process::Signal;
 
-use crate::machine::{Foreground, Machine, one_line, stdout, text};
+use crate::support::{Foreground, Machine, one_line, stdout, text};
 
 fn url(line: &str) -> String {
     line.rsplit(' ').next().unwrap().to_owned()
@@ -27,6 +27,7 @@ fn a_ready_node_prints_its_actual_port_and_both_signals_stop_it_cleanly() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn the_curl_lines_that_a_node_prints_work() {
     let machine = Machine::new();
     machine.config("node1");
@@ -42,6 +43,7 @@ fn the_curl_lines_that_a_node_prints_work() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn the_curl_lines_of_a_node_with_authentication_read_the_first_token_from_its_file() {
     let machine = Machine::new();
     machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\n");

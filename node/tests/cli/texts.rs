@@ -1,6 +1,6 @@
 //! Values, keys and times on a terminal.
 
-use crate::machine::{OneNode, one_line, stderr};
+use crate::support::{OneNode, one_line, stderr};
 
 #[test]
 fn a_word_is_stored_as_text_with_an_option_or_after_confirmation() {

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use assert_cmd::Command;
 use serde_json::Value;
 
-use crate::machine::{Machine, one_line, stderr, stdout, text};
+use crate::support::{Machine, one_line, stderr, stdout, text};
 
 fn to(machine: &Machine, url: &str, lines: &str) -> Command {
     let mut command = machine.kvs(["import", "--json", "--server", url]);

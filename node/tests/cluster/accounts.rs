@@ -6,10 +6,7 @@ use kvs_client::{
     Client, ClientError, MetadataPatch, ModeSetting, NewAccount, NewToken, RotateKeys,
 };
 
-use crate::partitions::PartitionedSite;
-use crate::process::{Process, json};
-use crate::site::{Home, PORT, Site};
-use crate::wait;
+use crate::support::{Home, PORT, PartitionedSite, Process, Site, all_ready, json, wait};
 
 pub(crate) const AUTH: &str = "auth_enabled: true\n";
 
@@ -60,7 +57,7 @@ impl SecuredCluster {
 pub(crate) async fn root_token(homes: &[Home]) -> String {
     let read = |home: &Home| fs::read_to_string(home.data().join("root-token")).ok();
     let found = async || homes.iter().find_map(read);
-    wait::until("root has a token", found).await.0.trim().to_owned()
+    wait::until("root has a token", found).await.trim().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,10 +102,11 @@ async fn with_the_session_of_its_administrator_a_new_user_can_use_any_node_at_on
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_request_without_a_token_is_denied_before_its_session_is_awaited() {
-    let Some(site) = PartitionedSite::new(&format!("{AUTH}session_wait: 20s\n")) else { return };
+    let site = PartitionedSite::new(&format!("{AUTH}session_wait: 20s\n"));
     let [first, _second, third] = site.start();
-    wait::all_ready(&[&first, &third]).await;
+    all_ready(&[&first, &third]).await;
     let client = Client::new(&first.url(), Some(&root_token(&site.homes).await)).unwrap();
     let write = async || client.put("a", json("1")).await.ok();
     wait::until("root writes", write).await;
@@ -136,7 +134,7 @@ async fn a_node_that_received_the_cluster_file_from_its_seed_accepts_roots_token
     for node in &nodes {
         let client = Client::new(&node.url(), Some(root.trim())).unwrap();
         let known = async || client.whoami().await.ok().and_then(|whoami| whoami.user);
-        let (user, _) = wait::until("the token is valid", known).await;
+        let user = wait::until("the token is valid", known).await;
         assert_eq!(user, "root");
     }
 }
@@ -189,7 +187,7 @@ async fn a_new_signing_key_is_used_once_all_nodes_have_it_and_older_tokens_stay_
         let made = first.create_token(&NewToken::default()).await.ok()?;
         (made.about.kid == rotated.kid).then_some(made.token)
     };
-    let (token, _) = wait::until("the new key signs tokens", signed).await;
+    let token = wait::until("the new key signs tokens", signed).await;
     for node in 0..3 {
         cluster.wait_for_token(node, &token, true).await;
         cluster.wait_for_token(node, &cluster.root_token, true).await;

@@ -7,9 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kvs_client::WatchEvent;
 use serde_json::Value;
 
-use crate::process::Process;
-use crate::site::{Home, Site, kvs};
-use crate::wait::{self, all_connected, all_converged, all_ready};
+use crate::support::{Home, Process, Site, all_connected, all_converged, all_ready, kvs, wait};
 
 /// Keys that are written to each node before the backup.
 const KEYS: usize = 300;

@@ -17,11 +17,9 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 use uuid::Uuid;
 
-use crate::evidence;
-use crate::process::{Process, json};
-use crate::seed::{self, Seed};
-use crate::site::{Home, PORT, Site};
-use crate::wait::{DEADLINE, all_connected, all_converged, until};
+use crate::support::{
+    DEADLINE, Home, PORT, Process, Seed, Site, all_connected, all_converged, json, seed, wait,
+};
 
 pub(crate) const NODES: usize = 3;
 const CLIENTS: u64 = 3;
@@ -153,8 +151,8 @@ pub(crate) struct Watcher {
 
 impl Watcher {
     pub(crate) async fn start(client: &Client) -> Self {
-        let (watch, _) =
-            until("a stream opens", async || client.watch("balanced", None).await.ok()).await;
+        let watch =
+            wait::until("a stream opens", async || client.watch("balanced", None).await).await;
         Self { watch, seen: HashSet::new(), events: 0, repeated: 0, resets: 0 }
     }
 
@@ -240,8 +238,7 @@ async fn clients_that_change_nodes_read_their_writes_and_watchers_miss_nothing()
         "events": events,
         "repeated_events": repeated,
     });
-    println!("{result}");
-    evidence::record("balancer", &result);
+    println!("balancer: {result}");
     assert_eq!(*written.outdated.lock().unwrap(), Vec::<String>::new());
     assert_eq!(resets, 0, "a watch began again");
     // What was on its way comes twice. That is a greater part of a short run, above all when the processors are busy; a

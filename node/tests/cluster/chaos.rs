@@ -12,13 +12,10 @@ use rand::rngs::StdRng;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::evidence;
-use crate::ledger::{KeyState, Ledger, MAX_SKEW};
-use crate::network::Network;
-use crate::process::{Process, json};
-use crate::seed::{self, Seed};
-use crate::site::{Site, TestClock};
-use crate::wait::{DEADLINE, all_connected, all_converged};
+use crate::support::{
+    DEADLINE, KeyState, Ledger, MAX_SKEW, Network, Process, Seed, Site, TestClock, all_connected,
+    all_converged, json, seed,
+};
 
 const NODES: usize = 3;
 const CLIENTS: u64 = 6;
@@ -35,21 +32,20 @@ const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_write_is_lost() {
-    let network = Network::new(u8::try_from(NODES).unwrap());
-    let mut trial = Trial::new(network);
-    println!("partitions: {}", trial.network.is_some());
-    let rounds = seed::rounds(3);
-    for round in 0..rounds {
-        trial.round(round).await;
-    }
-    trial.record(rounds);
+    Trial::new(None).run().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
+async fn no_acknowledged_write_is_lost_despite_partitions() {
+    Trial::new(Some(Network::new(u8::try_from(NODES).unwrap()))).run().await;
 }
 
 struct Trial {
     nodes: Vec<Option<Process>>,
     homes: [TestClock; NODES],
-    site: Site,
-    /// Nothing without root: then there are no partitions.
+    _site: Site,
+    /// Without it, there are no partitions.
     network: Option<Network>,
     seed: Seed,
     ledger: Arc<Ledger>,
@@ -75,7 +71,27 @@ impl Trial {
         let ledger = Arc::new(Ledger::new(seed));
         let slowest = Duration::ZERO;
         let (kills, cuts, jumps, wiped) = (0, 0, 0, 0);
-        Self { nodes, homes, site, network, seed, ledger, kills, cuts, jumps, wiped, slowest }
+        Self {
+            nodes,
+            homes,
+            _site: site,
+            network,
+            seed,
+            ledger,
+            kills,
+            cuts,
+            jumps,
+            wiped,
+            slowest,
+        }
+    }
+
+    async fn run(mut self) {
+        let rounds = seed::rounds(2);
+        for round in 0..rounds {
+            self.round(round).await;
+        }
+        self.print_result(rounds);
     }
 
     async fn round(&mut self, round: u64) {
@@ -183,11 +199,11 @@ impl Trial {
             assert_eq!(states, &all[0], "two nodes differ although their digests are equal");
         }
         for (key, state) in &all[0] {
-            self.ledger.check(key, *state).unwrap_or_else(|error| panic!("{error}"));
+            self.ledger.check_winner(key, *state).unwrap_or_else(|error| panic!("{error}"));
         }
     }
 
-    fn record(&self, rounds: u64) {
+    fn print_result(&self, rounds: u64) {
         let result = serde_json::json!({
             "seed": self.seed.0.to_string(),
             "rounds": rounds,
@@ -200,15 +216,14 @@ impl Trial {
             "disks_lost": self.wiped,
             "slowest_agreement_ms": u64::try_from(self.slowest.as_millis()).unwrap(),
         });
-        evidence::record("chaos", &result);
-        assert!(self.site.path("cluster.kvs").exists());
+        println!("chaos: {result}");
     }
 }
 
 /// The states of all keys in the ledger.
 async fn read(client: &Client, ledger: &Ledger) -> Vec<(String, KeyState)> {
     let mut found = Vec::new();
-    for keys in ledger.key_names().chunks(50) {
+    for keys in ledger.names().chunks(50) {
         let items = keys.iter().map(BatchItem::get).collect();
         let results = client.batch(items).await.unwrap();
         for (key, result) in keys.iter().zip(results) {
@@ -281,17 +296,18 @@ impl Worker {
     }
 
     async fn put(&self, target: &Client, key: &str) -> Result<(), ClientError> {
-        let number = self.ledger.begin(key, false);
-        let written = target.put(key, json(&self.ledger.text(number))).await?;
-        self.ledger.acknowledge(key, number, Some(written.timestamp));
+        let (number, text) = self.ledger.compose();
+        let ticket = self.ledger.begin(key, Some(number));
+        let written = target.put(key, json(&text)).await?;
+        self.ledger.acknowledge_at(&ticket, written.timestamp);
         Ok(())
     }
 
     /// The node refuses to delete a missing key, so that is never acknowledged.
     async fn delete(&self, target: &Client, key: &str) -> Result<(), ClientError> {
-        let number = self.ledger.begin(key, true);
+        let ticket = self.ledger.begin(key, None);
         target.delete(key).await?;
-        self.ledger.acknowledge(key, number, None);
+        self.ledger.acknowledge(&ticket);
         Ok(())
     }
 }

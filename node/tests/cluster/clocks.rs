@@ -2,9 +2,9 @@
 
 use kvs_client::{ClusterStatus, PeerStatus};
 
-use crate::process::{Process, json, problem};
-use crate::site::{Site, TestClock};
-use crate::wait::{self, all_connected, all_converged, all_ready};
+use crate::support::{
+    Process, Site, TestClock, all_connected, all_converged, all_ready, json, problem, wait,
+};
 
 /// In milliseconds.
 const HOUR: i64 = 3_600_000;

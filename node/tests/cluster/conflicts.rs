@@ -2,9 +2,7 @@
 
 use kvs_client::{PageOptions, Value};
 
-use crate::process::{Process, json};
-use crate::site::{Home, Site};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Home, Process, Site, all_connected, all_converged, json, wait};
 
 /// The largest values that can be configured, stored as they are.
 const LARGE: &str = "limits: {value_size: 64MiB, batch_size: 128MiB, answer_size: 128MiB}
@@ -28,7 +26,7 @@ async fn start_alone(home: &Home) -> Process {
 async fn lost_value(node: &Process, key: &str) -> Value {
     let listed =
         async || node.client().conflicts(key, &PageOptions::default()).await.ok()?.items.pop();
-    wait::until("the conflict is listed", listed).await.0.lost.value().unwrap()
+    wait::until("the conflict is listed", listed).await.lost.value().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,10 +3,9 @@
 use reqwest::Response;
 use tokio::time::timeout;
 
-use crate::partitions::PartitionedSite;
-use crate::process::Process;
-use crate::site::{Home, Site};
-use crate::wait::{DEADLINE, all_connected, all_converged, until};
+use crate::support::{
+    DEADLINE, Home, PartitionedSite, Process, Site, all_connected, all_converged, wait,
+};
 
 async fn get(node: &Process, path: &str) -> Response {
     reqwest::get(format!("{}/v1/kv/{path}", node.url())).await.unwrap()
@@ -93,8 +92,9 @@ async fn a_watcher_can_change_nodes_and_learns_of_writes_on_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_node_that_is_cut_off_does_not_show_old_content_as_new() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     all_connected(&nodes.each_ref()).await;
     assert_eq!(put(&nodes[0], "a", "1").await, 200);
@@ -108,7 +108,7 @@ async fn a_node_that_is_cut_off_does_not_show_old_content_as_new() {
         newer = index(&get(&nodes[0], "a").await);
     }
     // At first, it still waits for members that it takes for reachable.
-    until("the cut off node refuses", async || {
+    wait::until("the cut off node refuses", async || {
         let refused = get(&nodes[2], &format!("a?index={newer}")).await;
         (refused.status() == 500).then_some(())
     })
@@ -122,8 +122,9 @@ async fn a_node_that_is_cut_off_does_not_show_old_content_as_new() {
 
 /// Traefik and Spring wait for changes, and then read everything again: through a balancer, perhaps from another node.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_client_is_woken_again_when_the_node_that_it_reads_has_the_change_too() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     let next = async |known: u64| {

@@ -4,10 +4,8 @@ use kvs_client::{Client, Conflict, PageOptions};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::accounts::{AUTH, root_token};
-use crate::process::Process;
-use crate::site::{Home, Site};
-use crate::wait;
+use crate::cluster::accounts::{AUTH, root_token};
+use crate::support::{Home, Process, Site, wait};
 
 /// Two nodes with authentication.
 struct Pair {
@@ -298,7 +296,7 @@ async fn every_change_of_accounts_waits_for_its_acks() {
     let [_, token] = pair.token(0, "root").await;
     let client = pair.client(0, &pair.root);
     let both = client.with_acks("2");
-    wait::until("both nodes confirm", async || both.put("a", crate::process::json("1")).await.ok())
+    wait::until("both nodes confirm", async || both.put("a", crate::support::json("1")).await.ok())
         .await;
     for line in [
         r#"POST /api/users?acks=N {"name":"ann"}"#,

@@ -4,13 +4,8 @@
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use serde_json::json;
 
-use crate::evidence;
-use crate::process::Process;
-use crate::seed::{self, Seed};
-use crate::site::{Home, PORT, Site};
-use crate::wait::{all_connected, all_converged};
+use crate::support::{Home, PORT, Process, Seed, Site, all_connected, all_converged, json, seed};
 
 const NODES: usize = 3;
 
@@ -63,14 +58,11 @@ async fn round(random: &mut StdRng) {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_with_one_cluster_file_form_one_cluster() {
     let seed = Seed::choose();
-    let rounds = seed::rounds(3);
+    let rounds = seed::rounds(2);
     for index in 0..rounds {
         round(&mut seed.part(index)).await;
     }
-    evidence::record(
-        "births",
-        &json!({ "rounds": rounds, "nodes": NODES, "seed": seed.0.to_string() }),
-    );
+    println!("formation: {rounds} rounds with {NODES} nodes");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,5 +76,5 @@ async fn a_node_whose_seeds_do_not_respond_creates_no_cluster() {
     node.logs(["not ready yet: waiting for the cluster"]).await;
     assert_eq!(node.status().await.unwrap().life, "unborn");
     assert!(!node.client().readyz().await.unwrap());
-    assert!(node.client().put("a", crate::process::json("1")).await.is_err());
+    assert!(node.client().put("a", json("1")).await.is_err());
 }

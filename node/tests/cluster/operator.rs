@@ -22,8 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-use crate::site::{PEER_PORT, PORT, Site};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{PEER_PORT, PORT, Site, all_connected, all_converged, wait};
 
 async fn connect(site: &Site, number: u8) -> PeerConnection {
     let file = ClusterFile::load(&site.path("cluster.kvs")).unwrap();

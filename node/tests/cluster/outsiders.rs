@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use kvs_client::ClusterFile;
 
-use crate::site::{Home, PEER_PORT, Site};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Home, PEER_PORT, PORT, Site, all_connected, all_converged, wait};
 
 /// For responses that may not arrive.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -91,7 +90,7 @@ async fn a_node_of_another_cluster_at_a_reused_address_is_not_mistaken_for_the_m
 
     site.cluster_file("other.kvs");
     let other = site.home(4, "cluster_file: ../other.kvs\n");
-    let reused = SocketAddr::new(site.ip(3), crate::site::PORT);
+    let reused = SocketAddr::new(site.ip(3), PORT);
     let other = other.at_address(reused).start();
     other.wait_until_ready().await;
     other.put("theirs", "1").await;
@@ -104,7 +103,7 @@ async fn a_node_of_another_cluster_at_a_reused_address_is_not_mistaken_for_the_m
     assert_eq!(other.text("ours").await, None);
     assert_eq!(first.text("theirs").await, None);
 
-    let moved = SocketAddr::new(site.ip(5), crate::site::PORT);
+    let moved = SocketAddr::new(site.ip(5), PORT);
     let third = homes[2].at_address(moved).start();
     all_connected(&[&first, &second, &third]).await;
     all_converged(&[&first, &second, &third]).await;
@@ -152,7 +151,7 @@ async fn random_data_on_the_peer_port_disturbs_nothing() {
         };
         metrics.lines().find(counted).map(str::to_owned)
     };
-    println!("{}", wait::until("the metrics count dropped datagrams", refused).await.0);
+    println!("{}", wait::until("the metrics count dropped datagrams", refused).await);
     all_connected(&[&first, &second]).await;
     first.wait_for_members(2).await;
 }

@@ -1,36 +1,12 @@
-//! Network partitions, and a network without IPv4. These tests are skipped without root.
+//! Network partitions, and a network without IPv4.
 
 use std::net::SocketAddr;
 
 use kvs_client::ClusterStatus;
 
-use crate::network::Network;
-use crate::process::Process;
-use crate::site::{Home, PORT, Site};
-use crate::wait::{self, all_connected, all_converged};
-
-/// Homes in three network namespaces.
-pub(crate) struct PartitionedSite {
-    pub(crate) homes: [Home; 3],
-    _site: Site,
-    pub(crate) network: Network,
-}
-
-impl PartitionedSite {
-    pub(crate) fn new(settings: &str) -> Option<Self> {
-        let network = Network::new(3)?;
-        let site = Site::of(network.prefix);
-        let mut homes = site.cluster::<3>(settings);
-        for (home, number) in homes.iter_mut().zip(1..) {
-            *home = home.in_namespace(&network.namespace(number));
-        }
-        Some(Self { homes, _site: site, network })
-    }
-
-    pub(crate) fn start(&self) -> [Process; 3] {
-        self.homes.each_ref().map(Home::start)
-    }
-}
+use crate::support::{
+    Network, PORT, PartitionedSite, Process, Site, all_connected, all_converged, wait,
+};
 
 async fn wait_for_reachable(node: &Process, count: usize) {
     let reachable =
@@ -39,8 +15,9 @@ async fn wait_for_reachable(node: &Process, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn both_sides_of_a_partition_accept_writes_and_the_last_write_wins_after_it() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     let [first, second, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -90,8 +67,9 @@ async fn both_sides_of_a_partition_accept_writes_and_the_last_write_wins_after_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn two_nodes_that_cannot_reach_each_other_replicate_through_a_third() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     let [first, second, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -108,11 +86,12 @@ async fn two_nodes_that_cannot_reach_each_other_replicate_through_a_third() {
     all_converged(&nodes.each_ref()).await;
 }
 
-/// A sync session leaves out writes of the last 2 s, because log streams deliver them. Between these two
+/// A sync leaves out writes of the last 2 s, because log streams deliver them. Between these two
 /// nodes there is no stream.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_key_that_changes_all_the_time_reaches_a_node_without_a_stream_from_the_writer() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -129,8 +108,9 @@ async fn a_key_that_changes_all_the_time_reaches_a_node_without_a_stream_from_th
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_link_that_drops_packets_in_one_direction_loses_no_write() {
-    let Some(site) = PartitionedSite::new("") else { return };
+    let site = PartitionedSite::new("");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -149,8 +129,9 @@ async fn a_link_that_drops_packets_in_one_direction_loses_no_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_node_that_restarts_during_a_partition_rejoins_after_it() {
-    let Some(site) = PartitionedSite::new("serve_while_syncing: true\n") else { return };
+    let site = PartitionedSite::new("serve_while_syncing: true\n");
     let nodes = site.start();
     all_connected(&nodes.each_ref()).await;
     site.network.isolate(3);
@@ -171,8 +152,9 @@ async fn a_node_that_restarts_during_a_partition_rejoins_after_it() {
 
 /// Configured like pods of the operator.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and IPv6"]
 async fn nodes_that_bind_all_addresses_connect_over_ipv6_where_there_is_no_ipv4() {
-    let Some(network) = Network::of_ipv6(2) else { return };
+    let network = Network::of_ipv6(2);
     let site = Site::of(network.prefix);
     site.cluster_file("cluster.kvs");
     let address = |number| SocketAddr::new(network.address(number), PORT);

@@ -1,20 +1,16 @@
-//! Nodes of an earlier release and of this one in one cluster: a rolling upgrade, back, and again, under the load of
-//! clients with sessions and cursors, which the earlier release does not know.
+//! Nodes of the last release and of this one in one cluster: a rolling upgrade, back, and again, under the load of
+//! clients with sessions and cursors.
 
-use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use kvs_core::Format;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::balancer::{Balancer, NODES, Watcher, Written, running};
-use crate::evidence;
-use crate::process::Process;
-use crate::seed;
-use crate::site::{Home, PORT, Site};
-use crate::wait::{all_connected, all_converged};
+use crate::cluster::balancer::{Balancer, NODES, Watcher, Written, running};
+use crate::support::{Home, PORT, Process, Site, all_connected, all_converged, seed, wait};
 
 /// Acknowledged writes between two restarts.
 const WRITES: u64 = 200;
@@ -43,13 +39,22 @@ impl Load {
         self.wait_for_writes().await;
     }
 
-    /// Switches to the newest format.
+    /// The format that each node writes.
+    async fn formats(&self) -> Vec<u8> {
+        let mut formats = Vec::new();
+        for node in running(&self.nodes) {
+            formats.push(node.status().await.unwrap().format);
+        }
+        formats
+    }
+
+    /// Switches all nodes to the newest format.
     async fn upgrade_format(&self) {
         let client = running(&self.nodes)[0].client();
-        let mut status = client.upgrade().await.unwrap();
-        while status.format < status.newest_format {
-            status = client.upgrade().await.unwrap();
-        }
+        // It is refused until this node has heard which formats the others read.
+        wait::until("the format is upgraded", async || client.upgrade().await).await;
+        let is_newest = async || self.formats().await == [Format::NEWEST.number(); NODES];
+        wait::until("all nodes write the newest format", is_newest).await;
     }
 }
 
@@ -59,18 +64,20 @@ async fn spawn_watcher(balancer: &Balancer, stop: &watch::Sender<bool>) -> JoinS
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
-    let Some(released) = std::env::var_os("KVS_RELEASED") else {
-        println!("not run: KVS_RELEASED has no program; `scripts/rounds releases` builds one");
-        return;
-    };
-    let released = Path::new(&released);
+    let released = std::env::var_os("KVS_RELEASED")
+        .expect("KVS_RELEASED must name the program that `scripts/released-program` builds");
+    // Each node runs in a folder of its own.
+    let released = &std::fs::canonicalize(released).expect("KVS_RELEASED names no file");
     let site = Site::new();
     let mut create = Command::new(released);
     create.args(["cluster", "new", "--out"]).arg(site.path("cluster.kvs"));
     assert!(create.output().unwrap().status.success());
     let homes = site.members::<NODES>("");
-    let earlier = homes.each_ref().map(|home| home.with_program(released));
+    // The last release refuses this setting, which it does not know.
+    let earlier =
+        homes.each_ref().map(|home| home.with_program(released).without_setting("seed_timeout"));
 
     let nodes = earlier.each_ref().map(|home| Some(home.start()));
     all_connected(&running(&nodes)).await;
@@ -81,15 +88,15 @@ async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
     let written = Arc::new(Written::default());
     let clients = written.start_clients(&balancer);
     let mut load = Load { nodes, written: written.clone(), clients };
+    let formats = load.formats().await;
     let rounds = seed::rounds(1);
     for _ in 0..rounds {
         load.roll(&homes).await;
         load.roll(&earlier).await;
     }
     load.roll(&homes).await;
-    let outdated = std::mem::take(&mut *written.outdated.lock().unwrap()).len();
+    assert_eq!(load.formats().await, formats, "only an administrator changes the format");
 
-    // From here on, every node knows sessions and cursors of the others.
     load.upgrade_format().await;
     let mut late_watcher = spawn_watcher(&balancer, &stop).await;
     load.roll(&homes).await;
@@ -105,11 +112,9 @@ async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
         "writes": *written.count.borrow(),
         "reads": written.read.load(Ordering::Relaxed),
         "failed_requests": written.failed.load(Ordering::Relaxed),
-        "outdated_reads_before_the_upgrade": outdated,
-        "resets_before_the_upgrade": early_watcher.resets,
     });
-    evidence::record("releases", &result);
+    println!("releases: {result}");
     assert_eq!(*written.held_up.lock().unwrap(), Vec::<String>::new());
     assert_eq!(*written.outdated.lock().unwrap(), Vec::<String>::new());
-    assert_eq!(late_watcher.resets, 0, "a watch began again");
+    assert_eq!((early_watcher.resets, late_watcher.resets), (0, 0), "a watch began again");
 }

@@ -7,9 +7,7 @@ use kvs_client::{
     Value,
 };
 
-use crate::process::{Process, json};
-use crate::site::Site;
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Process, Site, all_connected, all_converged, json, wait};
 
 /// The default limit of the size of a value.
 const MAX_VALUE: usize = 1 << 20;
@@ -107,7 +105,7 @@ async fn ttls_metadata_revisions_and_batches_are_replicated() {
         let found = third.metadata("governed/by").await.ok()?;
         (found.governed_by.as_deref() == Some("governed")).then_some(found)
     };
-    let (found, _) = wait::until("metadata is replicated", governed).await;
+    let found = wait::until("metadata is replicated", governed).await;
     assert_eq!((found.mode.text.as_str(), found.ttl.as_deref()), ("cdwr--------", Some("1h")));
 
     let items = vec![
@@ -181,10 +179,8 @@ async fn stopped_and_killed_nodes_are_detected() {
             (members.iter().filter(|member| member.state == "alive").count() == count).then_some(())
         }
     };
-    let ((), took) = wait::until("the stopped node is down", alive(2)).await;
-    println!("a stopped node was detected after {took:?}");
+    wait::until("the stopped node is down", alive(2)).await;
     third.kill();
-    let ((), took) = wait::until("the killed node is down", alive(1)).await;
-    println!("a killed node was detected after {took:?}");
+    wait::until("the killed node is down", alive(1)).await;
     first.put("after", "1").await;
 }

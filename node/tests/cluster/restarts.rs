@@ -6,9 +6,7 @@ use kvs_client::{ClientError, ClusterStatus, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::process::Process;
-use crate::site::{Home, Site};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Home, Process, Site, all_connected, all_converged, wait};
 
 /// Text that does not compress well.
 fn noise(length: usize) -> String {
@@ -101,7 +99,7 @@ async fn a_drain_counts_only_writes_that_another_node_has_confirmed() {
     assert_eq!(only_sent.await, Drained { flushed: false, to: None });
 
     let confirmed = async || draining.client().drain().await.unwrap().to;
-    let (member, _) = wait::until("the other node confirms", confirmed).await;
+    let member = wait::until("the other node confirms", confirmed).await;
     assert_eq!(Some(member), other.client().health().await.unwrap().node_id);
     assert_eq!(other.text("last").await.as_deref(), Some("1"));
 }
@@ -220,7 +218,7 @@ async fn a_bootstrap_continues_where_it_was_after_a_kill() {
         source.put("many/000003", &format!("\"{reached}\"")).await;
     }
     let node = slow.start();
-    let (continued, _) =
+    let continued =
         wait::until("the bootstrap continues", async || node.status().await?.filled).await;
     assert!(continued >= reached - 0.1, "continued at {continued} after {reached}");
     node.kill();

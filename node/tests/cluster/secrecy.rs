@@ -2,9 +2,7 @@
 
 use kvs_client::{Client, MetadataPatch, ModeSetting, NewAccount, NewToken, RotateKeys};
 
-use crate::process::{Process, json};
-use crate::site::{Home, Site};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Home, Process, Site, all_connected, all_converged, json, wait};
 
 const KEY: &str = "plantedkey";
 const VALUE: &str = "plantedvalue";
@@ -106,7 +104,7 @@ async fn logs_at_trace_level_contain_no_keys_values_or_tokens() {
     all_connected(&[&first, &second]).await;
     send_secrets(&first).await;
     all_converged(&[&first, &second]).await;
-    // Writes while the other node is down, so that a sync session transfers them too.
+    // Writes while the other node is down, so that a sync transfers them too.
     let stopped = second.stop().await;
     send_secrets(&first).await;
     let killed = first.log();
@@ -132,7 +130,7 @@ async fn logs_at_trace_level_contain_no_user_names_and_no_part_of_a_token() {
     }
     let read = |home: &Home| std::fs::read_to_string(home.data().join("root-token")).ok();
     let found = async || homes.iter().find_map(read);
-    let root = wait::until("root has a token", found).await.0.trim().to_owned();
+    let root = wait::until("root has a token", found).await.trim().to_owned();
     let accepted = async || {
         let client = Client::new(&first.url(), Some(&root)).unwrap();
         client.whoami().await.ok().map(drop)

@@ -10,10 +10,10 @@ use kvs_client::{
 use kvs_system::time::monotonic;
 use tokio::task::JoinSet;
 
-use crate::partitions::PartitionedSite;
-use crate::process::{Process, json, problem};
-use crate::site::{Home, Site, TestClock, kvs};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{
+    Home, PartitionedSite, Process, Site, TestClock, all_connected, all_converged, json, kvs,
+    problem, wait,
+};
 
 /// A client of this node, with the session of another one.
 fn continue_at(node: &Process, client: &Client) -> Client {
@@ -43,8 +43,9 @@ async fn a_client_reads_its_last_write_on_every_other_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn a_node_that_lacks_a_write_says_so_and_answers_once_it_has_it() {
-    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
+    let site = PartitionedSite::new("session_wait: 300ms\n");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -67,8 +68,9 @@ async fn a_node_that_lacks_a_write_says_so_and_answers_once_it_has_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn every_write_waits_for_the_defaults_that_its_session_knows() {
-    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
+    let site = PartitionedSite::new("session_wait: 300ms\n");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -104,8 +106,9 @@ async fn every_write_waits_for_the_defaults_that_its_session_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn rejected_writes_and_inherited_metadata_are_a_part_of_the_session() {
-    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
+    let site = PartitionedSite::new("session_wait: 300ms\n");
     let nodes = site.start();
     let [first, second, third] = &nodes;
     all_connected(&nodes.each_ref()).await;
@@ -288,8 +291,8 @@ async fn a_watch_starts_over_in_another_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_is_on_as_many_disks_as_it_asks_for() {
-    let Some(site) = PartitionedSite::new("session_wait: 300ms\n") else { return };
-    let [first, second, third] = site.start();
+    let site = Site::new();
+    let [first, second, third] = site.cluster("session_wait: 300ms\n").map(|home| home.start());
     all_connected(&[&first, &second, &third]).await;
     let nothing = MetadataPatch::default();
     second.client().with_acks("all").patch_metadata("a", &nothing).await.unwrap();
@@ -303,7 +306,7 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
     second.kill();
     third.kill();
     assert_eq!(first.text("a").await.as_deref(), Some("1"));
-    let refused = crate::wait::until("the loss of two nodes is noticed", async || {
+    let refused = wait::until("the loss of two nodes is noticed", async || {
         match all.put("a", Value::json(&2).unwrap()).await {
             Err(ClientError::Problem(problem)) => Some(problem),
             // The nodes still count as reachable.
@@ -313,7 +316,7 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
             }
         }
     });
-    let (problem, _) = refused.await;
+    let problem = refused.await;
     assert_eq!((problem.status, problem.kind.as_str()), (503, "urn:kvs:problem:too-few-nodes"));
     first.client().with_acks("1").put("a", Value::json(&3).unwrap()).await.unwrap();
 }
@@ -364,8 +367,9 @@ async fn a_repeated_import_succeeds_only_with_the_acknowledgements_that_the_firs
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, iproute2 and iptables"]
 async fn what_lost_a_conflict_is_listed_on_every_node_and_can_be_put_back() {
-    let Some(site) = PartitionedSite::new("revision_history_enabled: false\n") else { return };
+    let site = PartitionedSite::new("revision_history_enabled: false\n");
     let nodes = site.start();
     let [first, _, third] = &nodes;
     all_connected(&nodes.each_ref()).await;

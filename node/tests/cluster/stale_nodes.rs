@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 
 use kvs_client::{ClientError, ClusterStatus, WatchEvent};
 
-use crate::process::{Process, json, problem};
-use crate::site::{Home, PORT, Site, import, kvs};
-use crate::stores::run;
-use crate::wait::{self, all_connected, all_converged};
+use crate::cluster::stores::run;
+use crate::support::{
+    Home, PORT, Process, Site, all_connected, all_converged, import, json, kvs, problem, wait,
+};
 
 const KEYS: usize = 40;
 

@@ -5,9 +5,9 @@ use std::process::Output;
 
 use kvs_client::ClusterStatus;
 
-use crate::process::{Process, problem};
-use crate::site::{Home, PORT, Site, kvs};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{
+    Home, PORT, Process, Site, all_connected, all_converged, all_ready, kvs, problem, wait,
+};
 
 /// A node with the file of the cluster and without seeds.
 const SEEDLESS: &str = "cluster_file: ../cluster.kvs\n";
@@ -67,7 +67,7 @@ async fn a_larger_store_without_writes_gives_way_to_the_node_with_the_data() {
     let site = Site::new();
     let homes = stopped_first_of_three(&site, "auth_enabled: true\n").await;
     let (second, third) = (homes[1].start(), homes[2].start());
-    wait::all_ready(&[&second, &third]).await;
+    all_ready(&[&second, &third]).await;
     let _first = homes[0].start();
     for home in &homes {
         let has_key = async || attempt(home, ["get", "shop/db"]).status.success().then_some(());

@@ -15,9 +15,7 @@ use kvs_node::storage::store::{
     Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
 };
 
-use crate::process::Process;
-use crate::site::{Home, Site, kvs};
-use crate::wait::{self, all_connected, all_converged};
+use crate::support::{Home, Process, Site, all_connected, all_converged, kvs, wait};
 
 const SETTINGS: &str = "tamper_logging_enabled: true\naudit_segment: 256\n";
 
@@ -41,7 +39,6 @@ async fn reports_rewrite(client: &Client, peer: uuid::Uuid) -> String {
         head.peers.into_iter().find(|head| head.node == peer)?.rewritten
     })
     .await
-    .0
 }
 
 fn open(data_dir: &Path) -> RocksStore {

@@ -5,19 +5,16 @@ use std::sync::Arc;
 
 use kvs_client::{
     BatchItem, BatchOutcome, BatchResult, ChangeOp, ChangesOptions, Client, ClientError,
-    PageOptions, Problem, Value,
+    PageOptions, Problem,
 };
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use serde_json::value::RawValue;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::ledger::{Ledger, Ticket};
-use crate::seed::Seed;
-use crate::wait::DEADLINE;
+use crate::support::{DEADLINE, Ledger, Seed, Ticket, json};
 
 const CLIENTS: u64 = 16;
 /// Few, so that keys are overwritten all the time.
@@ -89,7 +86,7 @@ impl Worker {
         let key = self.key();
         let (number, text) = self.ledger.compose();
         let ticket = self.ledger.begin(&key, Some(number));
-        let done = self.client.put(&key, json(text)).await;
+        let done = self.client.put(&key, json(&text)).await;
         self.record(&ticket, done)
     }
 
@@ -116,7 +113,7 @@ impl Worker {
             return (self.ledger.begin(&key, None), BatchItem::delete(key));
         }
         let (number, text) = self.ledger.compose();
-        (self.ledger.begin(&key, Some(number)), BatchItem::put(key, json(text)))
+        (self.ledger.begin(&key, Some(number)), BatchItem::put(key, json(&text)))
     }
 
     fn record_item(&self, ticket: &Ticket, result: &BatchResult) {
@@ -134,10 +131,6 @@ impl Worker {
 /// more than the node tolerates, as happens on test machines.
 fn did_nothing(problem: &Problem) -> bool {
     problem.status == 404 || problem.kind.ends_with("clock-ahead")
-}
-
-fn json(text: String) -> Value {
-    Value::Json(RawValue::from_string(text).unwrap())
 }
 
 /// A reader of `_changes` that continues after restarts.

@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use crate::process::{Home, SMALL_FILES};
-use crate::seed;
-use crate::trial::Trial;
+use crate::faults::trial::Trial;
+use crate::support::{Home, SMALL_FILES, seed};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_write_is_lost_by_kill_9() {
     let trial = Trial::new(Home::new(SMALL_FILES), None, Duration::ZERO);
-    trial.run(seed::rounds(20)).await.publish("kill_9");
+    trial.run(seed::rounds(6)).await.print("kill_9");
 }

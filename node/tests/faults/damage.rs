@@ -5,11 +5,8 @@ use std::path::{Path, PathBuf};
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, TreeOptions};
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
-use serde_json::value::RawValue;
 
-use crate::ledger::noise;
-use crate::process::Home;
-use crate::seed::Seed;
+use crate::support::{Home, Seed, json, noise};
 
 const KEYS: usize = 100;
 /// Size of a value. Several of them share a block of a file.
@@ -34,15 +31,11 @@ fn key(number: usize) -> String {
     format!("k/{number:03}")
 }
 
-fn value(text: &str) -> kvs_client::Value {
-    kvs_client::Value::Json(RawValue::from_string(text.to_owned()).unwrap())
-}
-
 /// Writes all keys and returns their values.
 async fn put_keys(client: &Client) -> Vec<String> {
     let mut random = Seed::choose().part(0);
     let texts: Vec<_> = (0..KEYS).map(|_| format!("{:?}", noise(&mut random, VALUE))).collect();
-    let item = |(number, text): (usize, &String)| BatchItem::put(key(number), value(text));
+    let item = |(number, text): (usize, &String)| BatchItem::put(key(number), json(text));
     let results = client.batch(texts.iter().enumerate().map(item).collect()).await.unwrap();
     assert!(results.iter().all(|result| result.status == 201), "{results:?}");
     texts
@@ -57,17 +50,17 @@ fn is_damaged(error: &ClientError) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flipped_byte_in_a_file_is_named_and_not_served() {
     let home = Home::new("");
-    let node = home.start();
+    let node = home.start_ready().await;
     let texts = put_keys(&node.client()).await;
-    node.stop();
+    node.stop().await;
     // At the next start, the store moves the content of its log into files.
-    home.start().stop();
+    home.start_ready().await.stop().await;
     let file = files(&home, "sst").pop().unwrap();
     let length = fs::metadata(&file).unwrap().len();
     assert!(length > 100_000, "{} has only {length} bytes", file.display());
     flip(&file, 60_000);
 
-    let mut node = home.start();
+    let node = home.start_ready().await;
     let client = node.client();
     let mut damaged = Vec::new();
     for (number, text) in texts.iter().enumerate() {
@@ -82,10 +75,10 @@ async fn a_flipped_byte_in_a_file_is_named_and_not_served() {
     assert!(listed.as_ref().is_err_and(is_damaged), "a list skips damaged values: {listed:?}");
     check_batch(&client, damaged[0]).await;
     // The old value cannot be read, so it could not be kept as a revision.
-    let put = client.put(&key(damaged[0]), value("1")).await;
+    let put = client.put(&key(damaged[0]), json("1")).await;
     assert!(put.as_ref().is_err_and(is_damaged), "{put:?}");
     let name = file.file_name().unwrap().to_str().unwrap();
-    assert!(node.output().contains(name), "the log does not name {name}: {}", node.output());
+    node.logs([name]).await;
 }
 
 /// In a batch, only the damaged value fails.
@@ -101,38 +94,38 @@ async fn check_batch(client: &Client, damaged: usize) {
     assert_eq!(problem.status, 500, "{problem}");
 }
 
-#[test]
-fn a_newer_format_is_refused_with_both_numbers() {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newer_format_is_refused_with_both_numbers() {
     let home = Home::new("");
-    home.start().stop();
+    home.start_ready().await.stop().await;
     let store = RocksStore::open(&home.data(), &RocksOptions::SMALL).unwrap();
     let mut batch = Batch::default();
     batch.put(Column::Local, rows::local::FORMAT, &7u64.to_be_bytes());
     store.write(&batch, Flush::Synced).unwrap();
     drop(store);
-    let (code, output) = home.failed_start();
+    let (code, output) = home.failed_start().await;
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("format 7") && output.contains("up to 4"), "{output}");
 }
 
-#[test]
-fn a_second_node_on_a_data_directory_names_the_process_of_the_first() {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_node_on_a_data_directory_names_the_process_of_the_first() {
     let home = Home::new("");
-    let first = home.start();
-    let (code, output) = home.failed_start();
+    let first = home.start_ready().await;
+    let (code, output) = home.failed_start().await;
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains(&format!("process {}", first.pid())), "{output}");
     assert!(output.contains(home.data().to_str().unwrap()), "{output}");
-    first.stop();
-    home.start().stop();
+    first.stop().await;
+    home.start_ready().await.stop().await;
 }
 
 /// Kills a node whose data is only in its write-ahead log. Returns the values of the keys.
 async fn killed() -> (Home, Vec<String>) {
     let home = Home::new("");
-    let node = home.start();
+    let node = home.start_ready().await;
     let texts = put_keys(&node.client()).await;
-    node.client().put("last", value("1")).await.unwrap();
+    node.client().put("last", json("1")).await.unwrap();
     node.kill();
     (home, texts)
 }
@@ -142,7 +135,7 @@ async fn with_a_flipped_byte_in_its_log_a_node_does_not_start_and_names_the_file
     let (home, _) = killed().await;
     let log = files(&home, "log").pop().unwrap();
     flip(&log, usize::try_from(fs::metadata(&log).unwrap().len()).unwrap() / 2);
-    let (code, output) = home.failed_start();
+    let (code, output) = home.failed_start().await;
     assert_eq!(code, Some(1), "{output}");
     let name = log.file_name().unwrap().to_str().unwrap();
     assert!(output.contains("damaged") && output.contains(name), "{name} is not named: {output}");
@@ -154,11 +147,11 @@ async fn a_truncated_log_loses_only_its_incomplete_end() {
     let log = files(&home, "log").pop().unwrap();
     let file = OpenOptions::new().write(true).open(&log).unwrap();
     file.set_len(fs::metadata(&log).unwrap().len() - 10).unwrap();
-    let node = home.start();
+    let node = home.start_ready().await;
     let client = node.client();
     for (number, text) in texts.iter().enumerate() {
         assert_eq!(client.get_raw(&key(number)).await.unwrap().data, text.as_bytes());
     }
     assert_eq!(client.head("last").await.unwrap(), None, "the incomplete write");
-    client.put("last", value("2")).await.unwrap();
+    client.put("last", json("2")).await.unwrap();
 }

@@ -4,20 +4,12 @@ mod deletes;
 mod store;
 
 use std::net::{TcpListener, UdpSocket};
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
-use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Value};
-use kvs_system::time::monotonic;
-use serde_json::value::RawValue;
+use kvs_client::{BatchItem, BatchOutcome, Client, ClientError};
 
-use crate::inspect;
-use crate::ledger::{Allowance, Ledger};
-use crate::process::{Home, Process, SMALL_FILES};
-use crate::seed::Seed;
-use crate::small_disk::{self, Ballast};
-use crate::wait::{self, DEADLINE};
+use crate::faults::inspect::{self, check};
+use crate::faults::small_disk::{self, Ballast};
+use crate::support::{Home, Ledger, Process, SMALL_FILES, Seed, json, kvs, noise, wait};
 
 const DISK_MIB: u32 = 96;
 /// `disk_reserve` of the nodes, which is the minimum.
@@ -31,26 +23,11 @@ const KEYS: u32 = 200;
 /// Part of what a starting node prints.
 const GREETING: &str = "is up at";
 
-fn on_a_small_disk(test: &str, body: impl AsyncFnOnce(&Path)) {
-    on_a_disk_of(DISK_MIB, test, body);
-}
-
-fn on_a_disk_of(mib: u32, test: &str, body: impl AsyncFnOnce(&Path)) {
-    small_disk::with(test, mib, |folder| {
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-        runtime.block_on(body(folder));
-    });
-}
-
-fn json(text: String) -> Value {
-    Value::Json(RawValue::from_string(text).unwrap())
-}
-
 /// Writes a key and records that in the ledger. A refused write must have no effect.
 pub(crate) async fn put(client: &Client, ledger: &Ledger, key: &str) -> Result<(), ClientError> {
     let (number, text) = ledger.compose();
     let ticket = ledger.begin(key, Some(number));
-    let written = client.put(key, json(text)).await;
+    let written = client.put(key, json(&text)).await;
     match &written {
         Ok(_) => ledger.acknowledge(&ticket),
         Err(_) => ledger.withdraw(&ticket),
@@ -64,12 +41,6 @@ async fn put_keys(client: &Client, ledger: &Ledger) {
     }
 }
 
-/// Checks that the node has all acknowledged writes, and no refused one.
-async fn check(client: &Client, ledger: &Ledger) {
-    let found = inspect::read(client, ledger).await;
-    inspect::reconcile(&found, ledger, Allowance { end: monotonic(), window: Duration::ZERO });
-}
-
 #[track_caller]
 fn assert_full<T: std::fmt::Debug>(answer: Result<T, ClientError>) {
     let error = answer.unwrap_err();
@@ -78,20 +49,23 @@ fn assert_full<T: std::fmt::Debug>(answer: Result<T, ClientError>) {
 }
 
 /// Repeats a write until there is space for it. Until then it must fail because the disk is full.
-async fn put_when_there_is_space(client: &Client, ledger: &Ledger, key: &str) {
-    let began = monotonic();
-    while let Err(error) = put(client, ledger, key).await {
-        assert!(began.elapsed() < DEADLINE, "writes still fail");
-        assert_full(Err::<(), _>(error));
-    }
+async fn when_there_is_space(write: impl AsyncFn() -> Result<(), ClientError>) {
+    let has_space = async || match write().await {
+        Ok(()) => true,
+        full => {
+            assert_full(full);
+            false
+        }
+    };
+    wait::until("there is space for a write", has_space).await;
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn below_its_reserve_a_node_refuses_writes_and_serves_reads() {
-    let test = "disk::below_its_reserve_a_node_refuses_writes_and_serves_reads";
-    on_a_small_disk(test, async |folder| {
+    small_disk::with(DISK_MIB, async |folder| {
         let (home, ledger) = (Home::at(folder, SMALL_FILES), Ledger::new(Seed::choose()));
-        let node = home.start();
+        let node = home.start_ready().await;
         let client = node.client();
         put_keys(&client, &ledger).await;
 
@@ -104,8 +78,8 @@ fn below_its_reserve_a_node_refuses_writes_and_serves_reads() {
         assert!(client.readyz().await.unwrap(), "it serves reads");
 
         // It also starts on a full disk.
-        node.stop();
-        let node = home.start();
+        node.stop().await;
+        let node = home.start_ready().await;
         let client = node.client();
         check(&client, &ledger).await;
         assert_full(put(&client, &ledger, "k/1").await);
@@ -113,17 +87,17 @@ fn below_its_reserve_a_node_refuses_writes_and_serves_reads() {
         drop(ballast);
         put(&client, &ledger, "k/1").await.unwrap();
         check(&client, &ledger).await;
-        stop_and_check(node, &home);
+        stop_and_check(node, &home).await;
     });
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_node_recovers_by_itself_after_its_disk_was_full() {
-    let test = "disk::a_node_recovers_by_itself_after_its_disk_was_full";
-    on_a_small_disk(test, async |folder| {
+    small_disk::with(DISK_MIB, async |folder| {
         let settings = format!("{SMALL_FILES}limits:\n  batch_size: 64MiB\n");
         let (home, ledger) = (Home::at(folder, &settings), Ledger::new(Seed::choose()));
-        let node = home.start();
+        let node = home.start_ready().await;
         let client = node.client();
         put_keys(&client, &ledger).await;
 
@@ -135,15 +109,15 @@ fn a_node_recovers_by_itself_after_its_disk_was_full() {
         assert_full(put(&client, &ledger, "k/1").await);
 
         drop(ballast);
-        put_when_there_is_space(&client, &ledger, "k/1").await;
+        when_there_is_space(async || put(&client, &ledger, "k/1").await).await;
         check(&client, &ledger).await;
         assert_eq!(client.head("large/0").await.unwrap(), None, "a part of the batch was written");
 
         node.kill();
-        let node = home.start();
+        let node = home.start_ready().await;
         check(&node.client(), &ledger).await;
         assert_eq!(node.client().head("large/0").await.unwrap(), None, "the batch is back");
-        stop_and_check(node, &home);
+        stop_and_check(node, &home).await;
     });
 }
 
@@ -151,8 +125,8 @@ fn a_node_recovers_by_itself_after_its_disk_was_full() {
 async fn refuse_a_large_batch(client: &Client) {
     let mut random = Seed::choose().part(0);
     let items = (0..40).map(|number| {
-        let value = crate::ledger::noise(&mut random, 1_000_000);
-        BatchItem::put(format!("large/{number}"), json(format!("{value:?}")))
+        let value = noise(&mut random, 1_000_000);
+        BatchItem::put(format!("large/{number}"), json(&format!("{value:?}")))
     });
     match client.batch(items.collect()).await {
         Ok(results) => {
@@ -167,19 +141,19 @@ async fn refuse_a_large_batch(client: &Client) {
     }
 }
 
-fn stop_and_check(node: Process, home: &Home) {
-    node.stop();
+async fn stop_and_check(node: Process, home: &Home) {
+    node.stop().await;
     inspect::check_store(&home.data());
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_new_node_does_not_start_without_space_for_data() {
-    let test = "disk::a_new_node_does_not_start_without_space_for_data";
-    on_a_small_disk(test, async |folder| {
+    small_disk::with(DISK_MIB, async |folder| {
         let home = Home::at(folder, "");
         let mut ballast = Ballast::new(folder);
         ballast.fill(FOR_THE_STORE);
-        let (code, output) = home.failed_start();
+        let (code, output) = home.failed_start().await;
         assert_eq!(code, Some(1), "{output}");
         assert!(output.contains("too small") && output.contains("keeps 16 MiB"), "{output}");
     });
@@ -187,9 +161,9 @@ fn a_new_node_does_not_start_without_space_for_data() {
 
 /// The disk has enough space for the start, but not for the data of the cluster.
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_node_without_space_for_its_clusters_data_names_the_disk() {
-    let test = "disk::a_node_without_space_for_its_clusters_data_names_the_disk";
-    on_a_small_disk(test, async |folder| {
+    small_disk::with(DISK_MIB, async |folder| {
         // The seed node never responds, so the node waits to join.
         let seed = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = seed.local_addr().unwrap();
@@ -198,19 +172,18 @@ fn a_node_without_space_for_its_clusters_data_names_the_disk() {
             format!("join_only: true\ncluster_file: cluster.kvs\nseed_nodes: [\"{address}\"]\n");
         let home = Home::at(folder, &settings);
         let new = ["cluster", "new", "--out", "cluster.kvs"];
-        let made = Command::new(env!("CARGO_BIN_EXE_kvs")).args(new).current_dir(folder).status();
+        let made = kvs().args(new).current_dir(folder).status();
         assert!(made.unwrap().success());
-        let mut node = Process::spawn(home.command());
-        wait::until("the store exists", || {
-            home.data().join("store/CURRENT").exists().then_some(())
-        });
+        let node = home.start();
+        wait::until("the store exists", async || home.data().join("store/CURRENT").exists()).await;
         let mut ballast = Ballast::new(folder);
-        wait::until("the node prints what it waits for", || {
+        let has_greeted = async || {
             // The store frees space that it had reserved for its log.
             ballast.fill(FOR_THE_STORE);
-            node.output().contains(GREETING).then_some(())
-        });
-        let output = node.output();
+            node.log().contains(GREETING)
+        };
+        wait::until("the node prints what it waits for", has_greeted).await;
+        let output = node.log();
         assert!(output.contains("it waits for free disk space"), "{output}");
     });
 }

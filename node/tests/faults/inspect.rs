@@ -1,14 +1,16 @@
 //! Compares the content of a node or a stopped store with the ledger.
 
 use std::path::Path;
+use std::time::Duration;
 
 use kvs_client::{BatchItem, BatchOutcome, BatchResult, Client, PageOptions, Stored};
 use kvs_core::digest::DigestKey;
 use kvs_node::storage::digest::{self, Digest};
 use kvs_node::storage::store::rows::local;
 use kvs_node::storage::store::{Column, Read as _, RocksOptions, RocksStore, Store as _};
+use kvs_system::time::monotonic;
 
-use crate::ledger::{Allowance, Ledger, Lost};
+use crate::support::{Allowance, Ledger, Lost};
 
 /// Keys read by one request.
 const BATCH: usize = 50;
@@ -48,6 +50,12 @@ pub(crate) fn reconcile(found: &[Found], ledger: &Ledger, allowance: Allowance) 
         lost.add(reconciled.unwrap_or_else(|why| panic!("lost: {why}")));
     }
     lost
+}
+
+/// Checks that the node has all acknowledged writes, and no refused one.
+pub(crate) async fn check(client: &Client, ledger: &Ledger) {
+    let found = read(client, ledger).await;
+    reconcile(&found, ledger, Allowance { end: monotonic(), window: Duration::ZERO });
 }
 
 /// Checks that the history of a key begins with its current value, and that all revisions can be read.

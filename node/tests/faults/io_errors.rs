@@ -1,17 +1,11 @@
 //! I/O errors: a node reopens its store by itself, exits if the errors persist, and loses no acknowledged write.
 
-use std::time::Duration;
+use futures_util::future::join_all;
+use kvs_client::{Client, ClientError};
 
-use kvs_client::{Client, ClientError, Value};
-use kvs_system::time::monotonic;
-use serde_json::value::RawValue;
-
-use crate::inspect;
-use crate::ledger::{Allowance, Ledger};
-use crate::process::{Home, Process, SMALL_FILES};
-use crate::seed::Seed;
-use crate::simulated_power::Power;
-use crate::wait::{self, DEADLINE};
+use crate::faults::inspect;
+use crate::faults::simulated_power::Power;
+use crate::support::{Home, Ledger, SMALL_FILES, Seed, json, wait};
 
 /// Keys that are overwritten all the time.
 const KEYS: u32 = 40;
@@ -23,53 +17,33 @@ pub(crate) async fn put(client: &Client, ledger: &Ledger, number: u32) -> Result
     let (write, text) = ledger.compose();
     let key = format!("k/{}", number % KEYS);
     let ticket = ledger.begin(&key, Some(write));
-    let value = Value::Json(RawValue::from_string(text).unwrap());
-    client.put(&key, value).await.map(|_| ledger.acknowledge(&ticket))
+    client.put(&key, json(&text)).await.map(|_| ledger.acknowledge(&ticket))
 }
 
-/// Writes until an I/O error has occurred.
-async fn write_until_it_fails(client: &Client, ledger: &Ledger, power: &Power) {
-    let began = monotonic();
-    while !power.has_failed() {
-        assert!(began.elapsed() < DEADLINE, "no file that fails was written");
-        let writes = (0..KEYS).map(|number| put(client, ledger, number));
-        futures_util::future::join_all(writes).await;
-    }
-}
-
-async fn write_until_it_succeeds(client: &Client, ledger: &Ledger) {
-    let began = monotonic();
-    while let Err(error) = put(client, ledger, 0).await {
-        assert!(began.elapsed() < DEADLINE, "writes still fail: {error}");
-    }
-}
-
-async fn check(client: &Client, ledger: &Ledger) {
-    let found = inspect::read(client, ledger).await;
-    inspect::reconcile(&found, ledger, Allowance { end: monotonic(), window: Duration::ZERO });
-}
-
-fn start(home: &Home, power: &Power) -> Process {
-    let mut command = home.command();
-    power.connect(&mut command);
-    Process::start(command)
+/// Overwrites all keys again and again, until a condition holds.
+async fn write_until(what: &str, client: &Client, ledger: &Ledger, holds: impl Fn() -> bool) {
+    let write = async || {
+        join_all((0..KEYS).map(|number| put(client, ledger, number))).await;
+        holds()
+    };
+    wait::until(what, write).await;
 }
 
 /// Fails one write to a file with this extension, and waits until the node has recovered.
 async fn recovers_from_one_error(files: &str) {
     let (home, ledger) = (Home::new(SMALL_FILES), Ledger::new(Seed::choose()));
-    let Some(power) = Power::of(&home) else { return };
-    let mut node = start(&home, &power);
+    let power = Power::of(&home);
+    let node = power.connect(&home).start_ready().await;
     let client = node.client();
     put(&client, &ledger, 0).await.unwrap();
     power.fail_once(files);
-    write_until_it_fails(&client, &ledger, &power).await;
+    write_until("a write to a file fails", &client, &ledger, || power.has_failed()).await;
     // Without further writes, the node must notice the error by itself.
-    wait::until("the store is reopened", || node.output().contains(REOPENED).then_some(()));
-    write_until_it_succeeds(&client, &ledger).await;
+    node.logs([REOPENED]).await;
+    wait::until("a write succeeds", async || put(&client, &ledger, 0).await).await;
     assert!(client.readyz().await.unwrap());
-    check(&client, &ledger).await;
-    node.stop();
+    inspect::check(&client, &ledger).await;
+    node.stop().await;
     inspect::check_store(&home.data());
 }
 
@@ -86,20 +60,16 @@ async fn a_node_recovers_from_an_error_in_the_write_ahead_log() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_exits_if_its_disk_keeps_failing() {
     let (home, ledger) = (Home::new(SMALL_FILES), Ledger::new(Seed::choose()));
-    let Some(power) = Power::of(&home) else { return };
-    let mut node = start(&home, &power);
+    let power = Power::of(&home);
+    let mut node = power.connect(&home).start_ready().await;
     let client = node.client();
     power.fail(".sst");
-    let began = monotonic();
-    while !node.output().contains(REOPENED) {
-        assert!(began.elapsed() < DEADLINE, "the node does not notice the errors");
-        let writes = (0..KEYS).map(|number| put(&client, &ledger, number));
-        futures_util::future::join_all(writes).await;
-    }
-    assert_eq!(node.wait_for_exit().code(), Some(1), "{}", node.output());
+    let has_noticed = || node.log().contains(REOPENED);
+    write_until("the node notices the errors", &client, &ledger, has_noticed).await;
+    assert_eq!(node.wait_for_exit().await.code(), Some(1));
 
     power.repair();
-    let node = start(&home, &power);
-    check(&node.client(), &ledger).await;
-    node.stop();
+    let node = power.connect(&home).start_ready().await;
+    inspect::check(&node.client(), &ledger).await;
+    node.stop().await;
 }

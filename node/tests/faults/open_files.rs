@@ -1,18 +1,13 @@
 //! A low limit for open files: the node raises it as far as allowed, and reserves enough for the store.
 
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
-use std::time::Duration;
 
 use kvs_system::time::monotonic;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use crate::inspect;
-use crate::io_errors::put;
-use crate::ledger::{Allowance, Ledger};
-use crate::process::{Home, Process, SMALL_FILES};
-use crate::seed::Seed;
-use crate::wait;
+use crate::faults::inspect;
+use crate::faults::io_errors::put;
+use crate::support::{Home, Ledger, Process, SMALL_FILES, Seed, wait};
 
 /// The limits of the process.
 const SOFT: u64 = 100;
@@ -21,13 +16,9 @@ const HARD: u64 = 400;
 const WRITES: u32 = 3_000;
 
 /// Starts a node with these limits, as a service manager does.
-fn start(home: &Home) -> Process {
-    let node = home.command();
-    let mut command = Command::new("sh");
+async fn start(home: &Home) -> Process {
     let limited = format!("ulimit -n {HARD} && ulimit -S -n {SOFT} && exec \"$0\" \"$@\"");
-    command.args(["-c", &limited]).arg(node.get_program()).args(node.get_args());
-    command.env("HOME", home.folder()).current_dir(home.folder());
-    Process::start(command)
+    home.with_launcher(&["sh", "-c", &limited]).start_ready().await
 }
 
 /// Opens idle connections.
@@ -38,15 +29,13 @@ fn crowd(address: SocketAddr, count: u64) -> Vec<TcpStream> {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_use_up_all_descriptors_do_not_stop_the_store() {
     let (home, ledger) = (Home::new(SMALL_FILES), Ledger::new(Seed::choose()));
-    let mut node = start(&home);
-    assert!(node.output().contains(&format!("limit={HARD}")), "{}", node.output());
+    let node = start(&home).await;
+    node.logs([&format!("limit={HARD}")]).await;
     let client = node.client();
     put(&client, &ledger, 0).await.unwrap();
 
     let clients = crowd(node.address(), 2 * HARD);
-    wait::until("clients are refused", || {
-        node.output().contains("clients are refused").then_some(())
-    });
+    node.logs(["clients are refused"]).await;
     let (began, mut written) = (monotonic(), 0);
     while written < WRITES {
         match put(&client, &ledger, written).await {
@@ -56,33 +45,29 @@ async fn clients_that_use_up_all_descriptors_do_not_stop_the_store() {
         }
         assert!(began.elapsed() < 2 * wait::DEADLINE, "only {written} writes succeeded");
     }
-    assert_eq!(node.output().matches("clients are refused").count(), 1, "{}", node.output());
+    assert_eq!(node.log().matches("clients are refused").count(), 1);
 
     drop(clients);
-    let began = monotonic();
-    while let Err(error) = node.client().readyz().await {
-        assert!(began.elapsed() < wait::DEADLINE, "new clients are still refused: {error}");
-    }
-    let found = inspect::read(&node.client(), &ledger).await;
-    inspect::reconcile(&found, &ledger, Allowance { end: monotonic(), window: Duration::ZERO });
-    node.stop();
+    wait::until("new clients are served", async || node.client().readyz().await).await;
+    inspect::check(&node.client(), &ledger).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_free_descriptor_serves_again_once_there_is_one() {
     const FAILING: &str = "connections cannot be accepted";
     let home = Home::new("");
-    let mut node = start(&home);
+    let node = start(&home).await;
     let pid = Pid::from_raw(node.pid().try_into().unwrap());
     let limit = |current| Rlimit { current: Some(current), maximum: Some(HARD) };
     prlimit(pid, Resource::Nofile, limit(1)).unwrap();
     let (client, mut asking) = (node.client(), tokio::task::JoinSet::new());
     asking.spawn(async move { client.readyz().await });
-    wait::until("a connection fails", || node.output().contains(FAILING).then_some(()));
+    node.logs([FAILING]).await;
 
     prlimit(pid, Resource::Nofile, limit(HARD)).unwrap();
     let answer = tokio::time::timeout(wait::DEADLINE, asking.join_next()).await.unwrap();
     assert!(answer.unwrap().unwrap().unwrap(), "the waiting client got no response");
-    assert_eq!(node.output().matches(FAILING).count(), 1, "{}", node.output());
-    node.stop();
+    assert_eq!(node.log().matches(FAILING).count(), 1);
+    node.stop().await;
 }

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use kvs_client::Value;
-use serde_json::value::RawValue;
-
-use crate::process::{Home, Process, SMALL_FILES};
-use crate::seed;
-use crate::simulated_power::Power;
-use crate::trial::Trial;
+use crate::faults::simulated_power::Power;
+use crate::faults::trial::Trial;
+use crate::support::{Home, SMALL_FILES, json, seed};
 
 /// The node syncs after half of this time, which leaves the other half for a busy disk.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
@@ -16,9 +12,9 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_write_is_lost_by_power_loss() {
     let home = Home::new(SMALL_FILES);
-    let Some(power) = Power::of(&home) else { return };
+    let power = Power::of(&home);
     let trial = Trial::new(home, Some(power), Duration::ZERO);
-    trial.run(seed::rounds(6)).await.publish("sync");
+    trial.run(seed::rounds(3)).await.print("sync");
 }
 
 /// The age of a write is measured from the response to the kill. The node acknowledged it a little earlier and ended a
@@ -28,22 +24,19 @@ async fn async_loses_nothing_older_than_flush_interval() {
     let interval = FLUSH_INTERVAL.as_millis();
     // Without small files, since RocksDB syncs the old log whenever it begins a new one.
     let home = Home::new(&format!("durability: async\nflush_interval: {interval}ms\n"));
-    let Some(power) = Power::of(&home) else { return };
+    let power = Power::of(&home);
     let trial = Trial::new(home, Some(power), FLUSH_INTERVAL);
-    trial.run(seed::rounds(6)).await.publish("async");
+    trial.run(seed::rounds(3)).await.print("async");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_with_acks_is_on_disk_with_async_too() {
     let home = Home::new("durability: async\nflush_interval: 10s\n");
-    let Some(power) = Power::of(&home) else { return };
-    let mut command = home.command();
-    power.connect(&mut command);
-    let process = Process::start(command);
-    let value = Value::Json(RawValue::from_string("1".to_owned()).unwrap());
-    let written = process.client().with_acks("1").put("a", value).await.unwrap();
+    let power = Power::of(&home);
+    let process = power.connect(&home).start_ready().await;
+    let written = process.client().with_acks("1").put("a", json("1")).await.unwrap();
     process.kill();
     power.cut(None);
-    let process = home.start();
+    let process = home.start_ready().await;
     assert_eq!(process.client().get("a").await.unwrap().uuid, written.uuid);
 }

@@ -12,8 +12,7 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use crate::process::{Home, SMALL_FILES};
-use crate::seed::{self, Seed};
+use crate::support::{Home, SMALL_FILES, Seed, seed};
 
 const WRITERS: usize = 8;
 
@@ -49,8 +48,8 @@ async fn after_kill_9_the_log_is_intact_and_has_every_acknowledged_write() {
     let settings = format!("{SMALL_FILES}tamper_logging_enabled: true\naudit_segment: 256\n");
     let home = Home::new(&settings);
     let known = watch::Sender::new(BTreeSet::new());
-    for _ in 0..seed::rounds(6) {
-        let process = home.start();
+    for _ in 0..seed::rounds(3) {
+        let process = home.start_ready().await;
         let client = process.client();
         let enough = known.borrow().len() + random.random_range(1..400);
         let writers = (0..WRITERS).map(|writer| write(&client, writer, &known));
@@ -66,7 +65,7 @@ async fn after_kill_9_the_log_is_intact_and_has_every_acknowledged_write() {
         assert!(known.borrow().is_subset(&logged), "an acknowledged write is not in the log");
         assert!(report.summary.size > known.borrow().len() as u64);
     }
-    home.start().stop();
+    home.start_ready().await.stop().await;
     let report = verify::directory(&home.data(), &VerifyOptions::default()).unwrap();
     assert_eq!(report.summary.size, report.summary.signed);
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::Home;
+use crate::support::Home;
 
 #[derive(Debug)]
 pub(crate) struct Power {
@@ -16,24 +16,25 @@ pub(crate) struct Power {
 }
 
 impl Power {
-    /// Controls the data directory of `home`. `None` if the library cannot be built, which is printed.
-    pub(crate) fn of(home: &Home) -> Option<Self> {
+    /// Controls the data directory of `home`. The library is built on first use.
+    pub(crate) fn of(home: &Home) -> Self {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/power/build");
         let built = Command::new(script).output().unwrap();
-        if !built.status.success() {
-            println!("skipped: {}", String::from_utf8_lossy(&built.stderr).trim());
-            return None;
-        }
+        let error = String::from_utf8_lossy(&built.stderr);
+        assert!(built.status.success(), "the simulated disk cannot be built: {error}");
         let shim = PathBuf::from(String::from_utf8(built.stdout).unwrap().trim());
         let state = home.folder().join("power");
         fs::create_dir(&state).unwrap();
-        Some(Self { shim, data: home.data(), state })
+        Self { shim, data: home.data(), state }
     }
 
-    /// Loads the library into the process of a command.
-    pub(crate) fn connect(&self, command: &mut Command) {
-        command.env("LD_PRELOAD", &self.shim);
-        command.env("KVS_POWER_DIR", &self.data).env("KVS_POWER_STATE", &self.state);
+    /// A copy of `home` whose nodes load the library.
+    pub(crate) fn connect(&self, home: &Home) -> Home {
+        home.with_variables(vec![
+            ("LD_PRELOAD", self.shim.clone()),
+            ("KVS_POWER_DIR", self.data.clone()),
+            ("KVS_POWER_STATE", self.state.clone()),
+        ])
     }
 
     /// Writes to files with this extension fail with an I/O error from now on.

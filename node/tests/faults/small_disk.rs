@@ -9,40 +9,36 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folder to mount the disk on. Only set in the process within the namespace.
+/// A folder with the mount point. It is only set in the process within the namespace.
 const INSIDE: &str = "KVS_SMALL_DISK";
+/// The file that this process creates in the folder once the test has passed.
+const PASSED: &str = "passed";
 
-/// Runs `body` with a folder on a new disk of `mib` MiB. `test` is the path of the calling test. Without the permission
-/// to mount, the test is skipped, which is printed.
-pub(crate) fn with(test: &str, mib: u32, body: impl FnOnce(&Path)) {
-    if let Some(folder) = env::var_os(INSIDE) {
-        let folder = PathBuf::from(folder);
-        mount(&folder, mib);
-        return body(&folder);
-    }
-    if let Err(reason) = namespaces() {
-        println!("skipped: cannot create a mount namespace: {reason}");
+/// Runs `body` with a folder on a new disk of `mib` MiB. It must be all that the calling test does.
+pub(crate) fn with(mib: u32, body: impl AsyncFnOnce(&Path)) {
+    if let Some(folder) = env::var_os(INSIDE).map(PathBuf::from) {
+        let disk = folder.join("disk");
+        fs::create_dir(&disk).unwrap();
+        mount(&disk, mib);
+        tokio::runtime::Runtime::new().unwrap().block_on(body(&disk));
+        fs::write(folder.join(PASSED), "").unwrap();
         return;
     }
+    // Each test runs in a thread of its name.
+    let test = std::thread::current().name().unwrap().to_owned();
     let folder = tempfile::tempdir().unwrap();
-    let status = inside(&env::current_exe().unwrap())
-        .args([test, "--exact", "--nocapture", "--test-threads=1"])
+    let status = Command::new("unshare")
+        .args(["--map-root-user", "--mount", "--kill-child", "--fork"])
+        .arg(env::current_exe().unwrap())
+        .args([&test, "--exact", "--include-ignored", "--nocapture"])
         .env(INSIDE, folder.path())
         .status()
-        .unwrap();
-    assert!(status.success(), "{test} failed on the small disk; its output is above");
-}
-
-fn inside(program: &Path) -> Command {
-    let mut command = Command::new("unshare");
-    command.args(["--map-root-user", "--mount", "--kill-child", "--fork"]).arg(program);
-    command
-}
-
-fn namespaces() -> Result<(), String> {
-    let output = inside(Path::new("true")).output().map_err(|error| error.to_string())?;
-    let error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    if output.status.success() { Ok(()) } else { Err(error) }
+        .expect("a small disk needs the program `unshare`");
+    assert!(
+        status.success(),
+        "{test} failed, or cannot have a mount namespace; see the output above"
+    );
+    assert!(folder.path().join(PASSED).exists(), "{test} did not run on the small disk");
 }
 
 fn mount(folder: &Path, mib: u32) {

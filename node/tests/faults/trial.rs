@@ -7,16 +7,13 @@ use std::time::Duration;
 use kvs_system::time::monotonic;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::timeout;
 
-use crate::clients::{Follower, Load};
-use crate::inspect;
-use crate::ledger::{Allowance, Ledger, Lost};
-use crate::process::{Home, Process};
-use crate::seed::Seed;
-use crate::simulated_power::Power;
-use crate::wait::{self, DEADLINE};
+use crate::faults::clients::{Follower, Load};
+use crate::faults::inspect;
+use crate::faults::simulated_power::Power;
+use crate::support::{Allowance, DEADLINE, Home, Ledger, Lost, Process, Seed, wait};
 
 /// Limit for the acknowledged writes of a round.
 const MAX_WRITES: u64 = 1_500;
@@ -53,8 +50,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Prints the report, and adds it under `name` to the file in `KVS_FIGURE`, for `scripts/evidence`.
-    pub(crate) fn publish(&self, name: &str) {
+    pub(crate) fn print(&self, name: &str) {
         let report = json!({
             "seed": self.seed.0.to_string(),
             "rounds": self.rounds,
@@ -63,13 +59,6 @@ impl Report {
             "oldest_lost_ms": u64::try_from(self.lost.oldest.as_millis()).unwrap(),
         });
         println!("{name}: {report}");
-        let Some(path) = std::env::var_os("KVS_FIGURE") else { return };
-        let mut whole: Value = fs::read(&path)
-            .ok()
-            .and_then(|text| serde_json::from_slice(&text).ok())
-            .unwrap_or(json!({}));
-        whole[name] = report;
-        fs::write(path, whole.to_string()).unwrap();
     }
 }
 
@@ -78,7 +67,7 @@ impl Trial {
     pub(crate) fn new(home: Home, power: Option<Power>, window: Duration) -> Self {
         let seed = Seed::choose();
         Self {
-            home,
+            home: power.as_ref().map(|power| power.connect(&home)).unwrap_or(home),
             power,
             window,
             seed,
@@ -93,18 +82,18 @@ impl Trial {
     pub(crate) async fn run(mut self, rounds: u64) -> Report {
         for round in 0..rounds {
             let mut random = self.seed.part(u64::MAX - round);
-            self.kill_a_start(&mut random);
-            let mut process = self.start();
+            self.kill_a_start(&mut random).await;
+            let mut process = self.home.start_ready().await;
             self.check(&process, &mut random).await;
             if round % STOP_EVERY == STOP_EVERY - 1 {
-                self.stop_and_check(process);
-                process = self.start();
+                self.stop_and_check(process).await;
+                process = self.home.start_ready().await;
             }
             self.load_and_crash(process, round, &mut random).await;
         }
-        let process = self.start();
+        let process = self.home.start_ready().await;
         self.check(&process, &mut self.seed.part(u64::MAX - rounds)).await;
-        self.stop_and_check(process);
+        self.stop_and_check(process).await;
         self.report.rounds = rounds;
         self.report
     }
@@ -112,32 +101,22 @@ impl Trial {
     /// Stops the node and checks its store. After a clean stop, a power cut loses nothing. The check does not run with
     /// the simulated disk, which would not know the files that it creates. So the disk starts with the existing files
     /// afterwards.
-    fn stop_and_check(&self, process: Process) {
-        process.stop();
+    async fn stop_and_check(&self, process: Process) {
+        process.stop().await;
         self.power.iter().for_each(|power| power.cut(None));
         inspect::check_store(&self.home.data());
     }
 
-    fn start(&self) -> Process {
-        let mut command = self.home.command();
-        self.power.iter().for_each(|power| power.connect(&mut command));
-        Process::start(command)
-    }
-
     /// In some rounds, kills a node while it opens the store.
-    fn kill_a_start(&self, random: &mut StdRng) {
+    async fn kill_a_start(&self, random: &mut StdRng) {
         if !random.random_ratio(1, KILLED_START_EVERY) {
             return;
         }
-        let mut command = self.home.command();
-        self.power.iter().for_each(|power| power.connect(&mut command));
-        let process = Process::spawn(command);
+        let process = self.home.start();
         let pid = process.pid().to_string();
         let lock = self.home.data().join("kvs.lock");
-        wait::until("the starting node has the lock", || {
-            let has_lock = fs::read_to_string(&lock).is_ok_and(|text| text.trim() == pid);
-            has_lock.then_some(())
-        });
+        let has_lock = async || fs::read_to_string(&lock).is_ok_and(|text| text.trim() == pid);
+        wait::until("the starting node has the lock", has_lock).await;
         self.crash(process, random);
     }
 

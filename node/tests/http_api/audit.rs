@@ -5,6 +5,7 @@ use kvs_node::storage::audit_log::{bytes_of, from_hex};
 use serde_json::Value;
 
 use crate::harness::TestNode;
+use crate::wait;
 
 fn start() -> TestNode {
     TestNode::with(|settings| settings.tamper_logging_enabled = true)
@@ -12,19 +13,12 @@ fn start() -> TestNode {
 
 /// Waits for a signed head that covers at least `size` entries.
 async fn signed_head(node: &TestNode, size: u64) -> Value {
-    let waiting = async {
-        loop {
-            let answer = node.get("/api/audit/head").await;
-            if answer.status == 200 {
-                let head = answer.json();
-                if head["size"].as_u64() >= Some(size) {
-                    return head;
-                }
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
+    let signed = async || {
+        let answer = node.get("/api/audit/head").await;
+        let head = (answer.status == 200).then(|| answer.json());
+        head.filter(|head| head["size"].as_u64() >= Some(size))
     };
-    tokio::time::timeout(std::time::Duration::from_mins(1), waiting).await.unwrap()
+    wait::until("the head is signed", signed).await
 }
 
 fn hash(value: &Value) -> Hash {

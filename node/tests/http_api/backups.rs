@@ -1,21 +1,15 @@
 //! The routes of backups.
 
-use std::time::Duration;
-
 use crate::harness::TestNode;
+use crate::wait;
 
 /// Waits until no backup is running, and returns the status.
 async fn finished(node: &TestNode) -> serde_json::Value {
-    let waiting = async {
-        loop {
-            let status = node.get("/api/backup/status").await.expect(200).json();
-            if status.get("running").is_none() {
-                return status;
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    let ended = async || {
+        let status = node.get("/api/backup/status").await.expect(200).json();
+        status.get("running").is_none().then_some(status)
     };
-    tokio::time::timeout(Duration::from_mins(1), waiting).await.unwrap()
+    wait::until("the backup ends", ended).await
 }
 
 #[tokio::test]

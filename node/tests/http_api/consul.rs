@@ -9,8 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use crate::harness::{Response, TestNode};
-
-const DEADLINE: Duration = Duration::from_secs(30);
+use crate::wait::{self, DEADLINE};
 
 fn index(response: &Response) -> u64 {
     response.header("x-consul-index").parse().unwrap()
@@ -19,12 +18,8 @@ fn index(response: &Response) -> u64 {
 /// Waits until a node holds this number of requests.
 async fn until_held(node: &TestNode, count: usize) {
     let line = format!("kvs_blocking_queries {count}");
-    let waiting = async {
-        while !node.get("/metrics").await.text().lines().any(|known| known == line) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, waiting).await.expect("no request is held");
+    let has_line = async || node.get("/metrics").await.text().lines().any(|known| known == line);
+    wait::until(&line, has_line).await;
 }
 
 /// Sends a request that is held, and then does something that ends it.

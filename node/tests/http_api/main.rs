@@ -17,3 +17,6 @@ mod serving;
 mod sessions;
 mod transfer;
 mod values;
+#[expect(dead_code, reason = "all tests here are asynchronous")]
+#[path = "../support/wait.rs"]
+mod wait;

@@ -14,14 +14,15 @@ mod acks;
 mod away;
 mod conflicts;
 mod disk;
-#[path = "../cluster/evidence.rs"]
-mod evidence;
 mod faults;
 mod fields;
 mod ledger;
 mod network;
 mod node;
 mod partitions;
+#[expect(dead_code, reason = "a simulation makes all its random choices from the number of a seed")]
+#[path = "../support/seed.rs"]
+mod seed;
 mod seeds;
 mod sessions;
 mod stale_nodes;

@@ -167,6 +167,7 @@ async fn three_nodes_find_each_other_through_one_seed_and_see_one_leave() {
 }
 
 #[tokio::test]
+#[ignore = "needs a kernel with IPv6"]
 async fn a_socket_for_both_families_reaches_addresses_of_ipv4() {
     let cluster = Cluster::default();
     let a = cluster.node(1, &[]);

@@ -1,17 +1,12 @@
 //! Deletes, and writes with an earlier expiry, succeed on a full disk and free space.
 
-use std::fmt::Debug;
-
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, PutOptions, Value};
-use kvs_system::time::monotonic;
 use rand::RngExt as _;
 
-use super::{FOR_DELETES, assert_full, check, json, on_a_disk_of, on_a_small_disk, put, put_keys};
-use crate::ledger::Ledger;
-use crate::process::{Home, SMALL_FILES};
-use crate::seed::Seed;
-use crate::small_disk::Ballast;
-use crate::wait::DEADLINE;
+use super::{DISK_MIB, FOR_DELETES, assert_full, put, put_keys, when_there_is_space};
+use crate::faults::inspect::check;
+use crate::faults::small_disk::{self, Ballast};
+use crate::support::{Home, Ledger, SMALL_FILES, Seed, json};
 
 /// So large that compacting all data at once would take far more than the reserve.
 const LARGE_DISK_MIB: u32 = 300;
@@ -27,31 +22,31 @@ async fn delete(client: &Client, ledger: &Ledger, key: &str) {
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn deletes_and_earlier_expiries_succeed_on_a_full_disk() {
-    let test = "disk::deletes::deletes_and_earlier_expiries_succeed_on_a_full_disk";
-    on_a_small_disk(test, async |folder| {
+    small_disk::with(DISK_MIB, async |folder| {
         let (home, ledger) = (Home::at(folder, SMALL_FILES), Ledger::new(Seed::choose()));
-        let node = home.start();
+        let node = home.start_ready().await;
         let client = node.client();
         put_keys(&client, &ledger).await;
-        client.put("short", json("1".into())).await.unwrap();
+        client.put("short", json("1")).await.unwrap();
         let mut ballast = Ballast::new(folder);
         ballast.fill(FOR_DELETES);
 
         assert_full(put(&client, &ledger, "k/1").await);
         delete(&client, &ledger, "k/1").await;
         let hour = PutOptions { ttl: Some("1h".into()), ..PutOptions::default() };
-        client.put_with("short", json("1".into()), &hour).await.unwrap();
-        assert_full(client.put_with("new", json("1".into()), &hour).await);
+        client.put_with("short", json("1"), &hour).await.unwrap();
+        assert_full(client.put_with("new", json("1"), &hour).await);
 
         let ticket = ledger.begin("k/2", None);
-        let items = vec![BatchItem::delete("k/2"), BatchItem::put("k/3", json("1".into()))];
+        let items = vec![BatchItem::delete("k/2"), BatchItem::put("k/3", json("1"))];
         let results = client.batch(items).await.unwrap();
         assert!(matches!(results[0].outcome, BatchOutcome::Deleted), "{results:?}");
         ledger.acknowledge(&ticket);
         assert_eq!(results[1].status, 507, "{results:?}");
         check(&client, &ledger).await;
-        node.stop();
+        node.stop().await;
     });
 }
 
@@ -66,15 +61,6 @@ async fn put_large(client: &Client, seed: Seed, number: u64) -> Result<(), Clien
     let data = large(seed, number).into();
     let value = Value::Bytes { content_type: "application/octet-stream".into(), data };
     client.put(&format!("large/{number}"), value).await.map(drop)
-}
-
-/// Repeats a write until there is space for it.
-async fn when_there_is_space<T: Debug>(write: impl AsyncFn() -> Result<T, ClientError>) {
-    let began = monotonic();
-    while let Err(error) = write().await {
-        assert!(began.elapsed() < DEADLINE, "there is still no space");
-        assert_full(Err::<T, _>(error));
-    }
 }
 
 /// Writes keys until the disk is full, and returns their number.
@@ -92,16 +78,17 @@ async fn fill(client: &Client, seed: Seed) -> u64 {
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn deletes_free_space_for_writes() {
-    let test = "disk::deletes::deletes_free_space_for_writes";
-    on_a_disk_of(LARGE_DISK_MIB, test, async |folder| {
+    small_disk::with(LARGE_DISK_MIB, async |folder| {
         let (home, seed) = (Home::at(folder, SMALL_FILES), Seed::choose());
-        let node = home.start();
+        let node = home.start_ready().await;
         let client = node.client();
         let count = fill(&client, seed).await;
         for number in (0..count).filter(|number| number % KEPT != 0) {
             // A compaction may use the space for deletes for a moment.
-            when_there_is_space(async || client.delete(&format!("large/{number}")).await).await;
+            let key = format!("large/{number}");
+            when_there_is_space(async || client.delete(&key).await.map(drop)).await;
         }
 
         let end = count + count / 10;
@@ -117,6 +104,6 @@ fn deletes_free_space_for_writes() {
                 assert!(found == large(seed, number), "{key} is not what was written");
             }
         }
-        node.stop();
+        node.stop().await;
     });
 }

@@ -10,9 +10,8 @@ use kvs_node::storage::store::{
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use crate::seed::Seed;
-use crate::small_disk::{self, Ballast};
-use crate::wait;
+use crate::faults::small_disk::{self, Ballast};
+use crate::support::{Seed, wait};
 
 /// How often the disk is filled.
 const TIMES: u64 = 2;
@@ -54,9 +53,9 @@ fn check(store: &RocksStore, rows: &Rows) {
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn the_store_recovers_from_a_full_disk() {
-    let name = "disk::store::the_store_recovers_from_a_full_disk";
-    small_disk::with(name, super::DISK_MIB, |folder| {
+    small_disk::with(super::DISK_MIB, async |folder| {
         let (seed, mut rows) = (Seed::choose(), Rows::new());
         let data = folder.join("data");
         std::fs::create_dir(&data).unwrap();
@@ -69,9 +68,9 @@ fn the_store_recovers_from_a_full_disk() {
             assert!(matches!(error, StoreError::Full { .. }), "{error}");
             check(&store, &rows);
             drop(ballast);
-            wait::until("writes succeed again", || match write(&store, [9, 9], b"again") {
-                Ok(()) => Some(()),
-                Err(StoreError::Full { .. }) => None,
+            wait::block_until("writes succeed again", || match write(&store, [9, 9], b"again") {
+                Ok(()) => true,
+                Err(StoreError::Full { .. }) => false,
                 Err(error) => panic!("{error}"),
             });
             check(&store, &rows);

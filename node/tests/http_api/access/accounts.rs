@@ -94,7 +94,7 @@ async fn system_records_are_not_accessible_as_keys() {
 #[tokio::test]
 async fn without_authentication_there_are_no_account_routes() {
     let node = SecuredNode::start().await;
-    let settings = node.running.node.settings().clone();
+    let settings = node.running.node.database().settings().clone();
     node.stop().await;
     let dir = tempfile::tempdir().unwrap();
     let settings =

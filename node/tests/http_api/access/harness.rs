@@ -66,7 +66,7 @@ impl SecuredNode {
 
     async fn on(dir: TempDir, settings: Settings, clock: Arc<ManualClock>) -> Self {
         let running = Running::start(settings, clock.clone()).unwrap();
-        running.node.authenticator().ready().await;
+        running.node.database().authenticator().ready().await;
         let root = std::fs::read_to_string(dir.path().join("root-token")).unwrap_or_default();
         let root = root.trim().to_owned();
         let app = App::new(running.node.clone()).for_connection([10, 0, 0, 7].into());
@@ -139,11 +139,11 @@ impl SecuredNode {
         let node = self.running.node.clone();
         let read = move || {
             // Writes the counted login failures.
-            node.audit().maintain().unwrap();
+            node.database().audit().maintain().unwrap();
             // Waits until the writer has processed its queue.
-            node.writer().merge_blocking(Vec::new(), Vec::new(), Flush::Later).unwrap();
-            let snapshot = node.store().snapshot();
-            let log = LogReader::open(&*snapshot, &node.settings().data_dir).unwrap();
+            node.database().writer().merge_blocking(Vec::new(), Vec::new(), Flush::Later).unwrap();
+            let snapshot = node.database().store().snapshot();
+            let log = LogReader::open(&*snapshot, &node.database().settings().data_dir).unwrap();
             (0..log.sizes().size).map(|at| log.entry(at).unwrap().unwrap()).collect()
         };
         tokio::task::spawn_blocking(read).await.unwrap()
@@ -160,9 +160,9 @@ impl SecuredNode {
 
     /// Waits until a request of a Consul client is held.
     pub(crate) async fn until_held(&self) {
-        while !self.as_root("GET /metrics", "").await.text().contains("kvs_blocking_queries 1") {
-            tokio::task::yield_now().await;
-        }
+        let line = "kvs_blocking_queries 1";
+        let has_line = async || self.as_root("GET /metrics", "").await.text().contains(line);
+        crate::wait::until(line, has_line).await;
     }
 
     /// Returns the ID of a token.
@@ -204,7 +204,7 @@ impl SecuredNode {
 
     /// Restarts the node.
     pub(crate) async fn restarted(self) -> Self {
-        let settings = self.running.node.settings().clone();
+        let settings = self.running.node.database().settings().clone();
         let Self { running, router, owner, dir, clock, .. } = self;
         drop((router, owner));
         running.stop().await.unwrap();

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::access::harness::{Response, START, SecuredNode};
 use crate::access::issuer::{MockServer, Signer};
+use crate::wait;
 
 const NOW: u64 = START / 1_000;
 const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
@@ -167,9 +168,7 @@ async fn at_most_eight_reviews_run_at_a_time() {
     let pause = pod.server.pause().await;
     let puts = futures_util::future::join_all(tokens.iter().map(|token| pod.put(token, "shop/x")));
     let watching = async {
-        while pod.server.request_count(REVIEWS) < 8 {
-            tokio::task::yield_now().await;
-        }
+        wait::until("eight reviews run", async || pod.server.request_count(REVIEWS) >= 8).await;
         // Gives the waiting requests a chance to run.
         for _ in 0..10_000 {
             tokio::task::yield_now().await;

@@ -220,7 +220,7 @@ async fn new_limits_apply_at_once_and_refusals_are_in_the_metrics() {
     assert_refused(&node.as_root("GET /kv/x", "").await, "60");
     node.call("garbage", "GET /kv/x", "").await.assert_problem(401, "token-malformed");
     assert_refused(&node.call("garbage", "GET /kv/x", "").await, "60");
-    let settings = node.running.node.settings();
+    let settings = node.running.node.database().settings();
     let wider = Settings { rate_limit: 1_000, ..settings.clone() };
     node.running.node.rate_limiter().update(&wider);
     node.advance(Duration::from_secs(1));

@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::harness::SecuredNode;
+use crate::wait::DEADLINE;
 
 #[tokio::test]
 async fn admin_routes_require_a_token() {
@@ -191,28 +192,28 @@ async fn a_token_issued_in_the_future_is_refused_beyond_the_clock_tolerance() {
     node.stop().await;
 }
 
-/// The time after which a test that waits fails.
-const PATIENCE: Duration = Duration::from_secs(20);
-
 #[tokio::test]
 async fn a_stream_has_only_readable_changes_and_ends_with_the_token() {
     let node = SecuredNode::with(|settings| settings.port = 0).await;
     let ann = node.user("ann", &["read"]).await;
     let id = node.id_of(&ann).await;
     node.set("secret", json!({ "mode": "cdwr--------" })).await;
-    let server = Server::bind(node.running.node.settings()).unwrap();
+    let server = Server::bind(node.running.node.database().settings()).unwrap();
     let url = format!("http://{}", server.local_addr());
     let shutdown = CancellationToken::new();
-    let serving =
-        node.running.node.spawn(server.serve(node.running.node.clone(), shutdown.clone()));
+    let serving = node
+        .running
+        .node
+        .database()
+        .spawn(server.serve(node.running.node.clone(), shutdown.clone()));
     let client = Client::new(&url, Some(&ann)).unwrap();
     let mut events = client.watch("", None).await.unwrap();
     node.as_root("PUT /kv/secret/x", "1").await.expect(201);
     node.as_root("PUT /kv/open", "1").await.expect(201);
-    let seen = tokio::time::timeout(PATIENCE, next_key(&mut events)).await.unwrap();
+    let seen = tokio::time::timeout(DEADLINE, next_key(&mut events)).await.unwrap();
     assert_eq!(seen.as_deref(), Some("open"));
     node.as_root(&format!("DELETE /api/tokens/{id}"), "").await.expect(204);
-    let end = tokio::time::timeout(PATIENCE, next_key(&mut events)).await.unwrap();
+    let end = tokio::time::timeout(DEADLINE, next_key(&mut events)).await.unwrap();
     assert_eq!(end, None, "the stream ends when its token does");
     drop(events);
     drop(client);

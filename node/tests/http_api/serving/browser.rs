@@ -14,12 +14,11 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
-use super::served::{Served, eventually, serve_with};
+use super::served::{Served, serve_with};
+use crate::wait;
 
-/// The path in Debian's package.
-const BROWSER: &str = "/usr/bin/chromium";
 /// Includes the start of a browser on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
+const BROWSER_DEADLINE: Duration = Duration::from_mins(2);
 
 /// A stored page that would write if it ran with the origin of the node.
 const STORED: &str = "<script>fetch('/kv/stolen', {method: 'PUT', body: '1'})</script>";
@@ -94,8 +93,7 @@ impl Drop for Browser {
 }
 
 pub(crate) fn browse(url: &str, profile: &Path) -> Browser {
-    assert!(Path::new(BROWSER).exists(), "there is no {BROWSER}: scripts/setup test installs it");
-    let mut command = Command::new(BROWSER);
+    let mut command = Command::new("chromium");
     command.args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]);
     command.args([
         "--no-first-run",
@@ -104,10 +102,11 @@ pub(crate) fn browse(url: &str, profile: &Path) -> Browser {
     ]);
     command.arg(format!("--user-data-dir={}", profile.display())).arg(url);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    Browser(command.spawn().unwrap())
+    Browser(command.spawn().expect("this test needs the program `chromium`"))
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn stored_pages_and_other_origins_cannot_write_through_a_browser() {
     let served = serve_with(|settings| settings.rate_limiting_enabled = false).await;
     let node = served.url("");
@@ -126,7 +125,8 @@ async fn stored_pages_and_other_origins_cannot_write_through_a_browser() {
     let (url, mut reports) = page(PAGE, &node, &tasks).await;
     let profile = tempfile::tempdir().unwrap();
     let browser = browse(&url, profile.path());
-    let mut next = async || tokio::time::timeout(PATIENCE, reports.recv()).await.unwrap().unwrap();
+    let mut next =
+        async || tokio::time::timeout(BROWSER_DEADLINE, reports.recv()).await.unwrap().unwrap();
 
     assert_eq!(next().await, "1", "the control page runs its script");
     let reports: Value = serde_json::from_str(&next().await).unwrap();
@@ -139,7 +139,7 @@ async fn stored_pages_and_other_origins_cannot_write_through_a_browser() {
     assert_eq!(served.get("/kv/stolen").await.status, 404);
     assert_eq!(served.get("/kv/secret").await.status, 200);
     assert_eq!(served.get("/health").await.json()["status"], "ok", "the node does not drain");
-    eventually("refused requests are in the log", async || {
+    wait::until("refused requests are in the log", async || {
         served.get("/api/audit").await.text.contains(r#""login-failures""#)
     })
     .await;
@@ -197,6 +197,7 @@ async fn an_event_source_gets_a_retry_and_other_clients_the_status() {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn an_event_source_reconnects_to_a_busy_node() {
     let served = serve_with(|settings| {
         settings.limits.streams_total = 1;
@@ -208,7 +209,7 @@ async fn an_event_source_reconnects_to_a_busy_node() {
     let (url, mut reports) = page(EVENT_PAGE, &served.url(""), &tasks).await;
     let browser = browse(&url, profile.path());
     let refused = async || served.get("/metrics").await.text.contains(r#"status="5xx"} 1"#);
-    tokio::time::timeout(PATIENCE, async { while !refused().await {} }).await.unwrap();
+    tokio::time::timeout(BROWSER_DEADLINE, async { while !refused().await {} }).await.unwrap();
     drop(held);
     let reports = async {
         loop {
@@ -218,9 +219,9 @@ async fn an_event_source_reconnects_to_a_busy_node() {
             }
         }
     };
-    assert_eq!(tokio::time::timeout(PATIENCE, reports).await.unwrap(), "news");
+    assert_eq!(tokio::time::timeout(BROWSER_DEADLINE, reports).await.unwrap(), "news");
     drop(browser);
-    eventually("the page's stream is closed", async || {
+    wait::until("the page's stream is closed", async || {
         served.get("/metrics").await.text.contains("kvs_streams_open 0")
     })
     .await;

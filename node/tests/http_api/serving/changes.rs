@@ -8,7 +8,8 @@ use kvs_client::{
     WatchEvent,
 };
 
-use super::served::{DEADLINE, NOW, Served, eventually, serve, serve_with};
+use super::served::{NOW, Served, serve, serve_with};
+use crate::wait::{self, DEADLINE};
 
 fn keys(page: &serde_json::Value) -> Vec<String> {
     let text = |item: &serde_json::Value| {
@@ -242,7 +243,7 @@ async fn the_number_of_streams_of_a_caller_is_limited() {
     assert_eq!((problem.status, problem.kind.as_str()), (503, "urn:kvs:problem:too-many-streams"));
     assert_eq!(places(&served).await, "3");
     open.pop();
-    eventually("the place of the closed stream is free", async || places(&served).await == "2")
+    wait::until("the place of the closed stream is free", async || places(&served).await == "2")
         .await;
     assert!(served.client.watch("", None).await.is_ok());
     drop(open);

@@ -15,8 +15,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::served::{DEADLINE, Served, serve_on, settings};
+use super::served::{Served, serve_on, settings};
 use super::tls::{certify, pem};
+use crate::wait;
 
 /// A certificate authority.
 struct Authority {
@@ -98,7 +99,7 @@ impl Fixture {
         let tls = Tls::load(&settings.tls).unwrap().unwrap();
         let server = Server::bind(&settings).unwrap().with_tls(Some(tls.clone()));
         let served = serve_on(server, settings).await;
-        served.node.authenticator().ready().await;
+        served.node.database().authenticator().ready().await;
         let root = fs::read_to_string(dir.path().join("root-token")).unwrap().trim().to_owned();
         let fixture = Self { served, tls, authority, root, dir };
         let ann = json!({ "name": "ann", "scopes": ["read", "write"] });
@@ -222,13 +223,9 @@ async fn a_reload_refuses_revoked_certificates_also_on_open_connections() {
     }
     fs::write(fixture.dir.path().join("crl.pem"), fixture.authority.revoked(&[7])).unwrap();
     fixture.tls.reload();
-    let refused = async {
-        // An open connection is closed after its current response.
-        while revoked.get(fixture.url("/livez")).send().await.is_ok() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, refused).await.unwrap();
+    // An open connection is closed after its current response.
+    let is_refused = async || revoked.get(fixture.url("/livez")).send().await.is_err();
+    wait::until("the revoked certificate is refused", is_refused).await;
     assert_eq!(fixture.caller(&stays).await, "ann");
 
     // An invalid file changes nothing.

@@ -7,7 +7,8 @@ use kvs_node::http::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::served::{DEADLINE, Served, eventually, serve, serve_with, settings};
+use super::served::{Served, serve, serve_with, settings};
+use crate::wait::{self, DEADLINE};
 
 /// Sends bytes and reads until the node closes the connection.
 async fn exchange(served: &Served, bytes: &[u8]) -> String {
@@ -120,7 +121,7 @@ async fn a_connection_survives_a_refusal_before_a_short_body() {
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     let head = b"PUT /kv/a/_ls HTTP/1.1\r\nhost: k\r\ncontent-length: 5\r\n\r\n";
     stream.write_all(head).await.unwrap();
-    eventually("the request is refused", async || {
+    wait::until("the request is refused", async || {
         let refused = r#"kvs_requests_total{operation="none",status="4xx"} 1"#;
         served.get("/metrics").await.text.contains(refused)
     })
@@ -159,7 +160,7 @@ async fn a_write_completes_although_its_client_disconnects() {
         stream.write_all(request.as_bytes()).await.unwrap();
         drop(stream);
     }
-    eventually("all twenty values are there", async || {
+    wait::until("all twenty values are there", async || {
         let listed = served.get("/kv/hung-up/_ls").await.json();
         listed["items"].as_array().unwrap().len() == 20
     })
@@ -256,7 +257,7 @@ async fn before_it_stops_a_node_closes_connections_after_their_next_response() {
     open.write_all(request).await.unwrap();
     assert!(!read_head(&mut open).await.contains("connection: close"));
 
-    served.node.begin_draining();
+    served.node.database().begin_draining();
     open.write_all(request).await.unwrap();
     let last = read_to_end(&mut open).await;
     assert!(last.starts_with("HTTP/1.1 200") && last.contains("connection: close"), "{last}");
@@ -290,7 +291,7 @@ async fn a_drain_finishes_open_requests_and_refuses_connections() {
     assert!(interim.starts_with(b"HTTP/1.1 100"), "{}", interim.escape_ascii());
 
     served.shutdown.cancel();
-    eventually("connections are refused", async || {
+    wait::until("connections are refused", async || {
         TcpStream::connect(served.address).await.is_err()
     })
     .await;

@@ -4,12 +4,13 @@ use kvs_config::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::served::{Served, eventually, serve, serve_with};
+use super::served::{Served, serve, serve_with};
+use crate::wait;
 
 async fn until_held(served: &Served, count: usize) {
     let line = format!("kvs_blocking_queries {count}");
     let has_line = async || served.get("/metrics").await.text.lines().any(|known| known == line);
-    eventually(&line, has_line).await;
+    wait::until(&line, has_line).await;
 }
 
 #[tokio::test]

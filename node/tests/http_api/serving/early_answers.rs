@@ -15,8 +15,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::served::{DEADLINE, Served, serve_on, serve_with, settings};
+use super::served::{Served, serve_on, serve_with, settings};
 use super::tls::certify;
+use crate::wait::DEADLINE;
 
 /// More than fits into the buffers of two sockets, so that the node must read it.
 const LARGE: usize = 32 << 20;
@@ -113,6 +114,7 @@ async fn the_same_applies_with_tls() {
 
 /// curl reads a response only after the upload, and discards it if the stream was reset before.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs curl with HTTP/2"]
 async fn curl_receives_the_refusal_over_http_2() {
     let served = serve_with(|_settings| {}).await;
     let dir = tempfile::tempdir().unwrap();
@@ -122,7 +124,8 @@ async fn curl_receives_the_refusal_over_http_2() {
     curl.args(["-s", "--http2-prior-knowledge", "-w", "%{http_code}", "-o"])
         .arg(dir.path().join("answer"));
     curl.arg("-T").arg(file).arg(served.url("/kv/a"));
-    let done = tokio::task::spawn_blocking(move || curl.output().unwrap()).await.unwrap();
+    let done = tokio::task::spawn_blocking(move || curl.output()).await.unwrap();
+    let done = done.expect("this test needs the program `curl`");
     assert_eq!(String::from_utf8(done.stdout).unwrap(), "413");
     served.stop().await;
 }

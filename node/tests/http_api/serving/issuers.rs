@@ -75,7 +75,7 @@ async fn judged(issuer: &Issuer, ca_file: &Path) -> (u16, String) {
         settings.oidc = vec![believed];
     })
     .await;
-    node.node.authenticator().ready().await;
+    node.node.database().authenticator().ready().await;
     let whoami = reqwest::Client::new().get(node.url("/api/whoami")).bearer_auth(issuer.token());
     let answer = whoami.send().await.unwrap();
     let status = answer.status().as_u16();

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::served::{Served, eventually, serve, serve_with};
+use super::served::{Served, serve, serve_with};
+use crate::wait;
 
 /// The samples of a scrape, by name and labels.
 type Samples = BTreeMap<String, f64>;
@@ -40,7 +41,7 @@ fn samples(text: &str) -> Samples {
 
 /// Returns the name of a metric about the peer `other`.
 fn of(other: &Served, figure: &str) -> String {
-    let (id, name) = (other.node.identity().node.uuid(), other.node.name());
+    let (id, name) = (other.node.database().identity().node.uuid(), other.node.database().name());
     format!("{figure}{{peer=\"{id}\",name=\"{name}\"}}")
 }
 
@@ -54,11 +55,11 @@ async fn members_report_metrics_of_their_peers() {
     let first = member("first", None).await;
     let second = member("second", Some(&first)).await;
     first.put("secret-name/x", "1").await;
-    eventually("a write on one node is read on the other", async || {
+    wait::until("a write on one node is read on the other", async || {
         second.get("/kv/secret-name/x").await.status == 200
     })
     .await;
-    eventually("the new member has compared its data", async || {
+    wait::until("the new member has compared its data", async || {
         let samples = scrape(&second).await;
         samples["kvs_comparisons_total"] >= 1.0
             && samples.contains_key(&of(&first, "kvs_peer_agreed_age_seconds"))
@@ -97,7 +98,7 @@ async fn members_report_metrics_of_their_peers() {
     has(&samples, "kvs_clock_ahead_seconds", |ahead| ahead < 15.0);
     has(&samples, &of(&first, "kvs_peer_clock_offset_seconds"), |offset| offset.abs() < 15.0);
     second.stop().await;
-    eventually("the one that stopped cannot be reached", async || {
+    wait::until("the one that stopped cannot be reached", async || {
         scrape(&first).await[&of_gone("second", &first).await] == 0.0
     })
     .await;

@@ -3,7 +3,7 @@ use super::served::{NOW, serve, serve_with};
 #[tokio::test]
 async fn health_and_members_describe_the_node() {
     let served = serve_with(|settings| settings.node_id = Some("attic".to_owned())).await;
-    let id = served.node.identity().node.uuid().to_string();
+    let id = served.node.database().identity().node.uuid().to_string();
     for path in ["/livez", "/readyz", "/health"] {
         let health = served.get(path).await.json();
         assert_eq!(
@@ -39,7 +39,7 @@ async fn a_read_only_node_is_ready() {
 #[tokio::test]
 async fn a_stopping_node_is_alive_and_not_ready() {
     let served = serve().await;
-    served.node.finishing_requests().cancel();
+    served.node.database().finishing_requests().cancel();
     assert_eq!(served.get("/livez").await.status, 200);
     let answered = served.get("/readyz").await;
     assert_eq!((answered.status.as_u16(), answered.problem().as_str()), (503, "not-ready"));

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kvs_client::{Client, PutOptions, Value};
 use kvs_config::Settings;
@@ -17,10 +16,10 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::wait::DEADLINE;
+
 /// The start time of the clocks.
 pub(crate) const NOW: u64 = 1_700_000_000_000;
-/// The time after which a test that waits fails.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A node with an HTTP server.
 pub(crate) struct Served {
@@ -134,15 +133,4 @@ impl Served {
         tokio::time::timeout(DEADLINE, serving).await.unwrap().unwrap();
         tokio::time::timeout(DEADLINE, running.stop()).await.unwrap().unwrap();
     }
-}
-
-/// Waits until a condition holds.
-pub(crate) async fn eventually(what: &str, mut ready: impl AsyncFnMut() -> bool) {
-    let waiting = async {
-        while !ready().await {
-            tokio::task::yield_now().await;
-        }
-    };
-    let waited = tokio::time::timeout(DEADLINE, waiting).await;
-    waited.unwrap_or_else(|_late| panic!("not within {DEADLINE:?}: {what}"));
 }

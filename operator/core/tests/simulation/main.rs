@@ -8,13 +8,14 @@
 #![expect(clippy::print_stdout, reason = "a trial says its seed and what failed")]
 
 mod controller;
-#[path = "../../../../node/tests/cluster/evidence.rs"]
-mod evidence;
 mod losses;
 mod nodes;
 mod operator;
 mod restore;
 mod scenarios;
+#[expect(dead_code, reason = "a simulation makes all its random choices from the number of a seed")]
+#[path = "../../../../node/tests/support/seed.rs"]
+mod seed;
 #[path = "../../../../node/tests/simulation/seeds.rs"]
 mod seeds;
 mod stores;

@@ -47,7 +47,7 @@ async fn replicated_writes_cannot_undo_a_revocation() {
     let place = AccountPath::Revocation(Revocation::token(id, expires, drift));
     // A node with a later clock deletes the record of the revocation.
     let undo = elsewhere(&place.key().unwrap(), START + 5_000, Body::Tombstone);
-    node.running.node.write(vec![undo]).await.unwrap()[0].unwrap();
+    node.running.node.database().write(vec![undo]).await.unwrap()[0].unwrap();
     let answer = node.call(&ann, "GET /api/whoami", "").await;
     tried
         .refused(&node, "a revocation is deleted elsewhere, later", &answer, 401, "token-revoked")
@@ -63,7 +63,7 @@ async fn replicated_writes_cannot_undo_a_revocation() {
     };
     let (key, bytes) = encode(&AccountRecord::User(user)).unwrap();
     let back = elsewhere(&key, START + 9_000, json_body(bytes));
-    node.running.node.write(vec![back]).await.unwrap()[0].unwrap();
+    node.running.node.database().write(vec![back]).await.unwrap()[0].unwrap();
     let listed = node.as_root("GET /api/users/ann", "").await;
     tried
         .refused(

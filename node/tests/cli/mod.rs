@@ -1,4 +1,4 @@
-//! Tests of the program `kvs` with real processes. Each test has its own home directory.
+//! The commands of `kvs`, as a user types them. Each test has its own home directory.
 
 mod accounts;
 mod audit;
@@ -9,7 +9,6 @@ mod cluster;
 mod daemon;
 mod growth;
 mod import;
-mod machine;
 mod merge;
 mod nearby;
 mod offline;

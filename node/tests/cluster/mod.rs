@@ -1,21 +1,5 @@
 //! Clusters of real processes, each with an address of its own: nodes are started, cut off, killed,
 //! copied and restored.
-//!
-//! `KVS_SEED` repeats the random choices of a run, `KVS_ROUNDS` sets the number of rounds.
-
-#![expect(
-    clippy::print_stdout,
-    reason = "tests print their seed, results and why they are skipped"
-)]
-
-mod evidence;
-mod ledger;
-mod network;
-mod process;
-#[path = "../faults/seed.rs"]
-mod seed;
-mod site;
-mod wait;
 
 mod accounts;
 mod backups;

@@ -10,9 +10,14 @@ use rand::rngs::StdRng;
 pub(crate) struct Seed(pub(crate) u64);
 
 impl Seed {
-    /// Takes the seed from `KVS_SEED`, or creates one. Prints it, so that a failure can be repeated.
+    /// The seed in `KVS_SEED`.
+    pub(crate) fn given() -> Option<Self> {
+        number("KVS_SEED").map(Self)
+    }
+
+    /// Takes the given seed, or creates one. Prints it, so that a failure can be repeated.
     pub(crate) fn choose() -> Self {
-        let seed = Self(number("KVS_SEED").unwrap_or_else(rand::random));
+        let seed = Self::given().unwrap_or_else(|| Self(rand::random()));
         println!("seed {}; repeat with KVS_SEED={}", seed.0, seed.0);
         seed
     }

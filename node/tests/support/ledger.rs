@@ -1,22 +1,28 @@
-//! Records all writes of a test, and checks whether a node has the right values.
+//! Records all writes of a test, and checks whether nodes have the right values.
+//!
+//! A single node applies writes in the order of time, which [`Ledger::reconcile`] checks. In a cluster the latest
+//! timestamp wins, which [`Ledger::check_winner`] checks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use kvs_system::time::monotonic;
+use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
 
-use crate::seed::Seed;
+use super::Seed;
+
+/// The largest clock offset in milliseconds. Nodes accept writes despite it.
+pub(crate) const MAX_SKEW: u64 = 4_000;
 
 /// One value of this many is large, and spans several blocks of the log.
 const LARGE_EVERY: u32 = 64;
 
 /// The number of a write. `None` for a delete.
-pub(crate) type Content = Option<u64>;
+type Content = Option<u64>;
 
 #[derive(Debug)]
 pub(crate) struct Ledger {
@@ -27,6 +33,7 @@ pub(crate) struct Ledger {
     acknowledged: watch::Sender<u64>,
     keys: Mutex<BTreeMap<String, Vec<Attempt>>>,
 }
+
 /// A write of one key.
 #[derive(Clone, Copy, Debug)]
 struct Attempt {
@@ -34,6 +41,26 @@ struct Attempt {
     began: u64,
     /// By the logical and the monotonic clock.
     acknowledged: Option<(u64, Instant)>,
+    /// The lowest timestamp that it may have on a node. Zero unless it was acknowledged.
+    timestamp: u64,
+}
+
+impl Attempt {
+    /// What a key has before all further writes.
+    const fn settled(content: Content, at: Instant) -> Self {
+        Self { content, began: 0, acknowledged: Some((0, at)), timestamp: 0 }
+    }
+}
+
+/// The state of a key on a node of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyState {
+    /// The number of the write, and its timestamp.
+    Value(u64, u64),
+    /// The timestamp of the tombstone.
+    Deleted(u64),
+    /// No value and no tombstone.
+    Absent,
 }
 
 /// Identifies an attempt.
@@ -41,6 +68,8 @@ struct Attempt {
 pub(crate) struct Ticket {
     key: String,
     began: u64,
+    /// The lowest timestamp that a node may give it.
+    earliest: u64,
 }
 
 /// Acknowledged writes that were lost within the allowance.
@@ -118,18 +147,24 @@ impl Ledger {
     /// Records a write before it is sent.
     pub(crate) fn begin(&self, key: &str, content: Content) -> Ticket {
         let began = self.tick();
-        let attempt = Attempt { content, began, acknowledged: None };
+        let attempt = Attempt { content, began, acknowledged: None, timestamp: 0 };
         self.keys().entry(key.to_owned()).or_default().push(attempt);
-        Ticket { key: key.to_owned(), began }
+        Ticket { key: key.to_owned(), began, earliest: SystemClock.now().0 - MAX_SKEW }
     }
 
     /// Records that a write was acknowledged.
     pub(crate) fn acknowledge(&self, ticket: &Ticket) {
+        self.acknowledge_at(ticket, ticket.earliest);
+    }
+
+    /// Does the same for a response with a timestamp.
+    pub(crate) fn acknowledge_at(&self, ticket: &Ticket, timestamp: u64) {
         let acknowledged = Some((self.tick(), monotonic()));
         let mut keys = self.keys();
         let attempts = keys.entry(ticket.key.clone()).or_default();
         for attempt in attempts.iter_mut().filter(|attempt| attempt.began == ticket.began) {
             attempt.acknowledged = acknowledged;
+            attempt.timestamp = timestamp;
         }
         drop(keys);
         self.acknowledged.send_modify(|count| *count += 1);
@@ -172,9 +207,31 @@ impl Ledger {
         let mut keys = self.keys();
         let attempts = keys.entry(key.to_owned()).or_default();
         let lost = explain(attempts, found, allowance).map_err(|why| format!("{key}: {why}"))?;
-        let acknowledged = Some((0, allowance.end));
-        *attempts = vec![Attempt { content: found, began: 0, acknowledged }];
+        *attempts = vec![Attempt::settled(found, allowance.end)];
         Ok(lost)
+    }
+
+    /// Checks the state of a key in a cluster that has converged.
+    ///
+    /// # Errors
+    ///
+    /// No client made this write, or an acknowledged write has a later timestamp: it was lost.
+    pub(crate) fn check_winner(&self, key: &str, state: KeyState) -> Result<(), String> {
+        let keys = self.keys();
+        let attempts = keys.get(key).map(Vec::as_slice).unwrap_or_default();
+        let was_sent = |content| attempts.iter().any(|attempt| attempt.content == content);
+        let timestamp = match state {
+            KeyState::Value(number, timestamp) if was_sent(Some(number)) => timestamp,
+            KeyState::Deleted(timestamp) if was_sent(None) => timestamp,
+            KeyState::Absent => 0,
+            _ => return Err(format!("{key}: no client requested {state:?}")),
+        };
+        match attempts.iter().find(|attempt| attempt.timestamp > timestamp) {
+            None => Ok(()),
+            Some(lost) => {
+                Err(format!("{key}: {lost:?} was acknowledged, but the state is {state:?}"))
+            }
+        }
     }
 
     fn tick(&self) -> u64 {
@@ -194,7 +251,7 @@ pub(crate) fn noise(random: &mut StdRng, length: usize) -> String {
 /// The smallest loss that explains `found`.
 fn explain(attempts: &[Attempt], found: Content, allowance: Allowance) -> Result<Lost, String> {
     // A key without a write has no value.
-    let never = Attempt { content: None, began: 0, acknowledged: Some((0, allowance.end)) };
+    let never = Attempt::settled(None, allowance.end);
     let candidates = attempts.iter().chain([&never]).filter(|attempt| attempt.content == found);
     let explained = candidates.map(|attempt| loss(attempts, attempt, allowance));
     let mut why = format!("{found:?} was never written");

@@ -1,115 +1,65 @@
-//! Folders, configurations and addresses for the nodes of a test.
+//! The folder and configuration of a node. This is the one way to start its process.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
-use crate::process::Process;
+use tempfile::TempDir;
 
-/// The port for clients, at every address.
-pub(crate) const PORT: u16 = 8080;
-/// The default peer port that belongs to [`PORT`].
-pub(crate) const PEER_PORT: u16 = 9080;
+use super::{KVS, Process, program};
 
-/// Less memory and shorter intervals than by default.
+/// A setting that causes many flushes and compactions.
+pub(crate) const SMALL_FILES: &str = "write_buffer: 4MiB\n";
+
+/// Less memory and disk space than by default.
 const SETTINGS: &str = "\
 data_dir: data
 auth_enabled: false
 block_cache: 8MiB
-write_buffer: 4MiB
 digest_leaves: 65536
 disk_reserve: 16MiB
-gossip_interval: 100ms
-sync_interval: 1s
-catchup_interval: 100ms
-seed_timeout: 1s
 ";
-
-/// A temporary folder and a /24 network that no other test uses.
-#[derive(Debug)]
-pub(crate) struct Site {
-    folder: tempfile::TempDir,
-    network: [u8; 3],
-}
 
 /// Where and how one node is started. The `with_…`, `at_…` and `in_…` methods return changed copies.
 #[derive(Clone, Debug)]
 pub(crate) struct Home {
     folder: PathBuf,
     address: SocketAddr,
-    /// Of the network, see [`crate::network`].
-    namespace: Option<String>,
     settings: String,
+    /// A command that runs the program, whose path and arguments are appended to it.
+    launcher: Vec<String>,
     program: PathBuf,
     arguments: Vec<String>,
-}
-
-impl Site {
-    /// On loopback addresses.
-    pub(crate) fn new() -> Self {
-        let [second, third]: [u8; 2] = rand::random();
-        // Other programs use 127.0.0.0/24.
-        Self::of([127, second.max(1), third])
-    }
-
-    pub(crate) fn of(network: [u8; 3]) -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), network }
-    }
-
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    pub(crate) fn ip(&self, number: u8) -> IpAddr {
-        let [first, second, third] = self.network;
-        Ipv4Addr::new(first, second, third, number).into()
-    }
-
-    pub(crate) fn cluster_file(&self, name: &str) -> PathBuf {
-        let path = self.path(name);
-        let status = kvs().args(["cluster", "new", "--out"]).arg(&path).output().unwrap().status;
-        assert!(status.success());
-        path
-    }
-
-    /// A home without seeds and cluster file, unless `settings` (lines of YAML) name them.
-    pub(crate) fn home(&self, number: u8, settings: &str) -> Home {
-        let home = Home {
-            folder: self.path(&format!("node{number}")),
-            address: SocketAddr::new(self.ip(number), PORT),
-            namespace: None,
-            settings: format!("node_id: node{number}\n{SETTINGS}{settings}"),
-            program: env!("CARGO_BIN_EXE_kvs").into(),
-            arguments: Vec::new(),
-        };
-        fs::create_dir_all(home.data()).unwrap();
-        home
-    }
-
-    /// The home of one of `count` nodes that share the cluster file `cluster.kvs`. All of them are its
-    /// seeds, itself included.
-    pub(crate) fn member(&self, number: u8, count: u8, settings: &str) -> Home {
-        let seeds: Vec<String> =
-            (1..=count).map(|seed| format!("\"{}:{PORT}\"", self.ip(seed))).collect();
-        let seeds = seeds.join(", ");
-        let lines = format!("cluster_file: ../cluster.kvs\nseed_nodes: [{seeds}]\n{settings}");
-        self.home(number, &lines)
-    }
-
-    /// The homes of a new cluster, and its cluster file.
-    pub(crate) fn cluster<const N: usize>(&self, settings: &str) -> [Home; N] {
-        self.cluster_file("cluster.kvs");
-        self.members(settings)
-    }
-
-    pub(crate) fn members<const N: usize>(&self, settings: &str) -> [Home; N] {
-        let count = u8::try_from(N).unwrap();
-        std::array::from_fn(|index| self.member(u8::try_from(index + 1).unwrap(), count, settings))
-    }
+    variables: Vec<(&'static str, PathBuf)>,
+    /// Removes the folder together with the last copy of this home.
+    _temporary: Option<Arc<TempDir>>,
 }
 
 impl Home {
+    /// A single node in a temporary folder. `settings` are further lines of YAML.
+    pub(crate) fn new(settings: &str) -> Self {
+        let temporary = tempfile::tempdir().unwrap();
+        let home = Self::at(temporary.path(), settings);
+        Self { _temporary: Some(Arc::new(temporary)), ..home }
+    }
+
+    /// A single node in this folder, on a port that the system chooses.
+    pub(crate) fn at(folder: &Path, settings: &str) -> Self {
+        fs::create_dir_all(folder.join("data")).unwrap();
+        Self {
+            folder: folder.to_owned(),
+            address: (Ipv4Addr::LOCALHOST, 0).into(),
+            settings: format!("{SETTINGS}{settings}"),
+            launcher: Vec::new(),
+            program: KVS.into(),
+            arguments: Vec::new(),
+            variables: Vec::new(),
+            _temporary: None,
+        }
+    }
+
     pub(crate) fn data(&self) -> PathBuf {
         self.folder.join("data")
     }
@@ -126,13 +76,28 @@ impl Home {
         Self { address, ..self.clone() }
     }
 
+    /// Runs in a namespace of a [`super::Network`].
     pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
-        Self { namespace: Some(namespace.to_owned()), ..self.clone() }
+        self.with_launcher(&["ip", "netns", "exec", namespace])
+    }
+
+    pub(crate) fn with_launcher(&self, launcher: &[&str]) -> Self {
+        Self { launcher: launcher.iter().map(ToString::to_string).collect(), ..self.clone() }
+    }
+
+    pub(crate) fn with_variables(&self, variables: Vec<(&'static str, PathBuf)>) -> Self {
+        Self { variables, ..self.clone() }
     }
 
     /// `settings` are lines of YAML. They replace earlier lines with the same name.
     pub(crate) fn with_settings(&self, settings: &str) -> Self {
         Self { settings: format!("{}{settings}", self.settings), ..self.clone() }
+    }
+
+    pub(crate) fn without_setting(&self, name: &str) -> Self {
+        let is_kept = |line: &&str| line.split(':').next() != Some(name);
+        let settings = self.settings.split_inclusive('\n').filter(is_kept).collect();
+        Self { settings, ..self.clone() }
     }
 
     /// Runs this program of another release.
@@ -179,6 +144,17 @@ impl Home {
         Process::spawn(self.command(), self.address)
     }
 
+    /// Starts a node and waits until it is ready.
+    pub(crate) async fn start_ready(&self) -> Process {
+        self.start().ready().await
+    }
+
+    /// Starts a node that must fail. Returns its exit code and output.
+    pub(crate) async fn failed_start(&self) -> (Option<i32>, String) {
+        let mut process = self.start();
+        (process.wait_for_exit().await.code(), process.log())
+    }
+
     pub(crate) fn write_config(&self) -> PathBuf {
         let config = self.folder.join("config.yaml");
         let address =
@@ -189,16 +165,16 @@ impl Home {
 
     fn command(&self) -> Command {
         let config = self.write_config();
-        let mut command = match &self.namespace {
-            None => Command::new(&self.program),
-            Some(namespace) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", namespace]).arg(&self.program);
+        let mut command = match self.launcher.split_first() {
+            None => program::command(&self.program),
+            Some((launcher, arguments)) => {
+                let mut command = program::command(launcher);
+                command.args(arguments).arg(&self.program);
                 command
             }
         };
         command.arg("run").arg(config).args(&self.arguments);
-        command.env("HOME", &self.folder).current_dir(&self.folder);
+        command.envs(self.variables.clone()).env("HOME", &self.folder).current_dir(&self.folder);
         command
     }
 }
@@ -233,16 +209,6 @@ fn last_of_each(settings: &str) -> String {
     let is_last = |at: &usize| lines[at + 1..].iter().all(|later| name(later) != name(lines[*at]));
     let last: Vec<&str> = (0..lines.len()).filter(is_last).map(|at| lines[at]).collect();
     last.join("\n")
-}
-
-pub(crate) fn kvs() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_kvs"))
-}
-
-/// Runs `kvs import` with an export of a node.
-pub(crate) fn import(file: &Path, node: &Process) {
-    let output = kvs().arg("import").arg(file).args(["--server", &node.url()]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
 }
 
 fn copy_folder(from: &Path, to: &Path) {

@@ -3,6 +3,31 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::{Command, Output};
 
+use super::{Home, Process, Site};
+
+/// Homes in three network namespaces.
+pub(crate) struct PartitionedSite {
+    pub(crate) homes: [Home; 3],
+    _site: Site,
+    pub(crate) network: Network,
+}
+
+impl PartitionedSite {
+    pub(crate) fn new(settings: &str) -> Self {
+        let network = Network::new(3);
+        let site = Site::of(network.prefix);
+        let mut homes = site.cluster::<3>(settings);
+        for (home, number) in homes.iter_mut().zip(1..) {
+            *home = home.in_namespace(&network.namespace(number));
+        }
+        Self { homes, _site: site, network }
+    }
+
+    pub(crate) fn start(&self) -> [Process; 3] {
+        self.homes.each_ref().map(Home::start)
+    }
+}
+
 /// Namespaces with one address each. Dropping it removes them, even while processes run in them.
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -15,20 +40,17 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// For `count` nodes. Prints the reason and returns nothing on machines that do not allow it.
-    pub(crate) fn new(count: u8) -> Option<Self> {
+    /// For `count` nodes. Panics without root, iproute2 or iptables.
+    pub(crate) fn new(count: u8) -> Self {
         Self::of_family(count, false)
     }
 
-    pub(crate) fn of_ipv6(count: u8) -> Option<Self> {
+    pub(crate) fn of_ipv6(count: u8) -> Self {
         Self::of_family(count, true)
     }
 
-    fn of_family(count: u8, is_v6: bool) -> Option<Self> {
-        if let Some(reason) = obstacle() {
-            println!("skipped: {reason}");
-            return None;
-        }
+    fn of_family(count: u8, is_v6: bool) -> Self {
+        assert!(rustix::process::geteuid().is_root(), "network namespaces need root");
         let [second, third]: [u8; 2] = rand::random();
         let network = Self {
             name: format!("kvs{:06x}", rand::random::<u32>() >> 8),
@@ -41,7 +63,7 @@ impl Network {
         network.add_address(254, &[], bridge);
         ip(&["link", "set", bridge, "up"]);
         (1..=count).for_each(|number| network.add_namespace(number));
-        Some(network)
+        network
     }
 
     pub(crate) fn namespace(&self, number: u8) -> String {
@@ -110,22 +132,12 @@ impl Drop for Network {
     }
 }
 
-fn obstacle() -> Option<String> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("network namespaces need root".into());
-    }
-    let probe = ["ip", "iptables"].map(|tool| (tool, output(&[tool, "-V"])));
-    let missing =
-        probe.into_iter().find(|(_, found)| !found.as_ref().is_ok_and(|it| it.status.success()));
-    missing.map(|(tool, _)| format!("`{tool}` is not installed"))
-}
-
 fn ip(arguments: &[&str]) {
     run(&[&["ip"], arguments].concat());
 }
 
 fn run(command: &[&str]) {
-    let output = output(command).unwrap();
+    let output = output(command).unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -1,4 +1,4 @@
-//! Fixtures: a home directory in a temporary folder, and nodes in it.
+//! The machine of a user: a home directory in a temporary folder, commands that run in it, and their output.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
@@ -6,20 +6,17 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use assert_cmd::Command;
 use assert_cmd::assert::Assert;
-use kvs_system::time::monotonic;
 use rustix::process::Signal;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The time after which a test that waits fails.
-const TIMEOUT: Duration = Duration::from_mins(1);
+use super::{DEADLINE, kvs, signal, wait};
 
-/// A home directory. Nodes that were started in it are stopped with it.
+/// A home directory. Nodes that were started in it are stopped with it. If the test fails, their logs are printed.
 pub(crate) struct Machine {
     dir: TempDir,
 }
@@ -84,7 +81,7 @@ impl Machine {
 
     /// Waits until a node is connected to all other members of a cluster with `count` members.
     pub(crate) fn wait_for_members(&self, url: &str, count: usize) {
-        wait_until(&format!("{url} is connected to {count} members"), || {
+        wait::block_until(&format!("{url} is connected to {count} members"), || {
             let status = self.cluster_status(url);
             let open = |peer: &&Value| peer["standing"] == "joined" && peer["stream"] == "open";
             let peers = status["peers"].as_array();
@@ -101,7 +98,7 @@ impl Machine {
 
     /// Writes JSON. Tries again while the node refuses writes because the clock of a virtual machine jumped.
     pub(crate) fn put(&self, url: &str, key: &str, json: &str) {
-        wait_until(&format!("{url} accepts {key}"), || {
+        wait::block_until(&format!("{url} accepts {key}"), || {
             let put = self.kvs(["put", key, json, "--server", url]).assert();
             let clock_jumped = stderr(&put).contains("503 Clock ahead");
             if !clock_jumped {
@@ -119,7 +116,7 @@ impl Machine {
 
     /// Waits until a key has this value.
     pub(crate) fn wait_for(&self, url: &str, key: &str, json: &str) {
-        wait_until(&format!("{url} has {json} at {key}"), || self.get(url, key) == json);
+        wait::block_until(&format!("{url} has {json} at {key}"), || self.get(url, key) == json);
     }
 
     /// Runs a command that must succeed, and returns its standard output.
@@ -130,7 +127,7 @@ impl Machine {
     /// A command in the folder of the test.
     pub(crate) fn kvs<const N: usize>(&self, arguments: [&str; N]) -> Command {
         let mut command = Command::from_std(self.std(arguments));
-        command.timeout(TIMEOUT);
+        command.timeout(DEADLINE);
         command
     }
 
@@ -190,10 +187,8 @@ impl Machine {
     }
 
     fn std<const N: usize>(&self, arguments: [&str; N]) -> std::process::Command {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kvs"));
-        let kept = |(name, _): &(std::ffi::OsString, _)| !name.to_string_lossy().starts_with("KVS");
-        command.env_clear().envs(std::env::vars_os().filter(kept)).env("HOME", self.path("home"));
-        command.current_dir(self.dir.path()).args(arguments);
+        let mut command = kvs();
+        command.env("HOME", self.path("home")).current_dir(self.dir.path()).args(arguments);
         command
     }
 
@@ -231,6 +226,14 @@ impl Drop for Machine {
         for name in self.names() {
             // This fails for nodes that are not running.
             let _ = self.kvs(["stop", &name]).output();
+        }
+        if std::thread::panicking() {
+            for file in
+                std::fs::read_dir(self.path("home/.kvs/logs")).into_iter().flatten().flatten()
+            {
+                let log = std::fs::read_to_string(file.path()).unwrap_or_default();
+                println!("=== {}:\n{log}", file.path().display());
+            }
         }
     }
 }
@@ -274,7 +277,7 @@ impl OneNode {
     }
 }
 
-/// A node in the foreground. It is killed if the test fails.
+/// A command whose standard output is read line by line. It is killed if the test fails.
 pub(crate) struct Foreground {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -350,20 +353,6 @@ fn free_port() -> u16 {
         if is_free(port) && is_free(peers) && UdpSocket::bind(("127.0.0.1", peers)).is_ok() {
             return port;
         }
-    }
-}
-
-/// Sends a signal to a process that the test started.
-pub(crate) fn signal(pid: i32, signal: Signal) {
-    rustix::process::kill_process(rustix::process::Pid::from_raw(pid).unwrap(), signal).unwrap();
-}
-
-/// Waits until a condition holds.
-pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = monotonic() + TIMEOUT;
-    while !holds() {
-        assert!(monotonic() < deadline, "timed out: {what}");
-        std::thread::yield_now();
     }
 }
 

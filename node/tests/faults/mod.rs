@@ -1,0 +1,18 @@
+//! Tests with `kill -9`, power cuts, full disks, I/O errors and damaged files.
+//!
+//! They run the real program on a real file system.
+
+mod clients;
+mod inspect;
+mod simulated_power;
+mod small_disk;
+mod trial;
+
+mod backup;
+mod crash;
+mod damage;
+mod disk;
+mod io_errors;
+mod open_files;
+mod power;
+mod sealed_log;

@@ -1,0 +1,12 @@
+//! Tests that run the program `kvs`. They are one test program, since each takes seconds to link.
+//!
+//! Random choices depend on a seed, which is printed. `KVS_SEED` repeats them, and `KVS_ROUNDS` sets the number of
+//! rounds. A test that needs root, a server or another tool is ignored by default and says what it needs;
+//! `make test-system` runs these.
+
+#![expect(clippy::print_stdout, reason = "tests print their seeds and results")]
+
+mod cli;
+mod cluster;
+mod faults;
+mod support;

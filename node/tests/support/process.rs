@@ -1,0 +1,143 @@
+//! The process of a node.
+
+use std::io::{BufRead as _, BufReader, Read};
+use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+use super::wait;
+
+/// Precedes the address in what a node prints when it is ready.
+const READY: &str = " is ready at http://";
+
+/// A running node; killed when dropped. If the test fails, its log is printed.
+#[derive(Debug)]
+pub(crate) struct Process {
+    child: Child,
+    address: SocketAddr,
+    log: Arc<Mutex<String>>,
+    /// The threads that copy its output to `log`.
+    readers: Vec<JoinHandle<()>>,
+}
+
+impl Process {
+    /// Starts a node without waiting for it. `address` is its address for clients.
+    pub(super) fn spawn(mut command: Command, address: SocketAddr) -> Self {
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let log = Arc::new(Mutex::default());
+        let readers = vec![
+            collect(child.stdout.take().unwrap(), &log),
+            collect(child.stderr.take().unwrap(), &log),
+        ];
+        Self { child, address, log, readers }
+    }
+
+    /// Waits until it prints that it is ready. That line also has the port, if the system chose it.
+    pub(super) async fn ready(mut self) -> Self {
+        let printed = async || {
+            assert_eq!(self.child.try_wait().unwrap(), None, "the node did not start");
+            Some(self.log().split_once(READY)?.1.lines().next()?.parse().unwrap())
+        };
+        self.address = wait::until("the node is ready", printed).await;
+        self
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    pub(crate) const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    /// Its output up to now.
+    pub(crate) fn log(&self) -> String {
+        self.log.lock().unwrap().clone()
+    }
+
+    /// Waits for a line of output that contains all these words, and returns it.
+    pub(crate) async fn logs<const N: usize>(&self, words: [&str; N]) -> String {
+        let has = |line: &&str| words.iter().all(|word| line.contains(word));
+        let what = format!("{} logs {words:?}", self.address);
+        wait::until(&what, async || self.log().lines().find(has).map(str::to_owned)).await
+    }
+
+    /// Ends it with `kill -9`.
+    pub(crate) fn kill(mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
+    /// Ends it with SIGTERM, and returns its output. Its exit status must be 0.
+    pub(crate) async fn stop(mut self) -> String {
+        self.terminate();
+        let status = self.wait_for_exit().await;
+        assert!(status.success(), "the node stopped with {status}");
+        self.log()
+    }
+
+    /// Ends it with SIGTERM, possibly before it handles signals: then the signal kills it.
+    pub(crate) async fn stop_at_any_time(mut self) {
+        self.terminate();
+        let status = self.wait_for_exit().await;
+        let too_early = status.signal() == Some(Signal::TERM.as_raw()) && self.log().is_empty();
+        assert!(status.success() || too_early, "the node stopped with {status}: {}", self.log());
+    }
+
+    /// Sends it SIGTERM without waiting for its end.
+    pub(crate) fn terminate(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+    }
+
+    /// Freezes it while `during` runs. Its sockets stay open and take what is sent to them.
+    pub(crate) async fn frozen<T>(&self, during: impl Future<Output = T>) -> T {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::STOP).unwrap();
+        waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED).unwrap();
+        let result = during.await;
+        kill_process(pid, Signal::CONT).unwrap();
+        result
+    }
+
+    /// Waits until it exits by itself and its log is complete.
+    pub(crate) async fn wait_for_exit(&mut self) -> ExitStatus {
+        let status = wait::until("the node exits", async || self.child.try_wait().unwrap()).await;
+        self.readers.drain(..).for_each(|reader| reader.join().unwrap());
+        status
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Fails if it has exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if thread::panicking() {
+            println!("=== output of {}:\n{}", self.address, self.log());
+        }
+    }
+}
+
+fn collect(pipe: impl Read + Send + 'static, log: &Arc<Mutex<String>>) -> JoinHandle<()> {
+    let log = log.clone();
+    thread::spawn(move || {
+        for line in BufReader::new(pipe).lines().map_while(Result::ok) {
+            let mut log = log.lock().unwrap();
+            log.push_str(&line);
+            log.push('\n');
+        }
+    })
+}

@@ -1,0 +1,37 @@
+//! Runs the program.
+
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::Process;
+
+/// The path of the program under test.
+pub(crate) const KVS: &str = env!("CARGO_BIN_EXE_kvs");
+
+pub(crate) fn kvs() -> Command {
+    command(KVS)
+}
+
+/// A command without the `KVS…` variables of whoever runs the tests, since these are settings.
+pub(super) fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    let names = std::env::vars_os().map(|(name, _)| name);
+    for name in names.filter(|name| name.to_string_lossy().starts_with("KVS")) {
+        command.env_remove(name);
+    }
+    command
+}
+
+/// Runs `kvs import` with an export of a node.
+pub(crate) fn import(file: &Path, node: &Process) {
+    let output = kvs().arg("import").arg(file).args(["--server", &node.url()]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Sends a signal to a process that the test started.
+pub(crate) fn signal(pid: i32, signal: Signal) {
+    kill_process(Pid::from_raw(pid).unwrap(), signal).unwrap();
+}

@@ -1,0 +1,188 @@
+//! Requests to running nodes, and waits for their state.
+
+use kvs_client::{
+    BatchItem, BatchOutcome, Client, ClientError, ClusterStatus, Problem, Stored, Value,
+};
+use serde_json::value::RawValue;
+
+use super::{DEADLINE, Process, wait};
+
+/// An HTTP client without the system's certificates, since loading them takes longer than most requests.
+fn http() -> reqwest::Client {
+    let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    builder.connect_timeout(DEADLINE).read_timeout(DEADLINE).build().unwrap()
+}
+
+/// The body of a successful response to a GET request.
+pub(crate) async fn fetch(url: &str) -> Option<Vec<u8>> {
+    let response = http().get(url).send().await.ok()?.error_for_status().ok()?;
+    response.bytes().await.ok().map(Vec::from)
+}
+
+/// Requests that a test makes often. Writes are repeated while the node refuses them because of its
+/// clock: that of a virtual machine jumps now and then.
+impl Process {
+    /// A client with a new session and new connections.
+    pub(crate) fn client(&self) -> Client {
+        Client::with_http(&self.url(), None, http()).unwrap()
+    }
+
+    pub(crate) async fn fetch(&self, path: &str) -> Option<Vec<u8>> {
+        fetch(&format!("{}{path}", self.url())).await
+    }
+
+    /// Nothing until the node belongs to a cluster.
+    pub(crate) async fn status(&self) -> Option<ClusterStatus> {
+        serde_json::from_slice(&self.fetch("/cluster").await?).unwrap()
+    }
+
+    pub(crate) async fn wait_for_status(
+        &self,
+        what: &str,
+        condition: impl Fn(&ClusterStatus) -> bool,
+    ) -> ClusterStatus {
+        let what = format!("the status of {} shows {what}", self.address());
+        wait::until(&what, async || self.status().await.filter(&condition)).await
+    }
+
+    /// Waits until its readiness probe succeeds.
+    pub(crate) async fn wait_until_ready(&self) {
+        let what = format!("{} is ready", self.address());
+        wait::until(&what, async || self.client().readyz().await.ok()?.then_some(())).await;
+    }
+
+    /// Waits until it lists this number of members, all of them alive.
+    pub(crate) async fn wait_for_members(&self, count: usize) {
+        let what = format!("{} lists {count} members, all alive", self.address());
+        let alive = async || {
+            let members = self.client().members().await.ok()?.members;
+            let alive = members.iter().filter(|member| member.state == "alive").count();
+            (members.len() == count && alive == count).then_some(())
+        };
+        wait::until(&what, alive).await;
+    }
+
+    pub(crate) async fn put(&self, key: &str, json: &str) {
+        let put = async || unless_clock_ahead(self.client().put(key, self::json(json)).await);
+        wait::until(&format!("{key} is written"), put).await;
+    }
+
+    pub(crate) async fn delete(&self, key: &str) {
+        let delete = async || unless_clock_ahead(self.client().delete(key).await);
+        wait::until(&format!("{key} is deleted"), delete).await;
+    }
+
+    /// Writes `count` keys in batches.
+    pub(crate) async fn fill(&self, folder: &str, count: usize, text: impl Fn(usize) -> String) {
+        let item =
+            |index: usize| BatchItem::put(format!("{folder}/{index:06}"), json(&text(index)));
+        let items: Vec<BatchItem> = (0..count).map(item).collect();
+        for items in items.chunks(200) {
+            let mut left = items.to_vec();
+            let put = async || {
+                let results = unless_clock_ahead(self.client().batch(left.clone()).await)?;
+                let mut refused = results.iter().map(|result| {
+                    let clock_ahead = matches!(
+                        &result.outcome,
+                        BatchOutcome::Failed { problem } if is_clock_ahead(problem)
+                    );
+                    assert!(clock_ahead || result.status < 300, "{result:?}");
+                    clock_ahead
+                });
+                left.retain(|_| refused.next().unwrap());
+                left.is_empty().then_some(())
+            };
+            wait::until(&format!("{folder} is filled"), put).await;
+        }
+    }
+
+    /// Nothing if the key was deleted or never written.
+    pub(crate) async fn get(&self, key: &str) -> Option<Stored> {
+        match self.client().get(key).await {
+            Ok(stored) => Some(stored),
+            Err(error) if error.status() == Some(404) => None,
+            Err(error) => panic!("{key}: {error:?}"),
+        }
+    }
+
+    pub(crate) async fn text(&self, key: &str) -> Option<String> {
+        let stored = self.get(key).await?;
+        Some(String::from_utf8(stored.value.as_bytes().to_vec()).unwrap())
+    }
+
+    pub(crate) async fn wait_for_value(&self, key: &str, text: &str) {
+        let what = format!("{} returns the new value of {key}", self.address());
+        wait::until(&what, async || (self.text(key).await? == text).then_some(())).await;
+    }
+
+    pub(crate) async fn wait_for_absence(&self, key: &str) {
+        let what = format!("{} returns no value of {key}", self.address());
+        wait::until(&what, async || self.get(key).await.is_none()).await;
+    }
+
+    /// Waits until any write is accepted, also after other errors than that of the clock.
+    pub(crate) async fn wait_until_writable(&self, key: &str) {
+        let what = format!("{} accepts writes", self.address());
+        wait::until(&what, async || self.client().put(key, json("1")).await).await;
+    }
+}
+
+/// Nothing if the node refused because of its clock. Panics on any other error.
+fn unless_clock_ahead<T>(result: Result<T, ClientError>) -> Option<T> {
+    match result {
+        Err(error) if error.problem().is_some_and(is_clock_ahead) => None,
+        result => Some(result.unwrap()),
+    }
+}
+
+fn is_clock_ahead(problem: &Problem) -> bool {
+    problem.kind.ends_with("clock-ahead")
+}
+
+/// The status and problem type of an error response, without the type's prefix.
+pub(crate) fn problem(result: Result<impl Sized, ClientError>) -> Option<(u16, String)> {
+    let error = result.err()?;
+    let problem = error.problem()?;
+    let kind = problem.kind.rsplit(':').next().unwrap_or_default().to_owned();
+    Some((problem.status, kind))
+}
+
+pub(crate) fn json(text: &str) -> Value {
+    Value::Json(RawValue::from_string(text.to_owned()).unwrap())
+}
+
+pub(crate) async fn all_ready(nodes: &[&Process]) {
+    for node in nodes {
+        node.wait_until_ready().await;
+    }
+}
+
+/// Waits until each node is ready and receives the log stream of every other.
+pub(crate) async fn all_connected(nodes: &[&Process]) {
+    all_ready(nodes).await;
+    let others = nodes.len() - 1;
+    for node in nodes {
+        let open = |status: &ClusterStatus| {
+            let open = status.peers.iter().filter(|peer| peer.reachable && peer.stream == "open");
+            open.count() >= others
+        };
+        node.wait_for_status("open streams", open).await;
+    }
+}
+
+/// Waits until all nodes have the same data: their digest trees have equal roots.
+pub(crate) async fn all_converged(nodes: &[&Process]) {
+    let equal = async || {
+        let mut roots = Vec::new();
+        for node in nodes {
+            let status = node.status().await?;
+            if status.life != "serving" {
+                return None;
+            }
+            roots.push(status.root?);
+        }
+        roots.dedup();
+        (roots.len() == 1).then_some(())
+    };
+    wait::until("all nodes have the same data", equal).await;
+}
