@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+#[cfg_attr(not(target_os = "linux"), path = "schedule/coarse_alarm.rs")]
 mod alarm;
 
 pub use alarm::Alarm;
@@ -65,7 +66,8 @@ pub struct Schedule {
 impl Schedule {
     /// The run starts with the first call of [`Schedule::start`] or [`Schedule::next`].
     pub fn new(pace: Pace, window: Window) -> Self {
-        let (arrivals, stopped) = (AtomicU64::new(0), AtomicBool::new(false));
+        let arrivals = AtomicU64::new(0);
+        let stopped = AtomicBool::new(false);
         Self { pace, window, start: OnceLock::new(), arrivals, stopped }
     }
 

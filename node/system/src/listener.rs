@@ -19,6 +19,7 @@ const BACKLOG: u32 = 1_024;
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a connection is idle before the system asks its other end for a sign of life.
+#[cfg(target_os = "linux")]
 const KEEPALIVE: Duration = Duration::from_mins(1);
 
 /// A node's address cannot be listened on. Nothing was changed.
@@ -123,6 +124,10 @@ pub fn prepare(stream: &TcpStream, patience: Duration) {
     }
 }
 
+#[cfg_attr(
+    not(target_os = "linux"),
+    expect(unused_variables, reason = "only Linux has the timeout")
+)]
 fn set_options(stream: &TcpStream, patience: Duration) -> io::Result<()> {
     // Answers are written whole: waiting to fill a packet would only delay them.
     stream.set_nodelay(true)?;

@@ -3,20 +3,16 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use rustix::process::{
-    Pid, Signal, getppid, kill_process, kill_process_group, set_parent_process_death_signal,
-};
+use rustix::process::{Pid, Signal, getppid, kill_process, kill_process_group};
 use tokio::time::{Instant, sleep_until};
 
 use super::variables::Variables;
 use crate::process::{ended_by, replace_with};
 use crate::{CommandResult, Failure};
-
-/// The own program, even if its file was replaced since the start.
-const OWN_PROGRAM: &str = "/proc/self/exe";
 
 /// A running program.
 #[derive(Debug)]
@@ -41,7 +37,7 @@ impl Program {
     /// Starts a program with more variables.
     pub(super) fn start(command: &[OsString], variables: &Variables) -> Result<Self, Failure> {
         let has_group = !io::stdin().is_terminal();
-        let mut launcher = Command::new(OWN_PROGRAM);
+        let mut launcher = Command::new(own_program()?);
         launcher.args(["env", "--launched-by", &std::process::id().to_string(), "--"]);
         launcher.args(command).envs(&variables.values);
         if has_group {
@@ -109,9 +105,15 @@ impl Program {
     }
 }
 
-/// Becomes the program, as a child that ends with its parent.
+/// This program; on Linux even if its file was replaced since the start.
+fn own_program() -> io::Result<PathBuf> {
+    if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() }
+}
+
+/// Becomes the program, as a child that ends with its parent. Only Linux ends it if the parent is killed.
 pub(super) fn launch(parent: u32, command: &[OsString]) -> CommandResult {
-    set_parent_process_death_signal(Some(Signal::KILL))?;
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have ended before.
     let is_orphan = getppid().map(Pid::as_raw_pid) != i32::try_from(parent).ok();
     Err(if is_orphan { ended_by(Signal::KILL) } else { replace_with(command, []) })

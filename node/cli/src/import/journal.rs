@@ -9,7 +9,6 @@ use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{MemfdFlags, memfd_create};
 use uuid::Uuid;
 
 /// Entries have 16 bytes: the id of a version, or a time, whose second half is zero. No id ends like that.
@@ -100,10 +99,15 @@ fn time(entry: Uuid) -> Option<u64> {
     (rest == 0).then_some(time)
 }
 
-/// A container may have no folder for temporary files, and then gets one in memory.
 fn unnamed_file() -> io::Result<File> {
-    tempfile::tempfile()
-        .or_else(|_error| Ok(memfd_create("kvs-import", MemfdFlags::CLOEXEC)?.into()))
+    let file = tempfile::tempfile();
+    // A container may have no folder for temporary files, and then gets one in memory.
+    #[cfg(target_os = "linux")]
+    if file.is_err() {
+        use rustix::fs::{MemfdFlags, memfd_create};
+        return Ok(memfd_create("kvs-import", MemfdFlags::CLOEXEC)?.into());
+    }
+    file
 }
 
 /// Opens a file that several processes can extend.

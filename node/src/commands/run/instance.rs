@@ -102,7 +102,7 @@ impl Instance {
             config: self.config.clone(),
             data_dir: settings.data_dir.clone(),
             url: greeting.url.clone(),
-            started: node.started().0,
+            started: node.database().started().0,
             longest_drain: settings.drain_delay.as_millis() + settings.drain_timeout.as_millis(),
         };
         let (Some(background), Some(lock)) = (&self.background, &self.lock) else {
@@ -185,7 +185,7 @@ fn remove_crashed(registry: &Registry) {
 
 #[cfg(test)]
 mod tests {
-    use std::os::linux::fs::MetadataExt as _;
+    use std::os::unix::fs::MetadataExt as _;
 
     use super::*;
 
@@ -193,7 +193,7 @@ mod tests {
     fn an_inherited_variable_does_not_make_an_output_the_journal() {
         let (journal, other) = (tempfile::tempfile().unwrap(), tempfile::tempfile().unwrap());
         let metadata = journal.metadata().unwrap();
-        let stream = format!("{}:{}", metadata.st_dev(), metadata.st_ino());
+        let stream = format!("{}:{}", metadata.dev(), metadata.ino());
         assert!(is_journal(Some(&stream), &journal));
         assert!(!is_journal(Some(&stream), &other));
         assert!(!is_journal(None, &journal));
