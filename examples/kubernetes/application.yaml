@@ -2,7 +2,7 @@
 # token with the API server's keys. Create the user once, with its scopes:
 #
 #   kubectl exec db-0 -- kvs user create system:serviceaccount:default:orders \
-#     --scope read:orders --scope write:orders --local /etc/kvs/config/config.yaml
+#     --scope read:orders --scope write:orders
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:

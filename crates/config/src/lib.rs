@@ -40,3 +40,7 @@ pub use crate::{
     settings::{BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
     source::Origin,
 };
+
+/// The configuration file in a pod of the operator. The operator starts the node with it, and commands in the pod find the
+/// node by it.
+pub const POD_FILE: &str = "/etc/kvs/config/config.yaml";

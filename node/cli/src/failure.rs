@@ -106,7 +106,10 @@ fn credentials_hint() -> String {
         [] if local_nodes::has_service() => {
             "; the service on this machine needs no token from root: try it with sudo".to_owned()
         }
-        [] => "; create a token on the node's machine with: kvs token create --root".to_owned(),
+        [] => {
+            "; to create a token, run `kvs token create --root` on the node's machine or in its pod"
+                .to_owned()
+        }
         nodes => {
             let options = local_nodes::options(nodes);
             format!("; your own nodes on this machine need no token: {options}")

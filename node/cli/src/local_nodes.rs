@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use kvs_config::POD_FILE;
 use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE, Sources};
 use kvs_system::daemon::{InstanceLock, InstanceRecord, Registry, State};
 use kvs_system::data_dir::{SOCKET, is_in_use};
@@ -20,7 +21,8 @@ use crate::remote::DEFAULT_SERVER;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A running node that this user started, or whose configuration is in the current folder or that of the package.
+/// A running node that this user started, or whose configuration is in the current folder, or is that of the pod or
+/// the package.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalNode {
     /// The argument of `--local` that selects it.
@@ -49,8 +51,7 @@ impl LocalNode {
 pub(crate) fn choose(environment: &Environment) -> Result<Option<LocalNode>, Failure> {
     let mut nodes = choices(environment);
     match nodes.as_slice() {
-        [] => Ok(with_config(Path::new(DEFAULT_FILE), environment.clone()).or_else(service)),
-        [_only] => Ok(nodes.pop()),
+        [] | [_] => Ok(nodes.pop()),
         several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
         several => {
             Err(Failure::new(format!("several nodes run here; choose one: {}", options(several))))
@@ -59,16 +60,24 @@ pub(crate) fn choose(environment: &Environment) -> Result<Option<LocalNode>, Fai
 }
 
 /// The nodes that this user started and, if there are any, the service of the package too. Otherwise a node that root
-/// starts for a restore would silently get the commands that are meant for the service.
+/// starts for a restore would silently get the commands that are meant for the service. If there are none, the node that
+/// one of the usual configuration files leads to.
 pub(crate) fn choices(environment: &Environment) -> Vec<LocalNode> {
     let mut nodes = running(environment);
-    if !nodes.is_empty()
-        && let Some(service) = service()
+    if nodes.is_empty() {
+        let files = [DEFAULT_FILE, POD_FILE].map(Path::new);
+        nodes.extend(first_with_config(&files, environment).or_else(service));
+    } else if let Some(service) = service()
         && nodes.iter().all(|node| node.data_dir != service.data_dir)
     {
         nodes.push(service);
     }
     nodes
+}
+
+/// The node of the first of these configuration files whose socket this user can open.
+fn first_with_config(files: &[&Path], environment: &Environment) -> Option<LocalNode> {
+    files.iter().find_map(|file| with_config(file, environment.clone()))
 }
 
 /// The node of the package, if this user can open its socket.
@@ -145,6 +154,11 @@ fn with_config(file: &Path, environment: Environment) -> Option<LocalNode> {
     Some(LocalNode { name, url, data_dir: settings.data_dir })
 }
 
+/// Whether this process runs in a pod of the operator.
+pub(crate) fn is_in_pod() -> bool {
+    Path::new(POD_FILE).exists()
+}
+
 /// Whether the Debian package is installed, which runs a node as the service `kvs`.
 pub(crate) fn has_service() -> bool {
     Path::new(PACKAGED_FILE).exists()
@@ -174,7 +188,27 @@ pub fn data_dir(config: &Path, environment: &Environment) -> Result<PathBuf, Fai
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixListener;
+
     use super::*;
+
+    #[test]
+    fn a_configuration_leads_to_a_node_only_while_its_socket_can_be_opened() {
+        let folder = tempfile::tempdir().unwrap();
+        let [absent, stray, pod] = ["absent", "stray", "pod"].map(|name| folder.path().join(name));
+        std::fs::write(&stray, "data_dir: nowhere\n").unwrap();
+        // The operator writes JSON.
+        std::fs::write(&pod, r#"{"port": 8081, "data_dir": "kvs"}"#).unwrap();
+        let find = || first_with_config(&[&absent, &stray, &pod], &Environment::default());
+        assert!(find().is_none());
+
+        let data_dir = folder.path().join("kvs");
+        std::fs::create_dir(&data_dir).unwrap();
+        let _node = UnixListener::bind(data_dir.join(SOCKET)).unwrap();
+        let node = find().unwrap();
+        assert_eq!(node.open_socket(), Some(data_dir.join(SOCKET)));
+        assert_eq!((Path::new(&node.name), &*node.url), (&*pod, "http://127.0.0.1:8081"));
+    }
 
     #[test]
     fn a_command_waits_for_the_socket_of_a_node_that_starts() {

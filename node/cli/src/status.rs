@@ -193,6 +193,8 @@ fn nodes_elsewhere(environment: &Environment) -> String {
         foreground.iter().map(|node| format!("{} ({})", node.url, node.name)).collect();
     let hint = if !nodes.is_empty() {
         format!("In the foreground: {}", nodes.join(", "))
+    } else if local_nodes::is_in_pod() {
+        "For the node of this pod: kvs cluster status".to_owned()
     } else if local_nodes::has_service() {
         "For the service kvs: systemctl status kvs, sudo kvs cluster status".to_owned()
     } else {

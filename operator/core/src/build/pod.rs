@@ -94,7 +94,7 @@ impl ResourceBuilder<'_> {
         merge(
             &mut container,
             json!({
-                "args": ["run", "/etc/kvs/config/config.yaml", "--live", format!("/etc/kvs/live/{}", config::LIVE_FILE)],
+                "args": ["run", kvs_config::POD_FILE, "--live", format!("/etc/kvs/live/{}", config::LIVE_FILE)],
                 "ports": [
                     { "name": "client", "containerPort": CLIENT_PORT, "protocol": "TCP" },
                     { "name": "peer", "containerPort": PEER_PORT, "protocol": "TCP" },
