@@ -5,6 +5,7 @@ mod arguments;
 mod audit;
 mod backup;
 mod cluster;
+mod help;
 mod man;
 mod offline;
 mod planted_conflict;
@@ -29,7 +30,7 @@ use kvs_system::config::Environment;
 #[derive(Debug, Parser)]
 #[command(
     name = "kvs",
-    version,
+    version = help::version(kvs_system::profile::unless_release()),
     subcommand_required = true,
     after_help = "\
 Without a command, `kvs` is `kvs run config.yaml`, and `kvs FILE.yaml` is `kvs run FILE.yaml`.
@@ -103,6 +104,8 @@ enum Command {
     Member(member::Members),
     Clock(offline::Clock),
     ResetIdentity(offline::ResetIdentity),
+    // It is for demonstrations, and its name is one letter away from `conflicts`.
+    #[command(hide = true)]
     Conflict(planted_conflict::Conflict),
     Config(config::Config),
     Systemd(systemd::Systemd),

@@ -31,8 +31,9 @@ pub use self::{
     backup::{Backup, BackupFailure, BackupProgress, BackupStarted, BackupStatus, Backups},
     batch::{BatchItem, BatchOutcome, BatchRequest, BatchResponse, BatchResult, ParsedFile},
     cluster::{
-        ClusterStatus, Convergence, Drained, ForgetRequest, Health, KeptStore, Member, Members,
-        MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, PeerStatus, Repair,
+        BUILD_PROFILE_HEADER, ClusterStatus, Convergence, Drained, ForgetRequest, Health,
+        KeptStore, Member, Members, MergeAction, Merged, MergedRecord, ModeRequest, NodeMode,
+        PeerStatus, Repair,
     },
     conflict::{Conflict, ConflictVersion},
     list::{

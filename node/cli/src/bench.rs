@@ -13,6 +13,7 @@ use kvs_load::schedule::{Pace, Window};
 use kvs_load::workload::{KeyChoice, Workload};
 use kvs_load::{Figures, Load, fill, run};
 use kvs_system::config::Environment;
+use kvs_system::profile;
 use serde::Serialize;
 
 use self::target::Node;
@@ -76,6 +77,10 @@ impl Bench {
                 "there are keys below {prefix}; choose an empty --prefix"
             )));
         }
+        // A proxy in front of the node may not pass this request on, which is no reason to measure nothing.
+        let node_profile = client.build_profile().await.unwrap_or_default();
+        warn_of_build("the node", node_profile.as_deref());
+        warn_of_build("this program", profile::unless_release());
         if !self.remote.json {
             output::notice(format_args!("writing {} keys below {}", self.keys, self.prefix));
         }
@@ -128,6 +133,14 @@ impl Bench {
             0 => Ok(()),
             failed => output::line(format_args!("{failed} requests failed")),
         }
+    }
+}
+
+fn warn_of_build(program: &str, profile: Option<&str>) {
+    if let Some(profile) = profile {
+        output::notice(format_args!(
+            "{program} is a {profile} build, not a release; a release build is faster"
+        ));
     }
 }
 

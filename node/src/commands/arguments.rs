@@ -10,7 +10,7 @@ use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 use kvs_config::PathError;
 use kvs_system::config::DEFAULT_FILE;
 
-use super::Cli;
+use super::{Cli, help};
 
 pub(super) fn parse(arguments: Vec<OsString>, home: Option<&Path>) -> Result<Cli, clap::Error> {
     let arguments = with_run(arguments);
@@ -23,7 +23,7 @@ pub(super) fn parse(arguments: Vec<OsString>, home: Option<&Path>) -> Result<Cli
 
 /// All commands with their options.
 pub(super) fn program() -> Command {
-    add_output_format(Cli::command())
+    help::with_headings(add_output_format(Cli::command()))
 }
 
 /// Inserts `run` before a configuration file, `run config.yaml` if there are no arguments, and replaces `version`.

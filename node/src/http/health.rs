@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kvs_client::Health;
+use http::HeaderValue;
+use kvs_client::{BUILD_PROFILE_HEADER, Health};
 use kvs_core::Right;
 use utoipa::openapi::path::OperationBuilder;
 
@@ -19,7 +20,12 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// `GET /livez` checks nothing but that the process answers. Whatever else fails, a restart would not help.
 pub(super) async fn live(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
-    json(&health(&call.node))
+    let mut response = json(&health(&call.node))?;
+    let profile = kvs_system::profile::unless_release();
+    if let Some(profile) = profile.and_then(|name| HeaderValue::from_str(name).ok()) {
+        response.headers_mut().insert(BUILD_PROFILE_HEADER, profile);
+    }
+    Ok(response)
 }
 
 pub(super) fn describe_live(operation: OperationBuilder) -> OperationBuilder {
@@ -31,22 +37,22 @@ pub(super) fn describe_live(operation: OperationBuilder) -> OperationBuilder {
 /// `GET /readyz`: whether the node should receive requests.
 pub(super) async fn ready(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
-    if call.node.finishing_requests().is_cancelled() {
+    if call.node.database().finishing_requests().is_cancelled() {
         return Err(Problem::NotReady("it is stopping"));
     }
-    if call.node.writer().has_ended() {
+    if call.node.database().writer().has_ended() {
         return Err(Problem::NotReady("its writer has ended"));
     }
-    if call.node.store().has_failed() {
+    if call.node.database().store().has_failed() {
         return Err(Problem::NotReady("its store failed and is being reopened"));
     }
-    if let Some(departure) = call.node.admin().departure() {
+    if let Some(departure) = call.node.database().admin().departure() {
         return Err(Problem::Departing(departure));
     }
-    if call.node.admin().is_draining() {
+    if call.node.database().admin().is_draining() {
         return Err(Problem::NotReady("it is draining"));
     }
-    if !call.node.is_synced() && call.node.is_disk_full() {
+    if !call.node.is_synced() && call.node.database().is_disk_full() {
         return Err(Problem::NotReady(
             "its disk has less free space than `disk_reserve`, so it cannot copy its cluster's data",
         ));
@@ -54,7 +60,9 @@ pub(super) async fn ready(call: Call) -> HandlerResult {
     if !call.node.is_synced() {
         return Err(Problem::Syncing);
     }
-    if call.node.settings().auth_enabled && !call.node.authenticator().is_ready() {
+    if call.node.database().settings().auth_enabled
+        && !call.node.database().authenticator().is_ready()
+    {
         return Err(Problem::AccountsNotLoaded);
     }
     if call.node.cluster().is_some_and(Cluster::should_yield_to_others) {
@@ -74,10 +82,10 @@ pub(super) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {
 pub(super) async fn state(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let node = &call.node;
-    if node.settings().auth_enabled && !call.caller.permits(Right::ReadCluster) {
+    if node.database().settings().auth_enabled && !call.caller.permits(Right::ReadCluster) {
         return json(&Health { status: status(node).to_owned(), ..health(node) });
     }
-    let node_id = Some(node.identity().node.uuid());
+    let node_id = Some(node.database().identity().node.uuid());
     let view = match node.cluster() {
         Some(cluster) => {
             let view = tokio::time::timeout(REPLICATION_TIMEOUT, cluster.engine.status());
@@ -90,7 +98,7 @@ pub(super) async fn state(call: Call) -> HandlerResult {
         status: status(node).to_owned(),
         node_id,
         members: view.map(|view| view.members.joined().count() as u64),
-        convergence: view.map(|view| cluster::convergence(node, view)),
+        convergence: view.map(|view| cluster::convergence(node.database(), view)),
         filled: view.and_then(|view| view.bootstrap_share),
         ..health(node)
     })
@@ -103,11 +111,11 @@ pub(super) fn describe_state(operation: OperationBuilder) -> OperationBuilder {
 }
 
 fn status(node: &Node) -> &'static str {
-    if node.finishing_requests().is_cancelled() {
+    if node.database().finishing_requests().is_cancelled() {
         return "stopping";
     }
-    let draining = node.admin().is_draining().then_some("draining");
-    node.admin().departure().map(Departure::name).or(draining).unwrap_or("ok")
+    let draining = node.database().admin().is_draining().then_some("draining");
+    node.database().admin().departure().map(Departure::name).or(draining).unwrap_or("ok")
 }
 
 fn health(node: &Node) -> Health {

@@ -7,5 +7,6 @@ pub mod listener;
 pub mod log_throttle;
 pub mod logging;
 pub mod open_files;
+pub mod profile;
 pub mod text;
 pub mod time;

@@ -8,8 +8,8 @@ use reqwest::{Method, StatusCode};
 
 use super::{Client, add_parameter, failure, with_json};
 use crate::{
-    AuditHead, AuditPage, BackupStarted, BackupStatus, Backups, ClientError, ClusterStatus,
-    Drained, ForgetRequest, Health, Members, Merged, ModeRequest, NodeMode,
+    AuditHead, AuditPage, BUILD_PROFILE_HEADER, BackupStarted, BackupStatus, Backups, ClientError,
+    ClusterStatus, Drained, ForgetRequest, Health, Members, Merged, ModeRequest, NodeMode,
 };
 
 /// The entries of the audit log to read.
@@ -34,6 +34,13 @@ impl Client {
     /// Checks that the process runs, whatever its state.
     pub async fn livez(&self) -> Result<(), ClientError> {
         self.send(self.request(Method::GET, self.route("livez"))).await.map(drop)
+    }
+
+    /// Returns the name of the node's build, such as `debug`. `None` for a release build, and for older nodes.
+    pub async fn build_profile(&self) -> Result<Option<String>, ClientError> {
+        let response = self.send(self.request(Method::GET, self.route("livez"))).await?;
+        let profile = response.headers().get(BUILD_PROFILE_HEADER);
+        Ok(profile.and_then(|name| name.to_str().ok()).map(str::to_owned))
     }
 
     /// Returns whether the node is ready for requests.

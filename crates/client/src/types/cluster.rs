@@ -3,6 +3,9 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+/// The response header of `GET /livez` that names the build of a node, such as `debug`. Release builds do not send it.
+pub const BUILD_PROFILE_HEADER: &str = "kvs-build-profile";
+
 /// The response of `GET /health`, `GET /livez` and `GET /readyz`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

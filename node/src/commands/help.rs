@@ -1,0 +1,95 @@
+//! What `kvs --help` and `kvs --version` print.
+
+use clap::Command;
+
+/// The headings of `kvs --help`, with the commands below each.
+const GROUPS: [(&str, &[&str]); 8] = [
+    ("Run a node", &["start", "stop", "restart", "reload", "status", "run"]),
+    (
+        "Read and write keys",
+        &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "stat", "watch", "ui"],
+    ),
+    ("Work with older versions", &["history", "diff", "restore", "conflicts"]),
+    ("Pass keys to programs", &["env", "render"]),
+    ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "audit"]),
+    ("Move and back up data", &["export", "import", "backup"]),
+    ("Operate a cluster", &["cluster", "member", "clock", "reset-identity"]),
+    ("Set up a machine", &["config", "systemd", "completions", "bench"]),
+];
+
+/// Lists the commands below headings. clap has only one heading for all commands, so each group is rendered as the help
+/// of a program of its own, and becomes a part of the template.
+pub(super) fn with_headings(program: Command) -> Command {
+    let names = program.get_subcommands().map(|command| command.get_name().len());
+    let width = names.max().unwrap_or_default();
+    let summary = |command: &Command| {
+        // The padding aligns the descriptions of all groups.
+        Command::new(format!("{:width$}", command.get_name()))
+            .about(command.get_about().cloned().unwrap_or_default())
+            .visible_aliases(command.get_visible_aliases().map(str::to_owned))
+    };
+    let style = program.get_styles().get_header();
+    let groups = GROUPS.map(|(heading, names)| {
+        let commands = names.iter().filter_map(|name| program.find_subcommand(name));
+        let mut group = Command::new("group")
+            .disable_help_subcommand(true)
+            .subcommands(commands.map(summary))
+            .help_template(format!("{style}{heading}:{style:#}\n{{subcommands}}"));
+        group.render_help().ansi().to_string()
+    });
+    let template = format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{}\n\
+         {style}Options:{style:#}\n{{options}}{{after-help}}",
+        groups.join("\n")
+    );
+    program.help_template(template)
+}
+
+/// The version, followed by the profile of a build that is not a release. Scripts read the number as the second word of
+/// `kvs --version`.
+pub(super) fn version(profile: Option<&str>) -> String {
+    let number = env!("CARGO_PKG_VERSION");
+    match profile {
+        Some(profile) => format!("{number} ({profile} build, not a release)"),
+        None => number.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::arguments::program;
+
+    #[test]
+    fn every_visible_command_is_below_exactly_one_heading() {
+        let program = program();
+        let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut visible: Vec<_> = visible.map(Command::get_name).collect();
+        let mut grouped = GROUPS.map(|(_, names)| names).concat();
+        visible.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, visible);
+    }
+
+    #[test]
+    fn the_help_shows_each_heading_with_its_commands() {
+        let help = program().render_help().to_string();
+        for (heading, names) in GROUPS {
+            let lines = help.lines().skip_while(|line| *line != format!("{heading}:")).skip(1);
+            let lines = lines.take_while(|line| !line.is_empty());
+            // Descriptions that continue on another line are indented further.
+            let lines = lines.filter(|line| !line.starts_with("   "));
+            let shown: Vec<_> = lines.filter_map(|line| line.split_whitespace().next()).collect();
+            assert_eq!(shown, names, "{help}");
+        }
+        assert!(help.contains("Read a value") && help.contains("--version"), "{help}");
+        assert!(!help.contains("\n  conflict "), "{help}");
+    }
+
+    #[test]
+    fn only_the_version_of_a_release_build_is_a_bare_number() {
+        let number = env!("CARGO_PKG_VERSION");
+        assert_eq!(version(None), number);
+        assert_eq!(version(Some("trial")), format!("{number} (trial build, not a release)"));
+    }
+}
