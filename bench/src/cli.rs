@@ -1,110 +1,78 @@
 //! The command line.
 
-use std::path::PathBuf;
+use std::{env, path::PathBuf};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, builder::RangedU64ValueParser};
+use kvs_load::workload::{MIN_OBJECT_SIZE, MOST_KEYS};
+use serde::Serialize;
 
-use crate::{
-    load::{MAX_CONNECTIONS, default_threads},
-    results::{bench, repository},
-    workload::{MIN_OBJECT_SIZE, MOST_KEYS},
-};
-
-mod only;
-
-pub use only::Only;
+use crate::scenario::Scenario;
 
 /// Benchmarks KVS and other stores on this machine
 #[derive(Debug, Parser)]
-#[command(version, about)]
+#[command(version, bin_name = "bench/run")]
 pub struct Cli {
     #[command(subcommand)]
-    pub command: Command,
+    pub command: Option<Command>,
+    /// Scenarios to run and print [default: run those of the benchmark page, and write it]
+    pub scenarios: Vec<Scenario>,
+    /// File to write the benchmark page to
+    #[arg(long, default_value = "docs/benchmarks.md", conflicts_with = "scenarios")]
+    pub page: PathBuf,
+    #[command(flatten)]
+    pub options: Options,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Installs etcd, Redis and NATS for comparison
-    Peers,
-    /// Runs scenarios and writes the report
-    Run(RunArgs),
-    /// Puts ten seconds of load on KVS and the bare handler, as a smoke test
-    Smoke(Programs),
-    /// Regenerates the report from the results of earlier runs
-    Report(Paths),
-    /// Puts load on a running server on this machine
+    /// Checks that the benchmark works, with short rounds and without other stores
+    Smoke,
+    /// Puts load on a server that already runs on this machine, for example to profile it
     Load(LoadArgs),
-    /// Serves the same response for every key (started by the benchmark)
-    Bare(BareArgs),
+    /// Serves the same response for every key; the scenario `bare` starts it
+    #[command(hide = true)]
+    ServeBare { port: u16, response: String },
 }
 
-/// Options of `run`.
-#[derive(Debug, Args)]
-pub struct RunArgs {
-    /// Scenario to run, or a group such as `cluster`, which means all `cluster-*` (repeatable;
-    /// default: all but `overwrites`)
-    #[arg(long, value_name = "SCENARIO")]
-    pub only: Vec<Only>,
-    /// Fails if a bar of these scenarios is missed
-    #[arg(long)]
-    pub bars: bool,
-    #[command(flatten)]
-    pub effort: Effort,
-    #[command(flatten)]
-    pub programs: Programs,
-    #[command(flatten)]
-    pub paths: Paths,
-}
-
-/// Number and duration of measurements.
-#[derive(Debug, Clone, Copy, Args)]
-pub struct Effort {
+/// Options of all scenarios.
+#[derive(Debug, Clone, Args, Serialize)]
+pub struct Options {
     /// Number of rounds; results are their medians
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=50))]
-    pub rounds: u64,
+    #[arg(long, default_value_t = 5, value_parser = between(1, 50))]
+    pub rounds: usize,
     /// Seconds per server and round, after a warm-up of a quarter of that
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=60))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=60))]
     pub seconds: u64,
-    /// Minutes for each build in the scenario `overwrites`
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_440))]
+    /// Minutes that the scenario `overwrites` runs
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_200))]
     pub minutes: u64,
-    /// Threads of the load generator
-    #[arg(long, default_value_t = default_threads(), value_parser = threads)]
-    pub threads: usize,
-    /// Number of keys in full stores of cluster scenarios; their bars apply only to the default
+    /// Number of keys [default: depends on the scenario]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1_000..=MOST_KEYS))]
     pub keys: Option<u64>,
-}
-
-/// Paths of programs and data.
-#[derive(Debug, Args)]
-pub struct Programs {
-    /// Path of `kvs` (default: that of `make build`, else the last release build)
-    #[arg(long)]
-    pub kvs: Option<PathBuf>,
-    /// Path of another build of `kvs`, for the scenarios that compare two (default: ~/.cache/kvs/peers/kvs)
-    #[arg(long)]
+    /// Threads of the load generator
+    #[arg(long, default_value_t = default_threads(), value_parser = between(1, 64))]
+    pub threads: usize,
+    /// Setting of KVS to change, such as `rate_limit: 100000000`; can be repeated
+    #[arg(long, value_name = "LINE")]
+    pub set: Vec<String>,
+    /// The program to measure
+    #[arg(long, env = "KVS_BIN", default_value = "dist/kvs")]
+    pub kvs: PathBuf,
+    /// Cargo profile that the program was built with, for the page
+    #[arg(long, env = "KVS_BIN_PROFILE", default_value = "unknown")]
+    pub profile: String,
+    /// Another build of `kvs` to measure beside it
+    #[arg(long, value_name = "PROGRAM")]
     pub baseline: Option<PathBuf>,
-    /// Folder of the other servers (default: ~/.cache/kvs/peers)
-    #[arg(long, env = "KVS_PEERS")]
-    pub peers: Option<PathBuf>,
-    /// Folder on disk for the servers' data (default: ~/.cache/kvs/bench)
-    #[arg(long)]
-    pub disk: Option<PathBuf>,
-    /// In-memory folder for the servers' data
+    /// Folder with the programs of the other stores
+    #[arg(long, default_value_os_t = cache("peers"))]
+    pub peers: PathBuf,
+    /// Folder on disk for the servers' data
+    #[arg(long, default_value_os_t = cache("bench"))]
+    pub disk: PathBuf,
+    /// Folder in memory for the servers' data in the scenario `put-tmpfs`
     #[arg(long, default_value = "/dev/shm")]
     pub tmpfs: PathBuf,
-}
-
-/// Paths of results and report.
-#[derive(Debug, Args)]
-pub struct Paths {
-    /// Folder for benchmarks.md and its plots
-    #[arg(long, default_value_os_t = repository().join("docs/contributing"))]
-    pub out: PathBuf,
-    /// File of the results; a partial run replaces only its own
-    #[arg(long, default_value_os_t = bench().join("results/latest.json"))]
-    pub results: PathBuf,
 }
 
 /// Options of `load`.
@@ -113,14 +81,17 @@ pub struct LoadArgs {
     /// Server: http:// for KVS, etcd://, etcd+http:// (its JSON gateway), redis:// or nats://
     #[arg(long)]
     pub url: String,
+    /// Token for KVS
+    #[arg(long, env = "KVS_TOKEN", hide_env_values = true)]
+    pub token: Option<String>,
     /// Number of connections, each with one request at a time
-    #[arg(long, default_value_t = 64, value_parser = connections)]
+    #[arg(long, default_value_t = 64, value_parser = between(1, 256))]
     pub connections: usize,
     /// Number of keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=MOST_KEYS))]
     pub keys: u64,
     /// Size of values in bytes
-    #[arg(long, default_value_t = 256, value_parser = value_size)]
+    #[arg(long, default_value_t = 256, value_parser = between(MIN_OBJECT_SIZE as u64, 1 << 20))]
     pub value_size: usize,
     /// Percentage of reads
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
@@ -129,9 +100,9 @@ pub struct LoadArgs {
     #[arg(long, value_name = "EXPONENT")]
     pub zipf: Option<f64>,
     /// Puts per request
-    #[arg(long, default_value_t = 1, value_parser = batch)]
+    #[arg(long, default_value_t = 1, value_parser = between(1, 1_000))]
     pub batch: usize,
-    /// Requests per second in an open loop (default: a closed loop, as fast as possible)
+    /// Requests per second [default: as many as possible]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub rate: Option<u32>,
     /// Duration in seconds
@@ -144,71 +115,55 @@ pub struct LoadArgs {
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// Threads of the load generator
-    #[arg(long, default_value_t = default_threads(), value_parser = threads)]
+    #[arg(long, default_value_t = default_threads(), value_parser = between(1, 64))]
     pub threads: usize,
 }
 
-/// Options of `bare`.
-#[derive(Debug, Args)]
-pub struct BareArgs {
-    /// Port on loopback
-    #[arg(long)]
-    pub port: u16,
-    /// File with the response
-    #[arg(long)]
-    pub answer: PathBuf,
+fn between(least: u64, most: u64) -> RangedU64ValueParser<usize> {
+    (least..=most).into()
 }
 
-fn connections(text: &str) -> Result<usize, String> {
-    within(text, 1, MAX_CONNECTIONS)
+/// Half of the cores: the server needs the others.
+fn default_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1))
 }
 
-fn threads(text: &str) -> Result<usize, String> {
-    within(text, 1, 64)
+/// A folder in the cache that the scripts use.
+fn cache(name: &str) -> PathBuf {
+    let default = || env::home_dir().unwrap_or_else(env::temp_dir).join(".cache/kvs");
+    env::var_os("KVS_CACHE").map_or_else(default, PathBuf::from).join(name)
 }
 
-fn batch(text: &str) -> Result<usize, String> {
-    within(text, 1, 1_000)
-}
-
-fn value_size(text: &str) -> Result<usize, String> {
-    within(text, MIN_OBJECT_SIZE, 1 << 20)
-}
-
-fn within(text: &str, least: usize, most: usize) -> Result<usize, String> {
-    match text.parse() {
-        Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ => Err(format!("{text} is not a number from {least} to {most}")),
-    }
+#[cfg(test)]
+pub fn parse(arguments: &str) -> Result<Cli, clap::Error> {
+    Cli::try_parse_from(format!("kvs-bench {arguments}").split_whitespace())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn load(arguments: &str) -> Result<Cli, clap::Error> {
-        let all = format!("kvs-bench load --url http://127.0.0.1:1 {arguments}");
-        Cli::try_parse_from(all.split_whitespace())
+    #[test]
+    fn scenarios_are_chosen_by_name() {
+        let cli = parse("get cluster-repair --rounds 1").expect("both exist");
+        assert_eq!(cli.scenarios, [Scenario::Get, Scenario::ClusterRepair]);
+        assert!(parse("pu").is_err());
     }
 
     #[test]
-    fn the_command_line_is_consistent() {
-        <Cli as clap::CommandFactory>::command().debug_assert();
+    fn named_scenarios_cannot_write_the_page() {
+        assert!(parse("--page page.md").is_ok());
+        assert!(parse("get --page page.md").is_err());
     }
 
     #[test]
     fn limits_hold_exactly() {
+        let load = |arguments| parse(&format!("load --url http://127.0.0.1:1 {arguments}"));
         for accepted in ["--connections 256", "--value-size 8", "--batch 1000", "--reads 100"] {
             assert!(load(accepted).is_ok(), "{accepted}");
         }
         for refused in ["--connections 257", "--value-size 7", "--batch 1001", "--reads 101"] {
             assert!(load(refused).is_err(), "{refused}");
         }
-    }
-
-    #[test]
-    fn the_error_for_a_number_contains_its_range() {
-        let expected = Err("x is not a number from 1 to 256".to_owned());
-        assert_eq!(connections("x"), expected);
     }
 }

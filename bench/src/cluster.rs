@@ -1,84 +1,47 @@
 //! A cluster of KVS nodes on this machine, and its state.
 
-use std::{io, time::Duration};
+use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use anyhow::{Result, ensure};
+use tokio::time::Instant;
 
-use crate::target::{Endpoint, TargetError};
+use crate::{
+    cli::Options,
+    server::{Server, TIMEOUT, retry},
+    target::Endpoint,
+};
 
 mod events;
-mod node;
 mod status;
 mod traffic;
 mod writers;
 
 pub use events::Events;
-pub use node::Node;
 pub use status::Status;
 pub use traffic::Traffic;
 pub use writers::{Acknowledged, Writers};
 
-/// Interval between checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Why a cluster cannot be measured.
-#[derive(Debug, thiserror::Error)]
-pub enum ClusterError {
-    /// A node's folder, files or process could not be created.
-    #[error("cannot start a node")]
-    Start(#[from] io::Error),
-    /// A node exited.
-    #[error("a node exited: {0}")]
-    Exited(String),
-    /// A command of the program failed.
-    #[error("kvs {arguments} failed: {message}")]
-    Command {
-        /// Its arguments.
-        arguments: String,
-        /// What it printed.
-        message: String,
-    },
-    /// A request to a node failed.
-    #[error(transparent)]
-    Target(#[from] TargetError),
-    /// A condition did not hold in time.
-    #[error("not within {after:?}: {what}; {seen}")]
-    NotWithin {
-        /// The condition.
-        what: &'static str,
-        /// The timeout.
-        after: Duration,
-        /// The last observed state.
-        seen: String,
-    },
-    /// A writing or watching task ended early, which is a bug of the benchmark.
-    #[error("a task of the benchmark ended early")]
-    Lost,
+/// Adds two nodes to the first, and waits until all have the same data.
+pub async fn three_nodes(first: Server, options: &Options) -> Result<[Server; 3]> {
+    let (second, third) = tokio::try_join!(first.add_node(options), first.add_node(options))?;
+    let nodes = [first, second, third];
+    wait_until_equal(&nodes).await?;
+    Ok(nodes)
 }
 
 /// Waits until all nodes serve, follow each other and have the same root hash; returns the time that
 /// took.
-pub async fn wait_until_equal(nodes: &[&Node], within: Duration) -> Result<Duration, ClusterError> {
-    let start = Instant::now();
-    loop {
-        let statuses = statuses(nodes).await;
-        if statuses.as_ref().is_ok_and(|statuses| are_equal(statuses)) {
-            return Ok(start.elapsed());
+pub async fn wait_until_equal(nodes: impl IntoIterator<Item = &Server>) -> Result<Duration> {
+    let (nodes, start) = (Vec::from_iter(nodes), Instant::now());
+    retry("all nodes are in sync", TIMEOUT, async || {
+        let mut statuses = Vec::new();
+        for node in &nodes {
+            statuses.push(node.status().await?);
         }
-        if start.elapsed() > within {
-            let (what, seen) = ("all nodes are in sync", format!("{statuses:?}"));
-            return Err(ClusterError::NotWithin { what, after: within, seen });
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn statuses(nodes: &[&Node]) -> Result<Vec<Status>, TargetError> {
-    let mut statuses = Vec::new();
-    for node in nodes {
-        statuses.push(node.status().await?);
-    }
-    Ok(statuses)
+        ensure!(are_equal(&statuses), "{statuses:?}");
+        Ok(start.elapsed())
+    })
+    .await
 }
 
 fn are_equal(statuses: &[Status]) -> bool {
@@ -90,8 +53,8 @@ fn are_equal(statuses: &[Status]) -> bool {
         })
 }
 
-pub fn endpoints(nodes: &[&Node]) -> Vec<Endpoint> {
-    nodes.iter().map(|node| node.endpoint()).collect()
+pub fn endpoints(nodes: &[Server]) -> Vec<Endpoint> {
+    nodes.iter().map(Server::endpoint).collect()
 }
 
 #[cfg(test)]
@@ -103,7 +66,7 @@ mod tests {
             .iter()
             .map(|stream| serde_json::json!({"reachable": true, "stream": stream}))
             .collect();
-        let json = serde_json::json!({"life": life, "root": root, "records": 1, "peers": peers});
+        let json = serde_json::json!({"life": life, "root": root, "peers": peers});
         serde_json::from_value(json).expect("it is a status")
     }
 

@@ -2,8 +2,6 @@
 
 use std::io::{self, Write};
 
-pub use kvs_load::in_full;
-
 /// Prints progress to stderr, which may be closed.
 pub fn note(line: &str) {
     writeln!(io::stderr().lock(), "{line}").ok();

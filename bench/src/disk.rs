@@ -7,10 +7,9 @@ use std::{
     time::Duration,
 };
 
+use kvs_load::number::float;
 use rustix::fs::fdatasync;
 use tokio::time::Instant;
-
-use crate::number::float;
 
 /// Data appended before each sync: about the size of a record.
 const APPENDED: [u8; 512] = [b'x'; 512];

@@ -2,12 +2,13 @@
 
 use std::{fs, path::Path, process::Command};
 
-use serde::{Deserialize, Serialize};
+use anyhow::Result;
+use serde::Serialize;
 
 use crate::number::bytes;
 
 /// Properties of a machine that affect results.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub struct Machine {
     /// Model of the processor.
     pub cpu: String,
@@ -19,19 +20,26 @@ pub struct Machine {
     pub kernel: String,
     /// Name of the distribution.
     pub system: String,
+    /// Type and device of the file system with the servers' data.
+    pub filesystem: String,
+    /// Load average of the last minute.
+    pub load_average: String,
 }
 
 impl Machine {
-    /// Describes this machine.
-    pub fn here() -> Self {
+    /// Describes this machine, and the file system that contains `folder`.
+    pub fn here(folder: &Path) -> Self {
         let read = |file| fs::read_to_string(file).unwrap_or_default();
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let folder = folder.canonicalize().unwrap_or_else(|_gone| folder.to_owned());
         Self {
             cpu: value_of(&read("/proc/cpuinfo"), "model name", ':'),
             cores,
             memory: memory(&read("/proc/meminfo")),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
             system: value_of(&read("/etc/os-release"), "PRETTY_NAME", '='),
+            filesystem: filesystem_of(&read("/proc/self/mounts"), &folder),
+            load_average: read("/proc/loadavg").split(' ').next().unwrap_or_default().to_owned(),
         }
     }
 }
@@ -51,13 +59,6 @@ fn memory(meminfo: &str) -> String {
     kibibytes.map_or(total, |kibibytes| bytes(kibibytes * 1024.0))
 }
 
-/// Type and device of the file system that contains `folder`.
-pub fn filesystem(folder: &Path) -> String {
-    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let folder = folder.canonicalize().unwrap_or_else(|_gone| folder.to_owned());
-    filesystem_of(&mounts, &folder)
-}
-
 /// The innermost mount point applies; of two on the same folder, the later one.
 fn filesystem_of(mounts: &str, folder: &Path) -> String {
     let holding = mounts.lines().filter_map(|line| {
@@ -69,21 +70,15 @@ fn filesystem_of(mounts: &str, folder: &Path) -> String {
 }
 
 /// Resident memory of a process in bytes.
-pub fn resident_bytes(process: u32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let kibibytes = value_of(&status, "VmRSS", ':');
-    kibibytes.trim_end_matches("kB").trim().parse::<u64>().ok().map(|kibibytes| kibibytes * 1024)
+pub fn resident_bytes(process: u32) -> Result<f64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
+    Ok(value_of(&status, "VmRSS", ':').trim_end_matches(" kB").parse::<f64>()? * 1024.0)
 }
 
 /// Bytes that a process has written to disks.
-pub fn written_bytes(process: u32) -> Option<u64> {
-    let counters = fs::read_to_string(format!("/proc/{process}/io")).ok()?;
-    value_of(&counters, "write_bytes", ':').parse().ok()
-}
-
-/// Load average of the last minute.
-pub fn load_average() -> Option<f64> {
-    fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
+pub fn written_bytes(process: u32) -> Result<f64> {
+    let counters = fs::read_to_string(format!("/proc/{process}/io"))?;
+    Ok(value_of(&counters, "write_bytes", ':').parse()?)
 }
 
 /// Time of all cores since the machine started, in ticks.
@@ -120,9 +115,15 @@ pub fn first_line(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> O
     output.status.success().then(|| text.lines().next().unwrap_or_default().trim().to_owned())
 }
 
-/// Current time in UTC.
+/// The commit that is checked out in the current folder, marked if files have changed since.
+pub fn commit() -> String {
+    let commit = first_line("git", &["describe", "--always", "--dirty", "--exclude=*"]);
+    commit.unwrap_or_else(|| "unknown".to_owned())
+}
+
+/// Current date in UTC.
 pub fn date() -> String {
-    first_line("date", &["-u", "+%Y-%m-%d %H:%M UTC"]).unwrap_or_else(|| "unknown".to_owned())
+    first_line("date", &["-u", "+%Y-%m-%d"]).unwrap_or_else(|| "unknown".to_owned())
 }
 
 #[cfg(test)]
@@ -131,7 +132,7 @@ mod tests {
 
     #[test]
     fn this_machine_is_described() {
-        let machine = Machine::here();
+        let machine = Machine::here(Path::new("."));
         assert!(machine.cores > 0);
         assert!(machine.memory.ends_with("iB"), "{}", machine.memory);
     }
@@ -153,7 +154,7 @@ mod tests {
 
     #[test]
     fn this_process_has_memory() {
-        assert!(resident_bytes(std::process::id()).is_some_and(|bytes| bytes > 1 << 16));
+        assert!(resident_bytes(std::process::id()).is_ok_and(|bytes| bytes > 65_536.0));
     }
 
     #[test]

@@ -1,16 +1,101 @@
-//! The command line of the benchmark.
+//! The benchmark of KVS.
+//!
+//! In reading order: a [`target`] sends requests over one connection, and [`load`] drives many of
+//! them. [`server`] starts the servers to measure, and [`cluster`] observes a cluster of nodes. A
+//! [`scenario`] measures them and returns its [`results`], which the [`report`] presents.
 
-use std::process::ExitCode;
+mod bare;
+mod cli;
+mod cluster;
+mod console;
+mod disk;
+mod load;
+mod machine;
+mod number;
+mod report;
+mod results;
+mod scenario;
+mod server;
+mod stats;
+mod target;
 
+use std::{env, fs, process::ExitCode};
+
+use anyhow::{Context, Result, bail};
 use clap::Parser;
-use kvs_bench::{cli::Cli, command, console};
+use tokio::signal::unix::{SignalKind, signal};
 
-fn main() -> ExitCode {
-    match command::run(Cli::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            console::note(&format!("kvs-bench: {}", console::in_full(&error)));
-            ExitCode::FAILURE
-        }
+use crate::{
+    cli::{Cli, Command, Options},
+    console::{note, print_result},
+    machine::{Machine, ProcessorTime},
+    results::Run,
+    scenario::Scenario,
+};
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let Err(error) = until_interrupted(Cli::parse()).await else { return ExitCode::SUCCESS };
+    note(&format!("kvs-bench: {error:#}"));
+    ExitCode::FAILURE
+}
+
+/// A signal drops the running command, and with it its servers.
+async fn until_interrupted(cli: Cli) -> Result<()> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        outcome = Box::pin(execute(cli)) => return outcome,
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
     }
+    bail!("interrupted by a signal; all servers are stopped")
+}
+
+async fn execute(Cli { command, scenarios, page, options }: Cli) -> Result<()> {
+    match command {
+        None if scenarios.is_empty() => {
+            let run = measure(&Scenario::OF_THE_PAGE, &options).await?;
+            let written = fs::write(&page, report::page(&run));
+            written.with_context(|| format!("cannot write {}", page.display()))?;
+            note(&format!("The page is in {}.", page.display()));
+            Ok(())
+        }
+        None => measure(&scenarios, &options).await.map(drop),
+        Some(Command::Smoke) => {
+            let options = Options { rounds: 1, seconds: 1, keys: Some(1_000), ..options };
+            measure(&Scenario::OF_THE_SMOKE_TEST, &options).await.map(drop)
+        }
+        Some(Command::Load(arguments)) => load::of_running_server(arguments).await,
+        Some(Command::ServeBare { port, response }) => bare::serve(port, &response).await,
+    }
+}
+
+/// Prints the tables of each scenario, and saves the results of all rounds beside this program.
+async fn measure(scenarios: &[Scenario], options: &Options) -> Result<Run> {
+    // Asking for the versions finds a missing program before anything is measured.
+    let servers = scenario::servers(scenarios, options)?;
+    fs::create_dir_all(&options.disk)?;
+    let mut run = Run {
+        date: machine::date(),
+        commit: machine::commit(),
+        machine: Machine::here(&options.disk),
+        options: options.clone(),
+        servers,
+        steal: None,
+        sections: Vec::new(),
+    };
+    let before = ProcessorTime::now();
+    for &scenario in scenarios {
+        note(&format!("{scenario}:"));
+        let section = scenario.run(options).await;
+        let section = section.with_context(|| format!("the scenario {scenario} failed"))?;
+        print_result(&report::section(&section));
+        run.sections.push(section);
+    }
+    run.steal = before.and_then(|before| ProcessorTime::now()?.steal_since(before));
+    let file = env::current_exe()?.with_file_name("results.json");
+    fs::write(&file, serde_json::to_vec_pretty(&run)?)?;
+    note(&format!("The results of all rounds are in {}.", file.display()));
+    Ok(run)
 }

@@ -1,6 +1,11 @@
-//! Numbers as text, and their conversions.
+//! Numbers as text.
 
-pub use kvs_load::number::{float, float_len, whole};
+use kvs_load::number::float;
+
+/// The same as [`grouped`], for a whole number.
+pub fn count(number: u64) -> String {
+    grouped(float(number))
+}
 
 /// `1234567` as `1,234,567`.
 pub fn grouped(number: f64) -> String {
@@ -36,15 +41,6 @@ pub fn bytes(bytes: f64) -> String {
     }
 }
 
-/// Formats a number of keys or connections for an axis: `64`, `10k`, `5M`.
-pub fn short(count: u64) -> String {
-    match count {
-        n if n >= 1_000_000 && n.is_multiple_of(1_000_000) => format!("{}M", n / 1_000_000),
-        n if n >= 1_000 && n.is_multiple_of(1_000) => format!("{}k", n / 1_000),
-        n => n.to_string(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,13 +64,5 @@ mod tests {
     fn sizes_choose_their_unit() {
         assert_eq!(bytes(f64::from(512 << 20)), "512 MiB");
         assert_eq!(bytes(f64::from(1 << 30)), "1.00 GiB");
-    }
-
-    #[test]
-    fn counts_are_short_only_when_that_is_exact() {
-        assert_eq!(
-            ["64", "10k", "5M", "1500"],
-            [64, 10_000, 5_000_000, 1_500].map(short).each_ref().map(String::as_str)
-        );
     }
 }

@@ -1,28 +1,183 @@
-//! The report: a Markdown page and its plots, generated from results.
+//! Results as Markdown.
 
-use std::{fs, io, path::Path};
+use std::cmp::Ordering;
 
-use crate::results::Results;
+use kvs_load::latency::Latency;
 
-mod chart;
-mod page;
-mod plots;
-mod table;
+use crate::{
+    cli::Options,
+    load::VALUE_SIZE,
+    machine::Machine,
+    results::{Comparison, Measurement, Reading, Run, Section, Unit},
+    server::Product,
+    stats::Spread,
+};
 
-/// File name of the page.
-const PAGE: &str = "benchmarks.md";
+/// The benchmark page.
+pub fn page(run: &Run) -> String {
+    let Run { date, commit, sections, .. } = run;
+    let comparisons = sections.iter().flat_map(|section| &section.comparisons);
+    let summary: String = comparisons.filter_map(summary).collect();
+    let sections: String = sections.iter().map(section).collect();
+    format!(
+        "# Benchmarks\n\n\
+         `make bench` generated this page from one run, on {date} at commit `{commit}`. All \
+         servers and the load generator shared one machine with {} cores, so the ratios say more \
+         than the rates. [Method](#method) describes the machine and the settings.\n\n\
+         ## Which store is faster\n\n{summary}\n{sections}{}",
+        run.machine.cores,
+        method(run),
+    )
+}
 
-/// Folder of the plots, beside the page.
-const PLOTS: &str = "benchmarks";
+/// The description and the tables of one scenario.
+pub fn section(section: &Section) -> String {
+    let comparisons: String = section.comparisons.iter().map(comparison).collect();
+    let readings = readings(&section.readings);
+    format!("## {}\n\n{}\n\n{comparisons}{readings}", section.title, section.method)
+}
 
-/// Writes the page and its plots into the folder `docs`.
-pub fn write(results: &Results, docs: &Path) -> io::Result<()> {
-    let plots = plots::draw(results);
-    fs::create_dir_all(docs.join(PLOTS))?;
-    for plot in &plots {
-        fs::write(docs.join(PLOTS).join(plot.file_name()), &plot.svg)?;
+/// A list item that says which other stores are faster than KVS, unless the comparison has none.
+fn summary(comparison: &Comparison) -> Option<String> {
+    let (ours, others) = comparison.measurements.split_first()?;
+    let sentence = |outcome, claim: &str| {
+        let matching = others.iter().filter(|other| other.product.is_other_store());
+        let matching = matching.filter(|other| rank(other, ours) == Some(outcome));
+        let names: Vec<&str> = matching.map(|other| other.name.as_str()).collect();
+        Some(match names.split_last()? {
+            (last, []) => format!(" {last} is {claim}"),
+            (last, first) => format!(" {} and {last} are {claim}", first.join(", ")),
+        })
+    };
+    let sentences = [
+        sentence(Ordering::Greater, "**faster** than KVS."),
+        sentence(Ordering::Equal, "faster than KVS in some rounds, but not in all."),
+        sentence(Ordering::Less, "slower than KVS."),
+    ];
+    let sentences: String = sentences.into_iter().flatten().collect();
+    (!sentences.is_empty()).then(|| format!("- {}:{sentences}\n", comparison.title))
+}
+
+/// Whether `other` was faster in all rounds, in none, or (`Equal`) in some.
+fn rank(other: &Measurement, ours: &Measurement) -> Option<Ordering> {
+    Some(match ratio(other, ours)? {
+        Spread { min, .. } if min > 1.0 => Ordering::Greater,
+        Spread { max, .. } if max <= 1.0 => Ordering::Less,
+        _ => Ordering::Equal,
+    })
+}
+
+fn ratio(measurement: &Measurement, reference: &Measurement) -> Option<Spread> {
+    Spread::of_ratios(&measurement.throughputs(), &reference.throughputs())
+}
+
+fn comparison(Comparison { title, measurements }: &Comparison) -> String {
+    let Some(first) = measurements.first() else { return String::new() };
+    let rows = measurements.iter().enumerate().map(|(place, one)| {
+        let latency = |quantile: fn(Latency) -> f64| {
+            let rounds = one.rounds.iter().filter_map(|round| round.reads.or(round.writes));
+            let median = Spread::of(rounds.map(quantile)).map(|spread| spread.median);
+            median.map(|median| Unit::Microseconds.format(median)).unwrap_or_default()
+        };
+        vec![
+            one.name.clone(),
+            with_range(Spread::of(one.throughputs()), Unit::PerSecond),
+            with_range(ratio(one, first).filter(|_| place > 0), Unit::Times),
+            latency(|latency| latency.p50),
+            latency(|latency| latency.p99),
+        ]
+    });
+    let relative = format!("Relative to {}", first.name);
+    table(&[title, "Keys per second", &relative, "p50", "p99"], "---:", rows)
+}
+
+/// A row for each reading, and a column for each build of KVS.
+fn readings(readings: &[Reading]) -> String {
+    if readings.is_empty() {
+        return String::new();
     }
-    fs::write(docs.join(PAGE), page::render(results, &plots))
+    let products = distinct(readings.iter().map(|reading| reading.product));
+    let names = distinct(readings.iter().map(|reading| reading.name.as_str()));
+    let cell = |name: &str, product: Product| {
+        let reading = readings.iter().find(|one| one.name == name && one.product == product)?;
+        Some(with_range(Spread::of(reading.rounds.iter().copied()), reading.unit))
+    };
+    let rows = names.into_iter().map(|name| {
+        let cells = products.iter().map(|&product| cell(name, product).unwrap_or_default());
+        [name.to_owned()].into_iter().chain(cells).collect()
+    });
+    let heads = ["Measurement"].into_iter().chain(products.iter().map(|product| product.name()));
+    table(&heads.collect::<Vec<_>>(), "---:", rows)
+}
+
+fn method(run: &Run) -> String {
+    let Options { rounds, seconds, threads, profile, set, .. } = &run.options;
+    let Machine { cpu, cores, memory, kernel, system, filesystem, load_average } = &run.machine;
+    let changed = if set.is_empty() {
+        "No limit was raised for this run.".to_owned()
+    } else {
+        format!("**This run changed these settings:** `{}`.", set.join("`, `"))
+    };
+    let steal = run.steal.map_or_else(|| "unknown".to_owned(), |steal| format!("{steal}%"));
+    let machine = [
+        ("Processor", format!("{cpu}, {cores} cores")),
+        ("Memory", memory.clone()),
+        ("System", format!("{system}, Linux {kernel}")),
+        ("File system", filesystem.clone()),
+        ("Load average before the run", load_average.clone()),
+        ("Processor time taken by the host (steal)", steal),
+        ("Build profile of KVS", format!("`{profile}`")),
+        ("Threads of the load generator", threads.to_string()),
+        ("Rounds", format!("{rounds}, of {seconds} s each after a warm-up")),
+    ];
+    let machine = machine.into_iter().map(|(name, value)| vec![name.to_owned(), value]);
+    let servers = run.servers.iter().map(|(product, version)| {
+        vec![product.name().to_owned(), format!("`{version}`"), product.settings().to_owned()]
+    });
+    format!(
+        "## Method\n\n\
+         - KVS runs with its default settings, so authentication, rate limits and the audit log \
+         are on. Every request has the token of an ordinary user, and is checked against the mode \
+         of its prefix. {changed} The other stores run without authentication.\n\
+         - Every server flushes a write to disk before it acknowledges it. Values have \
+         {VALUE_SIZE} bytes, and keys are chosen at random. Clients connect over loopback, without \
+         TLS.\n\
+         - The servers take turns, and each round starts with a different one. A figure is the \
+         median of the rounds, followed by their range. Ratios are calculated within each round. \
+         p50 and p99 are the median and the 99th percentile of the latencies in a round.\n\
+         - Unless a rate is given, each connection sends its next request as soon as it has the \
+         response to the previous one.\n\
+         - The run fails if a single request fails, for example because of a rate limit.\n\n\
+         {}{}\
+         [bench/README.md](../bench/README.md) explains how to repeat this run, and lists further \
+         scenarios. [Sizing](sizing.md) has figures for memory and disk space.\n",
+        table(&["Condition", "Value"], "---", machine),
+        table(&["Server", "Version", "Settings"], "---", servers),
+    )
+}
+
+/// A table whose columns after the first have this alignment.
+fn table(heads: &[&str], alignment: &str, rows: impl Iterator<Item = Vec<String>>) -> String {
+    let rule = format!(" {alignment} |").repeat(heads.len() - 1);
+    let rows: Vec<String> = rows.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+    format!("| {} |\n| --- |{rule}\n{}\n", heads.join(" | "), rows.concat())
+}
+
+/// The median, followed by the range unless all rounds had the same result.
+fn with_range(spread: Option<Spread>, unit: Unit) -> String {
+    let Some(Spread { median, min, max }) = spread else { return String::new() };
+    let [median, min, max] = [median, min, max].map(|figure| unit.format(figure));
+    if min == max { median } else { format!("{median} ({min} to {max})") }
+}
+
+fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for one in all {
+        if !kept.contains(&one) {
+            kept.push(one);
+        }
+    }
+    kept
 }
 
 #[cfg(test)]

@@ -1,300 +1,188 @@
-//! Scenarios, and their common parts.
+//! The scenarios, and what they have in common.
 
-use std::{
-    fmt, io,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fmt, time::Duration};
 
+use anyhow::Result;
 use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
+use kvs_load::{
+    schedule::{Pace, Window},
+    workload::Workload,
+};
 
 use crate::{
-    bare::RecordedResponse,
-    cluster::ClusterError,
-    console::note,
-    load::{self, Load, LoadError, PREFIX, key_name},
-    machine::{self, Machine},
-    number::{float, grouped},
-    results::{About, Origin, Section},
-    schedule::{Pace, Window},
-    server::{Fleet, Product, Programs},
-    target::{Endpoint, KvsSession, Protocol, TargetError},
-    workload::{KeyChoice, ValuePool, Workload},
+    cli::Options,
+    load::Load,
+    results::Section,
+    server::{Product, Server},
 };
 
-pub(crate) mod attack;
-pub(crate) mod cluster;
+mod attack;
+mod bootstrap;
+mod bulk;
 mod comparison;
-mod curve;
-pub(crate) mod growth;
+mod growth;
+mod overwrites;
+mod repair;
 mod rounds;
+mod sessions;
+mod throughput;
+mod visible;
 
-use rounds::{Case, interleave, measure};
+/// Number of connections, unless a scenario is about another one.
+const CONNECTIONS: usize = 64;
 
-/// Size of values in bytes, in all scenarios.
-pub const VALUE_SIZE: usize = 256;
+/// Number of keys in a small store, and in a large one.
+const FEW_KEYS: u64 = 100_000;
+const MANY_KEYS: u64 = 1_000_000;
 
-/// Seed for keys and values of all scenarios.
-const SEED: u64 = 20_240_229;
-
-/// A benchmark scenario.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Scenario {
-    /// Durable puts on disk, all servers.
-    PutDisk,
-    /// Durable puts in memory, where only the processor matters.
-    PutTmpfs,
-    /// Reads, all servers and the bare handler.
+    /// Durable puts, beside other stores
+    Put,
+    /// Reads, beside other stores
     Get,
-    /// Batches of 100 durable puts.
+    /// Batches of durable puts, beside other stores
     Batch,
-    /// Reads, puts and batches beside another build of KVS.
-    Baseline,
-    /// Throughput and latency by number of connections.
-    Connections,
-    /// Throughput and latency by number of keys.
-    Keys,
-    /// Latency at 1 and at 5 million keys, and memory.
-    Growth,
-    /// Cost of authentication, modes, rate limits and the tamper-evident log.
-    Guarded,
-    /// Throughput and latency of a client while another one sends invalid tokens.
-    Attack,
-    /// Replication delay between three nodes.
-    ClusterVisible,
-    /// Write throughput of three replicating nodes, compared to a single node.
+    /// Write throughput of three nodes, without and with `acks`
     ClusterThroughput,
-    /// Cost of reading one's own writes on another node, and of writes on several disks.
-    ClusterClients,
-    /// Bytes and time to repair differences between nodes.
+    /// Time until a write is visible on three nodes
+    ClusterVisible,
+    /// Latency of reading one's own write on another node
+    ClusterSessions,
+    /// Durable puts on a file system in memory, where only the processor matters
+    PutTmpfs,
+    /// Puts and reads over 1 to 256 connections, beside other stores
+    Connections,
+    /// Puts and reads with 1,000 to 1,000,000 keys, beside other stores
+    Keys,
+    /// Reads, puts and batches, beside only the program of `--baseline`
+    Baseline,
+    /// Cost of authentication, rate limits and the audit log
+    Guarded,
+    /// Reads, beside an HTTP handler that stores nothing
+    Bare,
+    /// Reads while another client sends invalid tokens
+    Attack,
+    /// Latency and memory with 1 and with 5 million keys
+    Growth,
+    /// Bytes and time to repair differences between nodes
     ClusterRepair,
-    /// Initial sync of an empty node from one under writes.
+    /// Initial sync of an empty node from one under writes
     ClusterBootstrap,
-    /// Import, initial sync and restore beside another build of KVS.
+    /// Duration of an import, an initial sync and a restore
     Bulk,
-    /// Bytes written and latency during long overwrites, beside another build. Runs only if it is named.
+    /// Bytes written to disk, and latency, during an hour of overwrites
     Overwrites,
 }
 
-impl From<TargetError> for ScenarioError {
-    fn from(error: TargetError) -> Self {
-        Self::Cluster(error.into())
+impl Scenario {
+    /// Together, these must take less than 10 minutes on two cores.
+    pub const OF_THE_PAGE: [Self; 6] = [
+        Self::Put,
+        Self::Get,
+        Self::Batch,
+        Self::ClusterThroughput,
+        Self::ClusterVisible,
+        Self::ClusterSessions,
+    ];
+
+    pub const OF_THE_SMOKE_TEST: [Self; 3] = [Self::Guarded, Self::Bare, Self::ClusterVisible];
+
+    pub async fn run(self, options: &Options) -> Result<Section> {
+        let products = &self.products(options);
+        match self {
+            Self::Put => comparison::put(options, products).await,
+            Self::Get | Self::Bare => comparison::get(options, products).await,
+            Self::Batch => comparison::batch(options, products).await,
+            Self::ClusterThroughput => throughput::measure(options, products).await,
+            Self::ClusterVisible => visible::measure(options, products).await,
+            Self::ClusterSessions => sessions::measure(options, products).await,
+            Self::PutTmpfs => {
+                let options = Options { disk: options.tmpfs.clone(), ..options.clone() };
+                let section = comparison::put(&options, products).await?;
+                Ok(Section { title: "Writes to a file system in memory", ..section })
+            }
+            Self::Connections => comparison::by_connections(options, products).await,
+            Self::Keys => comparison::by_keys(options, products).await,
+            Self::Baseline | Self::Guarded => comparison::variants(options, products).await,
+            Self::Attack => attack::measure(options, products).await,
+            Self::Growth => growth::measure(options, products).await,
+            Self::ClusterRepair => repair::measure(options, products).await,
+            Self::ClusterBootstrap => bootstrap::measure(options, products).await,
+            Self::Bulk => bulk::measure(options, products).await,
+            Self::Overwrites => overwrites::measure(options, products).await,
+        }
+    }
+
+    /// What it measures: KVS, the baseline if there is one, and others.
+    fn products(self, options: &Options) -> Vec<Product> {
+        use Product::{Bare, Baseline, Etcd, EtcdGateway, Kvs, Nats, Redis, Unguarded};
+        let others: &[Product] = match self {
+            Self::Put | Self::Get | Self::PutTmpfs | Self::Keys => &[Etcd, Redis, Nats],
+            Self::Connections => &[Etcd, EtcdGateway, Redis, Nats],
+            Self::Batch => &[Etcd, Redis],
+            Self::Guarded => &[Unguarded],
+            Self::Bare => &[Bare],
+            _ => &[],
+        };
+        let has_baseline = options.baseline.is_some() || self == Self::Baseline;
+        [if has_baseline { &[Kvs, Baseline][..] } else { &[Kvs] }, others].concat()
     }
 }
 
 impl fmt::Display for Scenario {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.to_possible_value().map(|value| value.get_name().to_owned());
-        formatter.write_str(&name.unwrap_or_default())
+        self.to_possible_value().map_or(Ok(()), |value| formatter.write_str(value.get_name()))
     }
 }
 
-/// Settings of a run.
-#[derive(Debug, Clone)]
-pub struct Settings {
-    /// Number of rounds; results are their medians.
-    pub rounds: usize,
-    /// Duration per server and round.
-    pub length: Duration,
-    /// Duration of the overwrites of each build.
-    pub minutes: u64,
-    /// Threads of the load generator.
-    pub threads: usize,
-    /// Number of keys in full stores of cluster scenarios, unless it is the one that bars apply to.
-    pub keys: Option<u64>,
-    pub programs: Programs,
-    /// Folder on disk.
-    pub disk: PathBuf,
-    /// In-memory folder.
-    pub tmpfs: PathBuf,
-    /// Command that repeats the measurement.
-    pub command: String,
-}
-
-/// Error of a scenario.
-#[derive(Debug, thiserror::Error)]
-pub enum ScenarioError {
-    /// A load run failed.
-    #[error(transparent)]
-    Load(#[from] LoadError),
-    /// The speed of the disk could not be measured.
-    #[error("the speed of the disk could not be measured")]
-    Disk(#[from] io::Error),
-    /// KVS did not return the response that the bare handler repeats.
-    #[error("KVS did not return the response that the bare handler repeats")]
-    Sample(#[source] TargetError),
-    /// KVS could not be started.
-    #[error("{0}")]
-    NoKvs(String),
-    /// A cluster could not be measured.
-    #[error(transparent)]
-    Cluster(#[from] ClusterError),
-    /// Requests failed that must succeed.
-    #[error("{errors} requests failed, the first: {first}")]
-    Failed {
-        /// Number of failed requests.
-        errors: u64,
-        /// Description of the first failure.
-        first: String,
-    },
-}
-
-/// Runs a scenario.
-pub async fn run(scenario: Scenario, settings: &Settings) -> Result<Section, ScenarioError> {
-    note(&format!("{scenario}:"));
-    let before = machine::ProcessorTime::now();
-    let section = dispatch(scenario, settings).await?;
-    let steal = before.and_then(|before| machine::ProcessorTime::now()?.steal_since(before));
-    Ok(Section { steal, ..section })
-}
-
-async fn dispatch(scenario: Scenario, settings: &Settings) -> Result<Section, ScenarioError> {
-    match scenario {
-        Scenario::PutDisk => comparison::put_on_disk(settings).await,
-        Scenario::PutTmpfs => comparison::put_in_memory(settings).await,
-        Scenario::Get => comparison::get(settings).await,
-        Scenario::Batch => comparison::batch(settings).await,
-        Scenario::Baseline => comparison::baseline(settings).await,
-        Scenario::Connections => curve::over_connections(settings).await,
-        Scenario::Keys => curve::over_keys(settings).await,
-        Scenario::Growth => growth::measure_growth(settings).await,
-        Scenario::Guarded => comparison::guarded(settings).await,
-        Scenario::Attack => attack::measure_attack(settings).await,
-        Scenario::ClusterVisible => cluster::measure_visibility(settings).await,
-        Scenario::ClusterThroughput => cluster::measure_throughput(settings).await,
-        Scenario::ClusterClients => cluster::measure_clients(settings).await,
-        Scenario::ClusterRepair => cluster::measure_repair(settings).await,
-        Scenario::ClusterBootstrap => cluster::measure_bootstrap(settings).await,
-        Scenario::Bulk => cluster::measure_bulk(settings).await,
-        Scenario::Overwrites => cluster::measure_overwrites(settings).await,
+/// The servers of these scenarios with their versions. Fails if one of them is not installed.
+pub fn servers(scenarios: &[Scenario], options: &Options) -> Result<Vec<(Product, String)>> {
+    let mut servers = Vec::new();
+    for product in scenarios.iter().flat_map(|scenario| scenario.products(options)) {
+        if servers.iter().all(|(known, _)| *known != product) {
+            servers.push((product, product.version(options)?));
+        }
     }
+    Ok(servers)
 }
 
-impl Settings {
+impl Options {
     fn window(&self) -> Window {
-        Window { warmup: self.length / 4, length: self.length }
+        let length = Duration::from_secs(self.seconds);
+        Window { warmup: length / 4, length }
     }
 
-    /// A load in a closed loop.
-    fn load(&self, target: Endpoint, workload: Workload, connections: usize) -> Load {
+    /// A load that is as fast as the servers allow. Its connections are spread over all of them.
+    fn load(&self, servers: &[Server], workload: Workload, connections: usize) -> Load {
+        let (target, others) = (servers[0].endpoint(), crate::cluster::endpoints(&servers[1..]));
         let (pace, window, threads) = (Pace::Closed, self.window(), self.threads);
-        Load { target, others: Vec::new(), workload, connections, pace, window, threads }
+        Load { target, others, workload, connections, pace, window, threads }
     }
-
-    /// Results of a scenario, still without measurements.
-    fn section(&self, asked: String, place: &Path, fleet: &Fleet) -> Section {
-        Section {
-            servers: fleet.products().map(|product| self.about(product)).collect(),
-            skipped: fleet.skipped().to_vec(),
-            ..self.bare_section(asked, place)
-        }
-    }
-
-    /// The same, without servers.
-    fn bare_section(&self, asked: String, place: &Path) -> Section {
-        Section {
-            origin: Origin::now(&self.command),
-            machine: Machine::here(),
-            filesystem: machine::filesystem(place),
-            rounds: self.rounds,
-            seconds: self.length.as_secs_f64(),
-            threads: self.threads,
-            asked,
-            servers: Vec::new(),
-            skipped: Vec::new(),
-            measurements: Vec::new(),
-            syncs: Vec::new(),
-            memory: Vec::new(),
-            readings: Vec::new(),
-            keys: self.keys,
-            load_average: machine::load_average(),
-            steal: None,
-        }
-    }
-
-    fn about(&self, product: Product) -> About {
-        let version = self.programs.version(product).or_else(|| library_version(product));
-        About {
-            name: product.name().to_owned(),
-            version: version.unwrap_or_else(|| "unknown".to_owned()),
-            settings: product.settings().to_owned(),
-        }
-    }
-}
-
-/// Error for a scenario that requires KVS.
-fn kvs_not_started(fleet: &Fleet) -> ScenarioError {
-    let reason = fleet.skipped().first().map(|skipped| skipped.reason.clone());
-    ScenarioError::NoKvs(reason.unwrap_or_default())
-}
-
-fn library_version(product: Product) -> Option<String> {
-    (product == Product::Bare).then(|| format!("axum {}", locked_version("axum")))
-}
-
-/// Version of a library in this program.
-pub fn locked_version(library: &str) -> String {
-    let lock = include_str!("../Cargo.lock");
-    let after = lock.split_once(&format!("name = \"{library}\"\nversion = \""));
-    let version = after.and_then(|(_, rest)| rest.split_once('"'));
-    version.map_or("unknown", |(version, _)| version).to_owned()
-}
-
-fn workload(keys: u64, reads: u8, batch: usize) -> Workload {
-    let choice = KeyChoice::Uniform;
-    let prefix = PREFIX.to_owned();
-    Workload { prefix, keys, value_size: VALUE_SIZE, reads, choice, batch, seed: SEED }
-}
-
-/// Writes all keys of the workload to these servers, one after the other.
-async fn fill_all(endpoints: &[Endpoint], workload: &Workload) -> Result<(), ScenarioError> {
-    for &endpoint in endpoints {
-        if endpoint.protocol != Protocol::EtcdGateway {
-            note(&format!(
-                "  {} keys into {}",
-                grouped(float(workload.keys)),
-                endpoint.protocol.name()
-            ));
-            load::fill(endpoint, workload, 0..workload.keys).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Response of KVS to a read, or a sample of one if KVS could not be started.
-async fn sample(fleet: &Fleet, workload: &Workload) -> Result<RecordedResponse, ScenarioError> {
-    let Some(endpoint) = fleet.endpoint(Protocol::Kvs) else {
-        return Ok(RecordedResponse::sample(&a_value(workload)));
-    };
-    let mut session = KvsSession::connect(endpoint.address).await.map_err(ScenarioError::Sample)?;
-    let response = session.read(&key_name(0)).await.map_err(ScenarioError::Sample)?;
-    Ok(RecordedResponse::of(&response))
-}
-
-fn a_value(workload: &Workload) -> String {
-    use rand::{SeedableRng, rngs::SmallRng};
-    let mut rng = SmallRng::seed_from_u64(workload.seed);
-    let value = ValuePool::new(workload.value_size, workload.seed).draw(&mut rng);
-    String::from_utf8_lossy(&value).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli;
 
-    #[test]
-    fn the_libraries_of_the_clients_have_versions() {
-        assert!(locked_version("axum").starts_with("0.8"));
-        assert_eq!(locked_version("no-such-library"), "unknown");
+    fn options(arguments: &str) -> Options {
+        cli::parse(arguments).expect("they are valid").options
     }
 
     #[test]
-    fn scenarios_are_named_alike_on_the_command_line_and_in_results() {
-        for scenario in Scenario::value_variants() {
-            let json = serde_json::to_string(scenario).expect("it is a string");
-            assert_eq!(json, format!("\"{scenario}\""));
+    fn the_baseline_is_measured_only_if_it_is_given() {
+        for scenario in Scenario::OF_THE_PAGE {
+            assert!(!scenario.products(&options("")).contains(&Product::Baseline));
+            assert!(scenario.products(&options("--baseline old")).contains(&Product::Baseline));
         }
+    }
+
+    #[test]
+    fn a_run_does_not_start_without_all_of_its_servers() {
+        let options = options("--kvs /bin/echo --peers /nowhere");
+        let error = |scenario| servers(&[scenario], &options).expect_err("one is missing");
+        assert!(error(Scenario::Get).to_string().starts_with("there is no /nowhere/etcd"));
+        assert_eq!(error(Scenario::Baseline).to_string(), "this scenario requires --baseline");
     }
 }

@@ -1,9 +1,7 @@
 //! Statistics over several rounds.
 
-use serde::{Deserialize, Serialize};
-
 /// Median and range of several rounds.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Spread {
     /// The median; of an even number of values, the mean of the two in the middle.
     pub median: f64,

@@ -3,9 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-pub use kvs_load::Session;
+pub use kvs_load::Connection;
 use kvs_load::Target;
-use serde::{Deserialize, Serialize};
 
 mod error;
 mod gateway;
@@ -14,27 +13,23 @@ mod http;
 mod kvs;
 mod nats;
 mod redis;
+#[cfg(test)]
+pub mod stub;
 
 pub use error::TargetError;
 pub use http::HttpConnection;
-pub use kvs::KvsSession;
+pub use kvs::KvsConnection;
 
-use gateway::GatewaySession;
-use grpc::GrpcSession;
-use nats::NatsSession;
-use redis::RedisSession;
+use gateway::GatewayConnection;
+use grpc::GrpcConnection;
+use nats::NatsConnection;
+use redis::RedisConnection;
 
-/// A server and its protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The protocol of a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// KVS over HTTP/1.1.
     Kvs,
-    /// KVS over HTTP/1.1 with a token, on a node with authentication and the tamper-evident log.
-    KvsGuarded,
-    /// Another build of KVS over HTTP/1.1.
-    KvsBaseline,
-    /// The bare axum handler over HTTP/1.1.
-    Bare,
     /// etcd over gRPC.
     EtcdGrpc,
     /// etcd over its JSON gateway.
@@ -46,17 +41,14 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Name in tables, plots and results.
+    /// Name in messages and tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kvs => "KVS",
-            Self::KvsGuarded => "KVS, guarded",
-            Self::KvsBaseline => "KVS, baseline",
-            Self::Bare => "bare axum handler",
-            Self::EtcdGrpc => "etcd, gRPC",
+            Self::EtcdGrpc => "etcd",
             Self::EtcdGateway => "etcd, JSON gateway",
             Self::Redis => "Redis",
-            Self::Nats => "NATS KV",
+            Self::Nats => "NATS",
         }
     }
 }
@@ -74,29 +66,24 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Opens a connection.
-    pub async fn connect(self) -> Result<AnySession, TargetError> {
+    pub async fn connect(self) -> Result<AnyConnection, TargetError> {
         let address = self.address;
         Ok(match self.protocol {
-            Protocol::Kvs | Protocol::KvsGuarded | Protocol::KvsBaseline | Protocol::Bare => {
-                let session = KvsSession::connect(address).await?;
-                AnySession::Kvs(session.with_token(self.token).with_acks(self.acks))
-            }
-            Protocol::EtcdGrpc => AnySession::Grpc(GrpcSession::connect(address).await?),
+            Protocol::Kvs => AnyConnection::Kvs(KvsConnection::connect(self).await?),
+            Protocol::EtcdGrpc => AnyConnection::Grpc(GrpcConnection::connect(address).await?),
             Protocol::EtcdGateway => {
-                AnySession::Gateway(GatewaySession(HttpConnection::connect(address).await?))
+                AnyConnection::Gateway(GatewayConnection(HttpConnection::connect(address).await?))
             }
-            Protocol::Redis => AnySession::Redis(RedisSession::connect(address).await?),
-            Protocol::Nats => AnySession::Nats(NatsSession::connect(address).await?),
+            Protocol::Redis => AnyConnection::Redis(RedisConnection::connect(address).await?),
+            Protocol::Nats => AnyConnection::Nats(NatsConnection::connect(address).await?),
         })
     }
 
     /// Fails unless the server is ready; creates what the benchmark requires there.
     pub async fn prepare(self) -> Result<(), TargetError> {
         match self.protocol {
-            Protocol::Kvs | Protocol::KvsGuarded | Protocol::KvsBaseline | Protocol::Bare => {
-                KvsSession::connect(self.address).await?.ready().await
-            }
-            Protocol::Nats => NatsSession::create_bucket(self.address).await,
+            Protocol::Kvs => KvsConnection::connect(self).await?.ready().await,
+            Protocol::Nats => NatsConnection::create_bucket(self.address).await,
             Protocol::EtcdGrpc | Protocol::EtcdGateway | Protocol::Redis => {
                 let probe = Bytes::from_static(br#"{"v":""}"#);
                 self.connect().await?.put("bench/probe", &probe).await
@@ -107,27 +94,27 @@ impl Endpoint {
 
 /// A connection to any of the servers.
 #[derive(Debug)]
-pub enum AnySession {
+pub enum AnyConnection {
     /// To KVS or to the bare handler.
-    Kvs(KvsSession),
+    Kvs(KvsConnection),
     /// To etcd's gateway.
-    Gateway(GatewaySession),
+    Gateway(GatewayConnection),
     /// To etcd.
-    Grpc(GrpcSession),
+    Grpc(GrpcConnection),
     /// To Redis.
-    Redis(RedisSession),
+    Redis(RedisConnection),
     /// To NATS.
-    Nats(NatsSession),
+    Nats(NatsConnection),
 }
 
 impl Target for Endpoint {
-    type Session = AnySession;
+    type Connection = AnyConnection;
 
     fn name(&self) -> &'static str {
         self.protocol.name()
     }
 
-    async fn connect(&self, _number: usize) -> Result<AnySession, TargetError> {
+    async fn connect(&self, _number: usize) -> Result<AnyConnection, TargetError> {
         Self::connect(*self).await
     }
 
@@ -136,36 +123,36 @@ impl Target for Endpoint {
     }
 }
 
-impl Session for AnySession {
+impl Connection for AnyConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {
         match self {
-            Self::Kvs(session) => session.put(key, value).await,
-            Self::Gateway(session) => session.put(key, value).await,
-            Self::Grpc(session) => session.put(key, value).await,
-            Self::Redis(session) => session.put(key, value).await,
-            Self::Nats(session) => session.put(key, value).await,
+            Self::Kvs(connection) => connection.put(key, value).await,
+            Self::Gateway(connection) => connection.put(key, value).await,
+            Self::Grpc(connection) => connection.put(key, value).await,
+            Self::Redis(connection) => connection.put(key, value).await,
+            Self::Nats(connection) => connection.put(key, value).await,
         }
     }
 
     async fn get(&mut self, key: &str) -> Result<(), TargetError> {
         match self {
-            Self::Kvs(session) => session.get(key).await,
-            Self::Gateway(session) => session.get(key).await,
-            Self::Grpc(session) => session.get(key).await,
-            Self::Redis(session) => session.get(key).await,
-            Self::Nats(session) => session.get(key).await,
+            Self::Kvs(connection) => connection.get(key).await,
+            Self::Gateway(connection) => connection.get(key).await,
+            Self::Grpc(connection) => connection.get(key).await,
+            Self::Redis(connection) => connection.get(key).await,
+            Self::Nats(connection) => connection.get(key).await,
         }
     }
 
     async fn put_all(&mut self, items: &[(String, Bytes)]) -> Result<(), TargetError> {
         match self {
-            Self::Kvs(session) => session.put_all(items).await,
-            Self::Gateway(session) => session.put_all(items).await,
-            Self::Grpc(session) => session.put_all(items).await,
-            Self::Redis(session) => session.put_all(items).await,
-            Self::Nats(session) => session.put_all(items).await,
+            Self::Kvs(connection) => connection.put_all(items).await,
+            Self::Gateway(connection) => connection.put_all(items).await,
+            Self::Grpc(connection) => connection.put_all(items).await,
+            Self::Redis(connection) => connection.put_all(items).await,
+            Self::Nats(connection) => connection.put_all(items).await,
         }
     }
 }

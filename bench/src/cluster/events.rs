@@ -1,17 +1,15 @@
-use std::net::SocketAddr;
-
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Empty};
 use hyper::{
     Request,
     body::Incoming,
     client::conn::http1,
-    header::{ACCEPT, HOST},
+    header::{ACCEPT, AUTHORIZATION, HOST},
 };
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpStream, task::JoinSet};
 
-use crate::target::TargetError;
+use crate::target::{Endpoint, TargetError};
 
 /// Stream of the changes below a prefix (`_changes` as server-sent events).
 #[derive(Debug)]
@@ -24,7 +22,8 @@ pub struct Events {
 
 impl Events {
     /// Streams changes below `prefix` from now on.
-    pub async fn below(prefix: &str, address: SocketAddr) -> Result<Self, TargetError> {
+    pub async fn below(prefix: &str, endpoint: Endpoint) -> Result<Self, TargetError> {
+        let address = endpoint.address;
         let failed = |source| TargetError::Connect { address, source };
         let stream = TcpStream::connect(address).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
@@ -36,6 +35,10 @@ impl Events {
         let host = address.to_string().parse().expect("an address is printable");
         request.headers_mut().insert(HOST, host);
         request.headers_mut().insert(ACCEPT, "text/event-stream".parse().expect("it is ASCII"));
+        if let Some(token) = endpoint.token {
+            let bearer = format!("Bearer {token}").parse().expect("a token is printable");
+            request.headers_mut().insert(AUTHORIZATION, bearer);
+        }
         let answer = sender.send_request(request).await?;
         if !answer.status().is_success() {
             return Err(TargetError::Status { status: answer.status(), body: String::new() });

@@ -8,9 +8,6 @@ pub struct Status {
     /// Root hash of its data, once computed.
     #[serde(default)]
     pub root: Option<String>,
-    /// Number of records.
-    #[serde(default)]
-    pub records: Option<u64>,
     peers: Vec<Peer>,
 }
 

@@ -45,15 +45,6 @@ impl Traffic {
     pub fn requests(&self, route: &str) -> u64 {
         self.requests.get(route).copied().unwrap_or(0)
     }
-
-    /// Lists the routes that were used, with their bytes and requests.
-    pub fn in_words(&self) -> String {
-        let used = self.bytes.iter().filter(|(_, bytes)| **bytes > 0);
-        let each = used.map(|(route, bytes)| {
-            format!("{route} {bytes} B in {} requests", self.requests(route))
-        });
-        each.collect::<Vec<_>>().join(", ")
-    }
 }
 
 /// Adds the count in a line such as `name{route="compare",direction="in"} 12` to its route.
@@ -61,7 +52,7 @@ fn add(counts: &mut BTreeMap<String, u64>, line: &str, name: &str) {
     let parsed = line.strip_prefix(name).and_then(|rest| {
         let route = rest.split_once("route=\"")?.1.split_once('"')?.0;
         let count = rest.rsplit_once(' ')?.1.parse::<f64>().ok()?;
-        Some((route, crate::number::whole(count)))
+        Some((route, kvs_load::number::whole(count)))
     });
     if let Some((route, count)) = parsed {
         *counts.entry(route.to_owned()).or_default() += count;

@@ -3,16 +3,19 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use kvs_load::Session;
+use anyhow::{Context, Result};
+use kvs_load::{
+    Connection,
+    latency::{Latency, Recording},
+    schedule::{Alarm, Pace, Schedule, Window},
+    workload::ValuePool,
+};
 use rand::{SeedableRng, rngs::SmallRng};
 use tokio::{task::JoinSet, time::Instant};
 
-use super::ClusterError;
 use crate::{
-    latency::Recording,
-    schedule::{Alarm, Pace, Schedule, Window},
-    target::{AnySession, Endpoint},
-    workload::ValuePool,
+    load::{SEED, VALUE_SIZE},
+    target::{AnyConnection, Endpoint},
 };
 
 /// Number of connections, over which writes are distributed.
@@ -22,7 +25,7 @@ const CONNECTIONS: usize = 24;
 #[derive(Debug)]
 pub struct Writers {
     schedule: Arc<Schedule>,
-    tasks: JoinSet<Result<Recording, ClusterError>>,
+    tasks: JoinSet<Result<Recording>>,
 }
 
 /// An acknowledged write.
@@ -50,46 +53,45 @@ impl Writers {
     pub async fn start(
         nodes: &[Endpoint],
         rate: f64,
-        value_size: usize,
         key: impl Fn(u64) -> String + Send + Sync + 'static,
         on_acknowledged: impl Fn(Acknowledged) + Send + Sync + 'static,
-    ) -> Result<Self, ClusterError> {
+    ) -> Result<Self> {
         let schedule = Arc::new(Schedule::new(Pace::Open(rate), Window::ENDLESS));
-        let (numbers, values) = (AtomicU64::new(0), ValuePool::new(value_size, 1));
+        let (numbers, values) = (AtomicU64::new(0), ValuePool::new(VALUE_SIZE, SEED));
         let plan =
             Arc::new(Plan { schedule: schedule.clone(), numbers, values, key, on_acknowledged });
-        let mut sessions = Vec::new();
+        let mut connections = Vec::new();
         for (node, endpoint) in nodes.iter().enumerate().cycle().take(CONNECTIONS) {
-            sessions.push((node, endpoint.connect().await?));
+            connections.push((node, endpoint.connect().await?));
         }
         let mut tasks = JoinSet::new();
-        for (node, session) in sessions {
-            tasks.spawn(write(Arc::clone(&plan), session, node));
+        for (node, connection) in connections {
+            tasks.spawn(write(Arc::clone(&plan), connection, node));
         }
         Ok(Self { schedule, tasks })
     }
 
     /// Stops the writes; returns their latencies, each measured from when the write was due.
-    pub async fn stop(mut self) -> Result<Recording, ClusterError> {
+    pub async fn stop(self) -> Result<Latency> {
         self.schedule.stop();
         let mut all = Recording::new();
-        while let Some(ended) = self.tasks.join_next().await {
-            all.merge(&ended.map_err(|_panicked| ClusterError::Lost)??);
+        for recording in self.tasks.join_all().await {
+            all.merge(&recording?);
         }
-        Ok(all)
+        all.figures().context("nothing was written")
     }
 }
 
 async fn write(
     plan: Arc<Plan<impl Fn(u64) -> String, impl Fn(Acknowledged)>>,
-    mut session: AnySession,
+    mut connection: AnyConnection,
     node: usize,
-) -> Result<Recording, ClusterError> {
+) -> Result<Recording> {
     let mut recording = Recording::new();
     let (mut rng, mut alarm) = (SmallRng::seed_from_u64(node as u64), Alarm::default());
     while let Some(due) = plan.schedule.turn(&mut alarm).await? {
         let number = plan.numbers.fetch_add(1, Ordering::Relaxed);
-        session.put(&(plan.key)(number), &plan.values.draw(&mut rng)).await?;
+        connection.put(&(plan.key)(number), &plan.values.draw(&mut rng)).await?;
         let at = Instant::now();
         recording.add(at - due);
         (plan.on_acknowledged)(Acknowledged { number, node, at });

@@ -1,74 +1,85 @@
 use super::*;
-use crate::{results::fixture, scenario::Scenario, target::Protocol};
+use crate::{cli, load::Figures};
 
-fn results() -> Results {
-    let mut results = Results::default();
-    results.sections.insert(Scenario::Get, fixture::section());
-    let mut curve = fixture::section();
-    curve.measurements.push(fixture::measurement(Protocol::Kvs, 1, &[100.0]));
-    results.sections.insert(Scenario::Connections, curve);
-    results.sections.insert(Scenario::ClusterRepair, fixture::section());
-    results
+fn compared(rates: &[(Product, [f64; 3])]) -> Comparison {
+    let round = |rate| Figures {
+        requests_per_second: rate,
+        keys_per_second: rate,
+        reads: Some(Latency { count: 1, p50: 500.0, p90: 0.0, p99: 2_000.0, p999: 0.0, max: 0.0 }),
+        writes: None,
+        errors: 0,
+        first_error: None,
+        given_up: 0,
+    };
+    let measurements = rates.iter().map(|&(product, rates)| Measurement {
+        name: product.name().to_owned(),
+        product,
+        rounds: rates.map(round).into(),
+    });
+    Comparison { title: "GET".to_owned(), measurements: measurements.collect() }
 }
 
-fn page() -> String {
-    page::render(&results(), &plots::draw(&results()))
-}
+const KVS: (Product, [f64; 3]) = (Product::Kvs, [100.0, 200.0, 100.0]);
+const FASTER: [f64; 3] = [200.0, 300.0, 400.0];
 
-fn assert_line(line: &str) {
-    let page = page();
-    assert!(page.lines().any(|other| other == line), "no line {line:?} in\n{page}");
+#[test]
+fn the_summary_follows_from_the_rounds() {
+    let (mixed, slower) = ([150.0; 3], [90.0, 190.0, 90.0]);
+    let all = [KVS, (Product::Etcd, slower), (Product::Nats, mixed), (Product::Redis, FASTER)];
+    let expected = "- GET: Redis is **faster** than KVS. NATS is faster than KVS in some rounds, \
+                    but not in all. etcd is slower than KVS.\n";
+    assert_eq!(summary(&compared(&all)).as_deref(), Some(expected));
+
+    let both = compared(&[KVS, (Product::Etcd, FASTER), (Product::Redis, FASTER)]);
+    assert_eq!(summary(&both).as_deref(), Some("- GET: etcd and Redis are **faster** than KVS.\n"));
 }
 
 #[test]
-fn bars_are_listed_with_their_results() {
-    assert_line("| get: GET at least 0.85 × bare axum handler | 1.00 × (0.90 × – 1.10 ×) | met |");
-    assert_line("| put-disk: durable PUT at least 0.65 × Redis | not measured | — |");
+fn the_summary_is_only_about_other_stores() {
+    assert_eq!(summary(&compared(&[KVS, (Product::Baseline, FASTER)])), None);
 }
 
 #[test]
-fn a_comparison_has_a_row_for_each_server() {
-    assert_line("| KVS | 1,000 | (900 – 1,100) | 1.00 ms | 2.00 ms | — | 0 |");
-    let ratio = "2.00 (1.80 – 2.20)";
-    assert_line(&format!("| etcd, gRPC | 500 | (500 – 500) | 2.00 ms | 4.00 ms | {ratio} | 0 |"));
+fn a_comparison_has_medians_ranges_and_ratios() {
+    let expected = "\
+| GET | Keys per second | Relative to KVS | p50 | p99 |
+| --- | ---: | ---: | ---: | ---: |
+| KVS | 100/s (100/s to 200/s) |  | 500 µs | 2.00 ms |
+| Redis | 300/s (200/s to 400/s) | 2.00 × (1.50 × to 4.00 ×) | 500 µs | 2.00 ms |
+
+";
+    assert_eq!(comparison(&compared(&[KVS, (Product::Redis, FASTER)])), expected);
 }
 
 #[test]
-fn a_curve_has_a_column_for_each_point() {
-    assert_line("| GET: requests/s, p99 | 1 | 64 |");
-    assert_line("| KVS | 100, 20.00 ms | 1,000, 2.00 ms |");
-    assert_line("| etcd, gRPC | — | 500, 4.00 ms |");
+fn readings_of_two_builds_stand_side_by_side() {
+    let mut section = Section::new("Bulk", String::new());
+    for (product, seconds) in [(Product::Kvs, 1.0), (Product::Baseline, 5.0), (Product::Kvs, 3.0)] {
+        section.add(product, "Import", Unit::Seconds, seconds);
+    }
+    let expected = "\
+| Measurement | KVS | Baseline |
+| --- | ---: | ---: |
+| Import | 2.00 s (1.00 s to 3.00 s) | 5.00 s |
+
+";
+    assert_eq!(readings(&section.readings), expected);
 }
 
 #[test]
-fn a_figure_of_a_cluster_has_a_row_with_its_spread() {
-    assert_line("| bytes of nothing | 100 B | (90 B – 1,100 B) |");
-}
-
-#[test]
-fn skipped_servers_and_conditions_are_listed() {
-    assert_line("Skipped: NATS: there is no Go compiler.");
-    assert_line(
-        "Measured 2026-01-02 03:04 UTC at commit 0123456789ab on ext4 on /dev/vda: 3 rounds of \
-         4 s each, client threads: 1, load average before: 0.25, steal: 3 %; `kvs-bench run`.",
-    );
-    assert_line("A processor, 2 cores, 24.00 GiB of memory, Debian, Linux 6.1.");
-    assert_line("| KVS | kvs 0.1.0 | `durability: sync` |");
-}
-
-#[test]
-fn every_plot_on_the_page_is_a_file_beside_it() {
-    let docs = tempfile::tempdir().expect("a folder can be created");
-    write(&results(), docs.path()).expect("it is written");
-    let page = fs::read_to_string(docs.path().join(PAGE)).expect("it is there");
-    let images = page.lines().filter(|line| line.starts_with("!["));
-    let links: Vec<&str> =
-        images.filter_map(|line| line.split_once("](")?.1.strip_suffix(')')).collect();
-    assert_eq!(links.len(), 4);
-    assert!(links.iter().all(|link| docs.path().join(link).is_file()), "{links:?}");
-}
-
-#[test]
-fn the_same_results_make_the_same_page() {
-    assert_eq!(page(), page());
+fn the_page_names_settings_that_were_changed() {
+    let page_with = |arguments| {
+        page(&Run {
+            date: String::new(),
+            commit: String::new(),
+            machine: Machine::here(".".as_ref()),
+            options: cli::parse(arguments).expect("they are valid").options,
+            servers: Vec::new(),
+            steal: None,
+            sections: Vec::new(),
+        })
+    };
+    assert!(page_with("").contains("No limit was raised"));
+    let changed = page_with("--set rate_limit:9");
+    assert!(changed.contains("`rate_limit:9`") && !changed.contains("No limit was raised"));
 }

@@ -1,156 +1,170 @@
-//! Compares all servers with fixed numbers of connections and keys.
+//! Single servers under the same load, side by side.
 
-use std::path::Path;
+use std::{ops::Range, slice};
 
-use super::{Case, ScenarioError, Section, Settings, fill_all, interleave, sample, workload};
+use anyhow::Result;
+use kvs_load::workload::Workload;
+
+use super::{
+    CONNECTIONS, FEW_KEYS, MANY_KEYS,
+    rounds::{Case, compare},
+};
 use crate::{
-    results::Operation,
-    server::Fleet,
-    target::{Endpoint, Protocol},
-    workload::Workload,
+    bare,
+    cli::Options,
+    disk,
+    load::{self, workload},
+    number::{count, grouped},
+    results::Section,
+    server::{Product, Server},
 };
 
-/// Number of connections for single requests.
-const CONNECTIONS: usize = 64;
-
-/// Number of connections for batches.
+/// Puts per batch, and the number of connections that send batches.
+const BATCH: usize = 100;
 const BATCH_CONNECTIONS: usize = 8;
 
-/// Puts per batch.
-const BATCH: usize = 100;
+/// Without batches, NATS takes too long to write more keys durably.
+const MOST_KEYS_OF_NATS: u64 = 100_000;
 
-/// Number of keys for single requests.
-const KEYS: u64 = 100_000;
-
-/// Number of keys for batches.
-const BATCH_KEYS: u64 = 1_000_000;
-
-const STORES: [Protocol; 5] =
-    [Protocol::Kvs, Protocol::Redis, Protocol::EtcdGrpc, Protocol::EtcdGateway, Protocol::Nats];
-
-const READERS: [Protocol; 6] = [
-    Protocol::Kvs,
-    Protocol::Bare,
-    Protocol::Redis,
-    Protocol::EtcdGrpc,
-    Protocol::EtcdGateway,
-    Protocol::Nats,
-];
-
-const GUARDED: [Protocol; 2] = [Protocol::Kvs, Protocol::KvsGuarded];
-
-const BUILDS: [Protocol; 2] = [Protocol::Kvs, Protocol::KvsBaseline];
-
-/// NATS has no batches.
-const BATCHERS: [Protocol; 3] = [Protocol::Kvs, Protocol::Redis, Protocol::EtcdGrpc];
-
-pub(super) async fn put_on_disk(settings: &Settings) -> Result<Section, ScenarioError> {
-    put(settings, &settings.disk).await
-}
-
-pub(super) async fn put_in_memory(settings: &Settings) -> Result<Section, ScenarioError> {
-    put(settings, &settings.tmpfs).await
-}
-
-async fn put(settings: &Settings, place: &Path) -> Result<Section, ScenarioError> {
-    let fleet = Fleet::start(&STORES, &settings.programs, place).await;
-    let asked = format!("durable puts of 256 B over {CONNECTIONS} connections, {KEYS} keys");
-    let mut section = settings.section(asked, place, &fleet);
-    let load = |endpoint| settings.load(endpoint, workload(KEYS, 0, 1), CONNECTIONS);
-    let cases = cases(&fleet.endpoints(&STORES), Operation::Put, CONNECTIONS, load);
-    interleave(settings, &cases, Some(place), &mut section).await?;
-    fleet.stop().await;
-    Ok(section)
-}
-
-pub(super) async fn get(settings: &Settings) -> Result<Section, ScenarioError> {
-    let (place, reads) = (&settings.disk, workload(KEYS, 100, 1));
-    let fleet = filled_with_bare(settings, &reads).await?;
-    let asked = format!("reads of 256 B over {CONNECTIONS} connections, {KEYS} keys");
-    let mut section = settings.section(asked, place, &fleet);
-    let load = |endpoint| settings.load(endpoint, reads.clone(), CONNECTIONS);
-    let cases = cases(&fleet.endpoints(&READERS), Operation::Get, CONNECTIONS, load);
-    interleave(settings, &cases, None, &mut section).await?;
-    fleet.stop().await;
-    Ok(section)
-}
-
-/// Starts all stores with all keys, and the bare handler with a response of KVS.
-pub(super) async fn filled_with_bare(
-    settings: &Settings,
-    workload: &Workload,
-) -> Result<Fleet, ScenarioError> {
-    let place = &settings.disk;
-    let mut fleet = Fleet::start(&STORES, &settings.programs, place).await;
-    fill_all(&fleet.endpoints(&STORES), workload).await?;
-    let response = sample(&fleet, workload).await?;
-    fleet.add_bare(&settings.programs, place, &response).await;
-    Ok(fleet)
-}
-
-pub(super) async fn batch(settings: &Settings) -> Result<Section, ScenarioError> {
-    let place = &settings.disk;
-    let fleet = Fleet::start(&BATCHERS, &settings.programs, place).await;
-    let asked = format!(
-        "batches of {BATCH} durable puts of 256 B over {BATCH_CONNECTIONS} connections, \
-         {BATCH_KEYS} keys (`_batch`, Redis `MSET`, an etcd transaction)"
+pub(super) async fn put(options: &Options, products: &[Product]) -> Result<Section> {
+    let keys = options.keys.unwrap_or(FEW_KEYS);
+    let method = format!(
+        "Clients write to {} keys of a single server. The disk alone completes {} flushes per \
+         second, one after the other. A server can exceed that only if several writes share a flush.",
+        count(keys),
+        grouped(disk::syncs_per_second(&options.disk, options.window().length)?),
     );
-    let mut section = settings.section(asked, place, &fleet);
-    let load =
-        |endpoint| settings.load(endpoint, workload(BATCH_KEYS, 0, BATCH), BATCH_CONNECTIONS);
-    let cases = cases(&fleet.endpoints(&BATCHERS), Operation::Batch, BATCH_CONNECTIONS, load);
-    interleave(settings, &cases, Some(place), &mut section).await?;
-    fleet.stop().await;
-    Ok(section)
+    let mut bench = Bench::start(options, products, Section::new("Writes", method)).await?;
+    bench.compare(workload(keys, 0), CONNECTIONS).await?;
+    bench.compare(workload(keys, 0), 1).await?;
+    Ok(bench.section)
 }
 
-/// Puts and reads on KVS, with all protections off and on.
-pub(super) async fn guarded(settings: &Settings) -> Result<Section, ScenarioError> {
-    let place = &settings.disk;
-    let fleet = Fleet::start(&GUARDED, &settings.programs, place).await;
-    let endpoints = fleet.endpoints(&GUARDED);
-    fill_all(&endpoints, &workload(KEYS, 0, 1)).await?;
-    let asked = format!(
-        "durable puts and reads of 256 B over {CONNECTIONS} connections, {KEYS} keys, with \
-         authentication, modes, rate limits and the tamper-evident log off and on"
-    );
-    let mut section = settings.section(asked, place, &fleet);
-    let load =
-        |reads| move |endpoint| settings.load(endpoint, workload(KEYS, reads, 1), CONNECTIONS);
-    let mut all = cases(&endpoints, Operation::Put, CONNECTIONS, load(0));
-    all.extend(cases(&endpoints, Operation::Get, CONNECTIONS, load(100)));
-    interleave(settings, &all, Some(place), &mut section).await?;
-    fleet.stop().await;
-    Ok(section)
-}
-
-/// Two builds of KVS. Reads come first: compactions after writes would slow them down.
-pub(super) async fn baseline(settings: &Settings) -> Result<Section, ScenarioError> {
-    let place = &settings.disk;
-    let fleet = Fleet::start(&BUILDS, &settings.programs, place).await;
-    let endpoints = fleet.endpoints(&BUILDS);
-    fill_all(&endpoints, &workload(KEYS, 0, 1)).await?;
-    let asked = "reads, durable puts and batches as above, beside the program of `--baseline`";
-    let mut section = settings.section(asked.to_owned(), place, &fleet);
-    for (operation, workload, connections) in [
-        (Operation::Get, workload(KEYS, 100, 1), CONNECTIONS),
-        (Operation::Put, workload(KEYS, 0, 1), CONNECTIONS),
-        (Operation::Batch, workload(BATCH_KEYS, 0, BATCH), BATCH_CONNECTIONS),
-    ] {
-        let load = |endpoint| settings.load(endpoint, workload.clone(), connections);
-        let cases = cases(&endpoints, operation, connections, load);
-        interleave(settings, &cases, None, &mut section).await?;
+pub(super) async fn get(options: &Options, products: &[Product]) -> Result<Section> {
+    let keys = options.keys.unwrap_or(FEW_KEYS);
+    let method = format!("Clients read from {} keys of a single server.", count(keys));
+    let stores: Vec<_> = products.iter().copied().filter(|one| *one != Product::Bare).collect();
+    let mut bench = Bench::start(options, &stores, Section::new("Reads", method)).await?;
+    bench.fill(0..keys).await?;
+    if products.contains(&Product::Bare) {
+        let response = bare::record(bench.servers[0].endpoint()).await?;
+        bench.servers.push(Server::start_bare(options, response).await?);
     }
-    fleet.stop().await;
-    Ok(section)
+    bench.compare(workload(keys, 100), CONNECTIONS).await?;
+    Ok(bench.section)
 }
 
-fn cases(
-    endpoints: &[Endpoint],
-    operation: Operation,
-    connections: usize,
-    load: impl Fn(Endpoint) -> crate::load::Load,
-) -> Vec<Case> {
-    let point = connections as u64;
-    endpoints.iter().map(|&endpoint| Case { operation, point, load: load(endpoint) }).collect()
+pub(super) async fn batch(options: &Options, products: &[Product]) -> Result<Section> {
+    let keys = options.keys.unwrap_or(MANY_KEYS);
+    let method = format!(
+        "Each request writes {BATCH} of {} keys, with `_batch` in KVS, a transaction in etcd, and \
+         `MSET` in Redis. The key-value API of NATS has no such request.",
+        count(keys)
+    );
+    let mut bench = Bench::start(options, products, Section::new("Batches", method)).await?;
+    bench.compare(batches(keys), BATCH_CONNECTIONS).await?;
+    Ok(bench.section)
+}
+
+pub(super) async fn variants(options: &Options, products: &[Product]) -> Result<Section> {
+    let (few, many) = (options.keys.unwrap_or(FEW_KEYS), options.keys.unwrap_or(MANY_KEYS));
+    let method = format!("Single requests use {} keys, and batches {}.", count(few), count(many));
+    let section = Section::new("Variants of KVS", method);
+    let mut bench = Bench::start(options, products, section).await?;
+    bench.fill(0..few).await?;
+    // Reads come first: compactions after writes would slow them down.
+    bench.compare(workload(few, 100), CONNECTIONS).await?;
+    bench.compare(workload(few, 0), CONNECTIONS).await?;
+    bench.compare(batches(many), BATCH_CONNECTIONS).await?;
+    Ok(bench.section)
+}
+
+pub(super) async fn by_connections(options: &Options, products: &[Product]) -> Result<Section> {
+    let keys = options.keys.unwrap_or(FEW_KEYS);
+    let method = format!("Clients read and write {} keys of a single server.", count(keys));
+    let section = Section::new("By number of connections", method);
+    let mut bench = Bench::start(options, products, section).await?;
+    bench.fill(0..keys).await?;
+    for reads in [100, 0] {
+        for connections in [1, 4, 16, 64, 256] {
+            bench.compare(workload(keys, reads), connections).await?;
+        }
+    }
+    Ok(bench.section)
+}
+
+pub(super) async fn by_keys(options: &Options, products: &[Product]) -> Result<Section> {
+    let method = format!(
+        "The stores grow tenfold after each pair of tables. NATS is measured up to {} keys, \
+         because it has no batches to load more with.",
+        count(MOST_KEYS_OF_NATS)
+    );
+    let section = Section::new("By number of keys", method);
+    let mut bench = Bench::start(options, products, section).await?;
+    let (mut filled, mut keys) = (0, 1_000);
+    while keys <= options.keys.unwrap_or(MANY_KEYS) {
+        bench.servers.retain(|one| one.product != Product::Nats || keys <= MOST_KEYS_OF_NATS);
+        bench.fill(filled..keys).await?;
+        for workload in [workload(keys, 100), workload(keys, 0)] {
+            let title = format!("{}, {} keys", title(&workload, CONNECTIONS), count(keys));
+            bench.compare_as(title, workload, CONNECTIONS).await?;
+        }
+        (filled, keys) = (keys, keys * 10);
+    }
+    Ok(bench.section)
+}
+
+/// Servers that run side by side, of which only one at a time is under load.
+struct Bench<'a> {
+    options: &'a Options,
+    servers: Vec<Server>,
+    section: Section,
+}
+
+impl<'a> Bench<'a> {
+    async fn start(options: &'a Options, products: &[Product], section: Section) -> Result<Self> {
+        let mut servers = Vec::new();
+        for &product in products {
+            servers.push(Server::start(product, options).await?);
+        }
+        Ok(Self { options, servers, section })
+    }
+
+    async fn fill(&self, keys: Range<u64>) -> Result<()> {
+        for server in &self.servers {
+            load::fill(server.endpoint(), keys.clone()).await?;
+        }
+        Ok(())
+    }
+
+    async fn compare(&mut self, workload: Workload, connections: usize) -> Result<()> {
+        self.compare_as(title(&workload, connections), workload, connections).await
+    }
+
+    async fn compare_as(
+        &mut self,
+        title: String,
+        workload: Workload,
+        connections: usize,
+    ) -> Result<()> {
+        let cases = self.servers.iter().map(|server| {
+            let (name, servers) = (server.product.name().to_owned(), slice::from_ref(server));
+            Case { name, servers, load: self.options.load(servers, workload.clone(), connections) }
+        });
+        let cases: Vec<_> = cases.collect();
+        compare(self.options, &mut self.section, title, &cases).await
+    }
+}
+
+fn batches(keys: u64) -> Workload {
+    Workload { batch: BATCH, ..workload(keys, 0) }
+}
+
+fn title(workload: &Workload, connections: usize) -> String {
+    let requests = match (workload.reads, workload.batch) {
+        (0, 1) => "Durable PUT".to_owned(),
+        (0, batch) => format!("Batches of {batch}"),
+        _ => "GET".to_owned(),
+    };
+    format!("{requests}, {connections} connection{}", if connections == 1 { "" } else { "s" })
 }

@@ -1,32 +1,29 @@
 //! The measured products, their programs, and their settings for durable writes.
 
 use std::{
-    fs, io,
+    env, fs, io,
     path::{Path, PathBuf},
 };
 
-use super::ServerError;
-use crate::{machine::first_line, target::Protocol};
+use anyhow::{Context, Result};
+use serde::Serialize;
 
-/// File with the response of the bare handler, in its folder.
-pub(super) const ANSWER: &str = "answer.json";
+use crate::{cli::Options, machine::first_line, target::Protocol};
 
 /// A measured product.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum Product {
-    /// KVS without authentication, rate limits and the tamper-evident log.
+    /// KVS with its default settings.
     Kvs,
-    /// KVS with its defaults: with authentication, modes, rate limits and the tamper-evident log.
-    KvsGuarded,
-    /// Another build of KVS, with the settings of [`Self::Kvs`].
-    KvsBaseline,
-    /// The bare axum handler, which is part of this program.
+    /// The program of `--baseline`, with its default settings.
+    Baseline,
+    /// KVS without authentication, rate limits and the audit log.
+    Unguarded,
+    /// The handler of [`crate::bare`].
     Bare,
-    /// etcd, one member.
     Etcd,
-    /// Redis with its append-only file.
+    EtcdGateway,
     Redis,
-    /// NATS with `JetStream`.
     Nats,
 }
 
@@ -37,198 +34,128 @@ pub(super) struct Ports {
     pub(super) peers: u16,
 }
 
-/// Paths of the programs.
-#[derive(Debug, Clone)]
-pub struct Programs {
-    /// Path of `kvs`.
-    pub kvs: PathBuf,
-    /// Path of the `kvs` to compare it with.
-    pub baseline: PathBuf,
-    /// The folder that `peers/install.sh` fills.
-    pub peers: PathBuf,
-    /// Path of this program, which contains the bare handler.
-    pub bench: PathBuf,
-}
-
 impl Product {
     /// Name in messages and tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kvs => "KVS",
-            Self::KvsGuarded => "KVS, guarded",
-            Self::KvsBaseline => "KVS, baseline",
-            Self::Bare => "bare axum handler",
-            Self::Etcd => "etcd",
-            Self::Redis => "Redis",
-            Self::Nats => "NATS",
+            Self::Baseline => "Baseline",
+            Self::Unguarded => "KVS, unguarded",
+            Self::Bare => "Bare HTTP handler",
+            Self::Etcd | Self::EtcdGateway | Self::Redis | Self::Nats => self.protocol().name(),
         }
     }
 
-    /// Product that serves a protocol.
-    pub fn behind(protocol: Protocol) -> Self {
-        match protocol {
-            Protocol::Kvs => Self::Kvs,
-            Protocol::KvsGuarded => Self::KvsGuarded,
-            Protocol::KvsBaseline => Self::KvsBaseline,
-            Protocol::Bare => Self::Bare,
-            Protocol::EtcdGrpc | Protocol::EtcdGateway => Self::Etcd,
-            Protocol::Redis => Self::Redis,
-            Protocol::Nats => Self::Nats,
+    pub fn is_other_store(self) -> bool {
+        self.protocol() != Protocol::Kvs
+    }
+
+    /// Protocol and settings, as the page describes them.
+    pub fn settings(self) -> &'static str {
+        match self {
+            Self::Kvs | Self::Baseline => "HTTP/1.1, defaults",
+            Self::Unguarded => "HTTP/1.1, without authentication, rate limits and the audit log",
+            Self::Bare => "HTTP/1.1, axum",
+            Self::Etcd => "gRPC, one member, a quota of 8 GiB",
+            Self::EtcdGateway => "HTTP/1.1, one member, a quota of 8 GiB",
+            Self::Redis => "`appendfsync always`, without snapshots or rewrites of the log",
+            Self::Nats => "A key-value bucket on disk with a history of 1, `sync_interval: always`",
         }
     }
 
-    /// Protocol for checks of readiness.
+    /// The version that its program reports.
+    pub fn version(self, options: &Options) -> Result<String> {
+        let program = self.program(options)?;
+        let line = first_line(&program, &["--version"]);
+        let line = line.with_context(|| format!("{} reports no version", program.display()))?;
+        // Redis continues with details of its build.
+        Ok(line.split(" sha=").next().unwrap_or_default().to_owned())
+    }
+
     pub(super) fn protocol(self) -> Protocol {
         match self {
-            Self::Kvs => Protocol::Kvs,
-            Self::KvsGuarded => Protocol::KvsGuarded,
-            Self::KvsBaseline => Protocol::KvsBaseline,
-            Self::Bare => Protocol::Bare,
+            Self::Kvs | Self::Baseline | Self::Unguarded | Self::Bare => Protocol::Kvs,
             Self::Etcd => Protocol::EtcdGrpc,
+            Self::EtcdGateway => Protocol::EtcdGateway,
             Self::Redis => Protocol::Redis,
             Self::Nats => Protocol::Nats,
         }
     }
 
-    /// Settings, as described in the report.
-    pub fn settings(self) -> &'static str {
+    /// The absolute path of its program, which exists.
+    pub(super) fn program(self, options: &Options) -> Result<PathBuf> {
+        let peer = |name| (options.peers.join(name), "install it with bench/peers/install.sh");
+        let (program, advice) = match self {
+            Self::Kvs | Self::Unguarded => (options.kvs.clone(), "name it with KVS_BIN"),
+            Self::Baseline => {
+                let program = options.baseline.clone();
+                (program.context("this scenario requires --baseline")?, "check --baseline")
+            }
+            Self::Bare => return Ok(env::current_exe()?),
+            Self::Etcd | Self::EtcdGateway => peer("etcd"),
+            Self::Redis => peer("redis-server"),
+            Self::Nats => peer("nats-server"),
+        };
+        anyhow::ensure!(program.exists(), "there is no {}; {advice}", program.display());
+        // Links are not resolved: the program of Redis behaves according to its name.
+        Ok(std::path::absolute(program)?)
+    }
+
+    /// Arguments of its program, which runs in `folder`. Writes the files that they refer to.
+    pub(super) fn arguments(
+        self,
+        options: &Options,
+        folder: &Path,
+        Ports { clients, peers }: Ports,
+        seed: Option<Ports>,
+    ) -> io::Result<Vec<String>> {
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let with_file = |command: &str, name: &str, text: &str| {
+            fs::write(folder.join(name), text).map(|()| words(&format!("{command} {name}")))
+        };
         match self {
-            Self::Kvs | Self::KvsBaseline => {
-                "`durability: sync`, `auth_enabled: false`, `rate_limiting_enabled: false`, \
-                 `tamper_logging_enabled: false`, else defaults"
+            Self::Kvs | Self::Baseline | Self::Unguarded => {
+                let seed = seed.map(|seed| format!("\"peer://127.0.0.1:{}\"", seed.peers));
+                let settings = format!(
+                    "port: {clients}\npeer_port: {peers}\nbind_address: 127.0.0.1\n\
+                     data_dir: data\nbackup_target: {}\nseed_nodes: [{}]\n{}{}\n",
+                    folder.join("backups").display(),
+                    seed.unwrap_or_default(),
+                    if self == Self::Unguarded { UNGUARDED } else { "" },
+                    options.set.join("\n"),
+                );
+                // Nodes distinguish instances by the name of this file.
+                with_file("run", &format!("bench-{clients}.yaml"), &settings)
             }
-            Self::KvsGuarded => {
-                "`durability: sync`, else defaults; a user with `read` and `write`, a mode on the \
-                 prefix of all keys"
+            Self::Bare => Ok(words(&format!("serve-bare {clients}"))),
+            Self::Etcd | Self::EtcdGateway => {
+                let [clients, peers] =
+                    [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
+                Ok(words(&format!(
+                    "--name=bench --data-dir=data --listen-client-urls={clients} \
+                     --advertise-client-urls={clients} --listen-peer-urls={peers} \
+                     --initial-advertise-peer-urls={peers} --initial-cluster=bench={peers} \
+                     --quota-backend-bytes=8589934592 --log-level=error"
+                )))
             }
-            Self::Bare => "axum over hyper, its runtime with defaults",
-            Self::Etcd => "one member, `--quota-backend-bytes=8589934592 --log-level=error`",
             Self::Redis => {
-                "`--appendonly yes --appendfsync always --save \"\" \
-                 --auto-aof-rewrite-percentage 0`"
+                // Rewrites of the log in the background would affect only some of the rounds.
+                let settings = format!(
+                    "port {clients}\nbind 127.0.0.1\nappendonly yes\nappendfsync always\n\
+                     save \"\"\nauto-aof-rewrite-percentage 0\n"
+                );
+                fs::write(folder.join("redis.conf"), settings).map(|()| words("redis.conf"))
             }
-            Self::Nats => "JetStream, `sync_interval: always`; bucket on file, history 1",
-        }
-    }
-
-    /// Arguments of its program. Writes the configuration files that they refer to.
-    pub(super) fn arguments(self, folder: &Path, ports: Ports) -> io::Result<Vec<String>> {
-        let data = folder.join("data").display().to_string();
-        Ok(match self {
-            Self::Kvs | Self::KvsBaseline => {
-                vec!["run".to_owned(), kvs_config(folder, &data, ports, OPEN)?]
+            Self::Nats => {
+                let settings = format!(
+                    "listen: \"127.0.0.1:{clients}\"\n\
+                     jetstream {{\n  store_dir: \"data\"\n  sync_interval: always\n}}\n"
+                );
+                with_file("-c", "nats.conf", &settings)
             }
-            Self::KvsGuarded => vec!["run".to_owned(), kvs_config(folder, &data, ports, "")?],
-            Self::Bare => bare_arguments(folder, ports),
-            Self::Etcd => etcd_arguments(&data, ports),
-            Self::Redis => redis_arguments(folder, ports),
-            Self::Nats => vec!["-c".to_owned(), nats_config(folder, &data, ports)?],
-        })
-    }
-}
-
-impl Programs {
-    pub fn path(&self, product: Product) -> PathBuf {
-        match product {
-            Product::Kvs | Product::KvsGuarded => self.kvs.clone(),
-            Product::KvsBaseline => self.baseline.clone(),
-            Product::Bare => self.bench.clone(),
-            Product::Etcd => self.peers.join("etcd"),
-            Product::Redis => self.peers.join("redis-server"),
-            Product::Nats => self.peers.join("nats-server"),
-        }
-    }
-
-    /// Version that the program reports, if it exists.
-    pub fn version(&self, product: Product) -> Option<String> {
-        let program = self.path(product);
-        match product {
-            Product::Bare => None,
-            _ => first_line(program, &["--version"]),
-        }
-    }
-
-    /// Fails with the reason if the program of a product does not exist.
-    pub(crate) fn check(&self, product: Product) -> Result<(), ServerError> {
-        let program = self.path(product);
-        if program.exists() {
-            return Ok(());
-        }
-        let noted = fs::read_to_string(program.with_added_extension("missing"));
-        let reason = noted.unwrap_or_else(|_none| product.advice().to_owned());
-        Err(ServerError::Missing { program, reason: reason.trim().to_owned() })
-    }
-}
-
-impl Product {
-    fn advice(self) -> &'static str {
-        match self {
-            Self::Kvs | Self::KvsGuarded => "build it with `make build` or name it with --kvs",
-            Self::KvsBaseline => {
-                "name it with --baseline; scripts/released-program builds the last release"
-            }
-            _ => "install it with bench/peers/install.sh",
         }
     }
 }
 
-/// Disables what other stores do not have.
-const OPEN: &str =
+const UNGUARDED: &str =
     "auth_enabled: false\nrate_limiting_enabled: false\ntamper_logging_enabled: false\n";
-
-/// The file name contains the port, since nodes distinguish instances by it.
-fn kvs_config(folder: &Path, data: &str, ports: Ports, more: &str) -> io::Result<String> {
-    let file = folder.join(format!("bench-{}.yaml", ports.clients));
-    let port = ports.clients;
-    let text = format!(
-        "port: {port}\nbind_address: 127.0.0.1\ndata_dir: {data}\ndurability: sync\n{more}"
-    );
-    fs::write(&file, text)?;
-    Ok(file.display().to_string())
-}
-
-fn nats_config(folder: &Path, data: &str, ports: Ports) -> io::Result<String> {
-    let file = folder.join("nats.conf");
-    let text = format!(
-        "listen: \"127.0.0.1:{}\"\njetstream {{\n  store_dir: \"{data}\"\n  \
-         sync_interval: always\n}}\n",
-        ports.clients
-    );
-    fs::write(&file, text)?;
-    Ok(file.display().to_string())
-}
-
-fn bare_arguments(folder: &Path, ports: Ports) -> Vec<String> {
-    let answer = folder.join(ANSWER).display().to_string();
-    owned(["bare", "--port", &ports.clients.to_string(), "--answer", &answer])
-}
-
-fn etcd_arguments(data: &str, ports: Ports) -> Vec<String> {
-    let clients = format!("http://127.0.0.1:{}", ports.clients);
-    let peers = format!("http://127.0.0.1:{}", ports.peers);
-    owned([
-        "--name=bench",
-        &format!("--data-dir={data}"),
-        &format!("--listen-client-urls={clients}"),
-        &format!("--advertise-client-urls={clients}"),
-        &format!("--listen-peer-urls={peers}"),
-        &format!("--initial-advertise-peer-urls={peers}"),
-        &format!("--initial-cluster=bench={peers}"),
-        "--quota-backend-bytes=8589934592",
-        "--log-level=error",
-    ])
-}
-
-/// Without background rewrites of the file, which would affect only some of the rounds.
-fn redis_arguments(folder: &Path, ports: Ports) -> Vec<String> {
-    let folder = folder.display().to_string();
-    let port = ports.clients.to_string();
-    let place = ["--port", &port, "--bind", "127.0.0.1", "--dir", &folder];
-    let durable = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
-    let quiet = ["--auto-aof-rewrite-percentage", "0"];
-    place.into_iter().chain(durable).chain(quiet).map(str::to_owned).collect()
-}
-
-fn owned<const N: usize>(arguments: [&str; N]) -> Vec<String> {
-    arguments.map(str::to_owned).into()
-}

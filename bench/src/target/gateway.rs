@@ -3,11 +3,11 @@ use bytes::Bytes;
 use hyper::Method;
 use serde::Deserialize;
 
-use super::{HttpConnection, Session, TargetError};
+use super::{Connection, HttpConnection, TargetError};
 
 /// A connection to etcd's JSON gateway, which encodes keys and values as base64.
 #[derive(Debug)]
-pub struct GatewaySession(pub(super) HttpConnection);
+pub struct GatewayConnection(pub(super) HttpConnection);
 
 #[derive(Deserialize)]
 struct RangeAnswer<'a> {
@@ -21,7 +21,7 @@ struct Entry<'a> {
     _value: &'a str,
 }
 
-impl Session for GatewaySession {
+impl Connection for GatewayConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {

@@ -3,25 +3,25 @@ use std::{fmt, net::SocketAddr};
 use bytes::Bytes;
 use etcd_client::{Client, KvClient, Txn, TxnOp};
 
-use super::{Session, TargetError};
+use super::{Connection, TargetError};
 
 /// A connection to etcd over gRPC: one client, one HTTP/2 connection.
-pub struct GrpcSession(Box<KvClient>);
+pub struct GrpcConnection(Box<KvClient>);
 
-impl fmt::Debug for GrpcSession {
+impl fmt::Debug for GrpcConnection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("GrpcSession")
+        formatter.write_str("GrpcConnection")
     }
 }
 
-impl GrpcSession {
+impl GrpcConnection {
     pub(super) async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
         let client = Client::connect([format!("http://{address}")], None).await?;
         Ok(Self(Box::new(client.kv_client())))
     }
 }
 
-impl Session for GrpcSession {
+impl Connection for GrpcConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {

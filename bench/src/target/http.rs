@@ -55,7 +55,7 @@ impl HttpConnection {
     }
 
     /// Sends this token with every request from now on.
-    pub(super) fn set_token(&mut self, token: Option<&str>) {
+    pub fn set_token(&mut self, token: Option<&str>) {
         let header = |token| HeaderValue::try_from(format!("Bearer {token}"));
         self.authorization = token.map(|token| header(token).expect("a token is printable"));
     }

@@ -1,17 +1,15 @@
-use std::net::SocketAddr;
-
 use bytes::Bytes;
 use hyper::{Method, header::HeaderValue};
 use serde::Deserialize;
 
 use super::{
-    HttpConnection, Session, TargetError,
+    Connection, Endpoint, HttpConnection, TargetError,
     http::{KVS_SESSION, Response, refused},
 };
 
 /// A connection to KVS, or to a handler with the same routes.
 #[derive(Debug)]
-pub struct KvsSession {
+pub struct KvsConnection {
     connection: HttpConnection,
     acks: Option<u16>,
 }
@@ -26,7 +24,7 @@ struct BatchItem {
     status: u16,
 }
 
-impl Session for KvsSession {
+impl Connection for KvsConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {
@@ -49,24 +47,11 @@ impl Session for KvsSession {
     }
 }
 
-impl KvsSession {
-    pub async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
-        let connection = HttpConnection::connect(address).await?;
-        Ok(Self { connection, acks: None })
-    }
-
-    /// Sends this token with every request.
-    #[must_use]
-    pub fn with_token(mut self, token: Option<&'static str>) -> Self {
-        self.connection.set_token(token);
-        self
-    }
-
-    /// Lets every single write wait until so many nodes have it on disk.
-    #[must_use]
-    pub fn with_acks(mut self, acks: Option<u16>) -> Self {
-        self.acks = acks;
-        self
+impl KvsConnection {
+    pub async fn connect(endpoint: Endpoint) -> Result<Self, TargetError> {
+        let mut connection = HttpConnection::connect(endpoint.address).await?;
+        connection.set_token(endpoint.token);
+        Ok(Self { connection, acks: endpoint.acks })
     }
 
     /// Sends this `Kvs-Session` with every request, so that the node waits for what the client has seen.
@@ -82,6 +67,7 @@ impl KvsSession {
     ) -> Result<HeaderValue, TargetError> {
         let response = self.connection.send(Method::PUT, &self.path_of_write(key), value).await?;
         let session = response.headers().get(KVS_SESSION).cloned();
+        let session = session.filter(|_| response.status().is_success());
         session.ok_or_else(|| refused(response.status(), response.body()))
     }
 

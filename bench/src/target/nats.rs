@@ -8,20 +8,20 @@ use async_nats::jetstream::{
 use bytes::Bytes;
 use tokio::task::JoinSet;
 
-use super::{Session, TargetError};
+use super::{Connection, TargetError};
 
 const BUCKET: &str = "bench";
 
 /// A connection to NATS, with the bucket.
-pub struct NatsSession(Arc<Store>);
+pub struct NatsConnection(Arc<Store>);
 
-impl fmt::Debug for NatsSession {
+impl fmt::Debug for NatsConnection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("NatsSession")
+        formatter.write_str("NatsConnection")
     }
 }
 
-impl NatsSession {
+impl NatsConnection {
     pub(super) async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
         let client = async_nats::connect(address.to_string()).await.map_err(TargetError::nats)?;
         let bucket = jetstream::new(client).get_key_value(BUCKET).await;
@@ -42,7 +42,7 @@ impl NatsSession {
     }
 }
 
-impl Session for NatsSession {
+impl Connection for NatsConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {

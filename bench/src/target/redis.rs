@@ -3,25 +3,25 @@ use std::{fmt, net::SocketAddr};
 use bytes::Bytes;
 use redis::{Client, aio::MultiplexedConnection, cmd};
 
-use super::{Session, TargetError};
+use super::{Connection, TargetError};
 
 /// A connection to Redis, with one request at a time.
-pub struct RedisSession(MultiplexedConnection);
+pub struct RedisConnection(MultiplexedConnection);
 
-impl fmt::Debug for RedisSession {
+impl fmt::Debug for RedisConnection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("RedisSession")
+        formatter.write_str("RedisConnection")
     }
 }
 
-impl RedisSession {
+impl RedisConnection {
     pub(super) async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
         let client = Client::open(format!("redis://{address}"))?;
         Ok(Self(client.get_multiplexed_async_connection().await?))
     }
 }
 
-impl Session for RedisSession {
+impl Connection for RedisConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {

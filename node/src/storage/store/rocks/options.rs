@@ -94,7 +94,9 @@ impl RocksOptions {
         family.set_target_file_size_base(file);
         family.set_max_compaction_bytes(input);
         family.set_max_bytes_for_level_base(first_level);
+        // Values are not kept in blob files. Batches would be faster, but a nearly full disk could not be freed safely.
         family.set_compression_type(DBCompressionType::Lz4);
+        // LZ4 in the last level would take more disk space, without being measurably faster.
         family.set_bottommost_compression_type(DBCompressionType::Zstd);
         // The other numbers are RocksDB's defaults: zlib's window and strategy, and no dictionary.
         family.set_bottommost_compression_options(-14, ZSTD_LEVEL, 0, 0, true);

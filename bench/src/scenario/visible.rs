@@ -6,20 +6,26 @@ use std::{
     time::Duration,
 };
 
+use anyhow::{Context, Result, ensure};
+use kvs_load::{
+    Connection,
+    latency::{Latency, Recording},
+    number::float,
+};
 use tokio::{
     sync::mpsc,
     task::JoinSet,
     time::{Instant, sleep},
 };
 
-use super::{Collector, figure, stop_all};
 use crate::{
-    cluster::{Acknowledged, ClusterError, Events, Node, Writers, endpoints},
-    latency::{Latency, Recording},
-    number::float,
-    results::Unit,
-    scenario::{ScenarioError, Section, Settings, VALUE_SIZE},
-    target::{Endpoint, KvsSession, Session, TargetError},
+    cli::Options,
+    cluster::{Acknowledged, Events, Writers, endpoints, three_nodes},
+    load::PREFIX,
+    number::grouped,
+    results::{Section, Unit},
+    server::{Product, Server, retry},
+    target::{Endpoint, KvsConnection, TargetError},
 };
 
 /// Writes per second.
@@ -31,30 +37,29 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// One in this many replicated keys is read.
 const READ_ONE_OF: u64 = 50;
 
-pub(in crate::scenario) async fn measure_visibility(
-    settings: &Settings,
-) -> Result<Section, ScenarioError> {
-    let asked = format!(
-        "three nodes and {RATE} puts of 256 B a second in an open loop, to new keys, first on one \
-         node, then spread over all. The time runs from the acknowledgement until both other \
-         nodes have sent the event to a client that follows `_changes`. One in {READ_ONE_OF} keys \
-         is then read there, and must be found"
+pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Section> {
+    let method = format!(
+        "Clients write {} new keys per second, first to one node and then to all three. The delay \
+         runs from the acknowledgement of a write until both other nodes have reported it to a \
+         client that watches `_changes`. One in {READ_ONE_OF} keys is then read there, and must \
+         exist. Between separate machines, add the latency of your network.",
+        grouped(RATE)
     );
-    let mut section = settings.cluster_section(asked);
-    let nodes = settings.three_nodes().await?;
-    let nodes_seen = nodes.each_ref();
-    let mut collector = Collector::default();
-    for round in 0..settings.rounds {
-        let one =
-            measure(settings, &nodes_seen, &nodes_seen[..1], format!("seen/one-{round}")).await?;
-        let names = [figure::VISIBLE_ONE_P50, figure::VISIBLE_ONE_P99];
-        add_readings(&mut collector, names, "written to one node", &one);
-        let all = measure(settings, &nodes_seen, &nodes_seen, format!("seen/all-{round}")).await?;
-        let names = [figure::VISIBLE_ALL_P50, figure::VISIBLE_ALL_P99];
-        add_readings(&mut collector, names, "written to all nodes", &all);
+    let mut section = Section::new("Three nodes: time until a write is visible", method);
+    for &build in builds {
+        let nodes = three_nodes(Server::start(build, options).await?, options).await?;
+        for round in 0..options.rounds {
+            for (name, written) in [("Writes to one node", 1), ("Writes to all nodes", 3)] {
+                let folder = format!("{PREFIX}/{round}/{written}");
+                let turn = one_turn(options, &nodes, &nodes[..written], folder).await?;
+                section.add_latency(build, &format!("{name}: delay"), turn.visible);
+                let acknowledged = format!("{name}: time until the acknowledgement, p99");
+                section.add(build, acknowledged, Unit::Microseconds, turn.acknowledged.p99);
+                let rate = float(turn.visible.count) / turn.seconds;
+                section.add(build, format!("{name}: rate reached"), Unit::PerSecond, rate);
+            }
+        }
     }
-    section.readings = collector.finish();
-    stop_all(nodes).await;
     Ok(section)
 }
 
@@ -63,22 +68,6 @@ struct Latencies {
     visible: Latency,
     acknowledged: Latency,
     seconds: f64,
-}
-
-fn add_readings(
-    collector: &mut Collector,
-    [p50, p99]: [&str; 2],
-    written: &str,
-    latencies: &Latencies,
-) {
-    collector.add(p50, Unit::Microseconds, latencies.visible.p50);
-    collector.add(p99, Unit::Microseconds, latencies.visible.p99);
-    let longest = format!("{written}: readable on all, longest");
-    collector.add(longest, Unit::Microseconds, latencies.visible.max);
-    let acknowledged = format!("{written}: acknowledged, p99 from when it was due");
-    collector.add(acknowledged, Unit::Microseconds, latencies.acknowledged.p99);
-    let rate = format!("{written}: writes a second");
-    collector.add(rate, Unit::PerSecond, float(latencies.visible.count) / latencies.seconds);
 }
 
 /// Times of all writes, by their number.
@@ -101,12 +90,12 @@ impl WriteTimes {
     }
 }
 
-async fn measure(
-    settings: &Settings,
-    nodes: &[&Node; 3],
-    written: &[&Node],
+async fn one_turn(
+    options: &Options,
+    nodes: &[Server; 3],
+    written: &[Server],
     folder: String,
-) -> Result<Latencies, ScenarioError> {
+) -> Result<Latencies> {
     let board = Board::default();
     let mut watchers = watch_all(nodes, &folder, &board).await?;
     let noted = board.clone();
@@ -115,13 +104,12 @@ async fn measure(
         edit(&noted, number, |times| times.acknowledged = Some((node, at)));
     };
     let key = move |number| key(&folder, number);
-    let writers =
-        Writers::start(&endpoints(written), RATE, VALUE_SIZE, key, on_acknowledged).await?;
-    sleep(settings.length / 4).await;
+    let writers = Writers::start(&endpoints(written), RATE, key, on_acknowledged).await?;
+    sleep(options.window().warmup).await;
     let (began, first) = (Instant::now(), len(&board));
-    sleep(settings.length).await;
+    sleep(options.window().length).await;
     let (seconds, last) = (began.elapsed().as_secs_f64(), len(&board));
-    let acknowledged = writers.stop().await?.figures().ok_or(ClusterError::Lost)?;
+    let acknowledged = writers.stop().await?;
     let visible = arrived(&board, first..last, &mut watchers).await?;
     watchers.shutdown().await;
     Ok(Latencies { visible, acknowledged, seconds })
@@ -145,48 +133,35 @@ fn len(board: &Board) -> usize {
 }
 
 /// Delays of these writes, once they are on all nodes.
-async fn arrived(
-    board: &Board,
-    counted: Range<usize>,
-    watchers: &mut Watchers,
-) -> Result<Latency, ClusterError> {
-    let deadline = Instant::now() + REPLICATION_TIMEOUT;
-    loop {
-        if let Some(ended) = watchers.try_join_next() {
-            ended.map_err(|_panicked| ClusterError::Lost)??;
+async fn arrived(board: &Board, counted: Range<usize>, watchers: &mut Watchers) -> Result<Latency> {
+    let recording = retry("every write is on all nodes", REPLICATION_TIMEOUT, async || {
+        let writes = &board.lock().unwrap_or_else(PoisonError::into_inner)[counted.clone()];
+        let mut recording = Recording::new();
+        for delay in writes.iter().filter_map(WriteTimes::delay) {
+            recording.add(delay);
         }
-        let writes = board.lock().unwrap_or_else(PoisonError::into_inner)[counted.clone()].to_vec();
-        let delays: Option<Vec<Duration>> = writes.iter().map(WriteTimes::delay).collect();
-        if let Some(delays) = delays {
-            let mut recording = Recording::new();
-            for delay in delays {
-                recording.add(delay);
-            }
-            return recording.figures().ok_or(ClusterError::Lost);
-        }
-        if Instant::now() > deadline {
-            let missing = writes.iter().filter(|times| times.delay().is_none()).count();
-            let (what, after) = ("every write is on all nodes", REPLICATION_TIMEOUT);
-            return Err(ClusterError::NotWithin {
-                what,
-                after,
-                seen: format!("{missing} are missing"),
-            });
-        }
-        sleep(Duration::from_millis(20)).await;
+        let missing = writes.len() as u64 - recording.count();
+        ensure!(missing == 0, "{missing} are missing");
+        Ok(recording)
+    })
+    .await;
+    // A watcher ends only with an error, which would also explain missing writes.
+    while let Some(ended) = watchers.try_join_next() {
+        ended??;
     }
+    recording?.figures().context("nothing was written")
 }
 
 type Watchers = JoinSet<Result<(), TargetError>>;
 
 async fn watch_all(
-    nodes: &[&Node; 3],
+    nodes: &[Server; 3],
     folder: &str,
     board: &Board,
 ) -> Result<Watchers, TargetError> {
     let mut watchers = JoinSet::new();
     for (place, endpoint) in endpoints(nodes).into_iter().enumerate() {
-        let events = Events::below(folder, endpoint.address).await?;
+        let events = Events::below(folder, endpoint).await?;
         let (to_read, reading) = mpsc::unbounded_channel();
         watchers.spawn(watch(events, place, board.clone(), to_read));
         watchers.spawn(read_each(endpoint, folder.to_owned(), reading));
@@ -219,9 +194,9 @@ async fn read_each(
     folder: String,
     mut numbers: mpsc::UnboundedReceiver<u64>,
 ) -> Result<(), TargetError> {
-    let mut session = KvsSession::connect(endpoint.address).await?;
+    let mut connection = KvsConnection::connect(endpoint).await?;
     while let Some(number) = numbers.recv().await {
-        session.get(&key(&folder, number)).await?;
+        connection.get(&key(&folder, number)).await?;
     }
     Ok(())
 }

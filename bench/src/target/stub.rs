@@ -18,13 +18,13 @@ use tokio::{net::TcpListener, task::JoinSet};
 type Map = Arc<Mutex<HashMap<String, Value>>>;
 
 /// A server that stops on drop.
-pub(crate) struct Stub {
-    pub(crate) address: SocketAddr,
+pub struct Stub {
+    pub address: SocketAddr,
     _task: JoinSet<std::io::Result<()>>,
 }
 
 /// Starts a server on a free port.
-pub(crate) async fn start() -> Stub {
+pub async fn start() -> Stub {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
     let address = listener.local_addr().expect("it is bound");
     let mut task = JoinSet::new();

@@ -1,0 +1,89 @@
+//! What only a server of KVS can do.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use hyper::Method;
+
+use super::{START_TIMEOUT, Server, TIMEOUT, command, retry};
+use crate::{
+    cli::Options,
+    cluster::{Status, Traffic},
+    load::PREFIX,
+    target::HttpConnection,
+};
+
+/// Leaked, so that endpoints can be copied. There are only two for each cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tokens {
+    /// For all measured requests.
+    pub(super) user: &'static str,
+    /// For observing the cluster.
+    root: &'static str,
+}
+
+impl Server {
+    /// Starts an empty node that joins this one, and waits until it is ready.
+    pub async fn add_node(&self, options: &Options) -> Result<Self> {
+        let Self { product, ports: seed, .. } = *self;
+        let arguments =
+            |folder: &Path, ports| product.arguments(options, folder, ports, Some(seed));
+        let mut node = Self::spawn(product, options, arguments)?;
+        node.tokens = self.tokens;
+        node.wait_until_ready(TIMEOUT).await?;
+        Ok(node)
+    }
+
+    /// Status of the node and its peers.
+    pub async fn status(&self) -> Result<Status> {
+        Ok(serde_json::from_slice(&self.request(Method::GET, "/cluster").await?)?)
+    }
+
+    /// Starts a sync with all peers.
+    pub async fn request_sync(&self) -> Result<()> {
+        self.request(Method::POST, "/cluster/sync").await.map(drop)
+    }
+
+    /// Traffic with its peers since it started.
+    pub async fn traffic(&self) -> Result<Traffic> {
+        let metrics = self.request(Method::GET, "/metrics").await?;
+        Ok(Traffic::of_metrics(&String::from_utf8_lossy(&metrics)))
+    }
+
+    /// Runs a command of its program in its folder, and returns the output. The command uses the
+    /// admin socket, unless the arguments name a server.
+    pub async fn command(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = tokio::process::Command::from(command(&self.program, self.folder.path()));
+        let socket = format!("unix:{}", self.folder.path().join("data/admin.sock").display());
+        command.args(arguments).env("KVS_SERVER", socket).kill_on_drop(true);
+        let output = command.output().await?;
+        let message = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "kvs {} failed: {}", arguments[0], message.trim());
+        Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    }
+
+    /// The folder of its backups.
+    pub fn backups(&self) -> PathBuf {
+        self.folder.path().join("backups")
+    }
+
+    /// Creates a user with the scopes of an ordinary client, and sets a mode on the prefix of all keys.
+    pub(super) async fn create_user(&self) -> Result<Tokens> {
+        let user = ["user", "create", PREFIX, "--scope", "read", "--scope", "write"];
+        retry("a user is created", START_TIMEOUT, async || self.command(&user).await).await?;
+        self.command(&["chmod", "cdwr--wr---r", PREFIX]).await?;
+        self.command(&["chown", PREFIX, PREFIX]).await?;
+        Ok(Tokens { user: self.token(PREFIX).await?, root: self.token("root").await? })
+    }
+
+    async fn token(&self, user: &str) -> Result<&'static str> {
+        Ok(self.command(&["token", "create", "--user", user, "--ttl", "24h"]).await?.leak())
+    }
+
+    async fn request(&self, method: Method, path: &str) -> Result<Bytes> {
+        let mut connection = HttpConnection::connect(self.endpoint().address).await?;
+        connection.set_token(self.tokens.map(|tokens| tokens.root));
+        Ok(connection.succeed(method, path, Bytes::new()).await?)
+    }
+}
