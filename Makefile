@@ -18,6 +18,9 @@ TEST := env KUBECONFIG=/dev/null $(CARGO) test --locked --workspace
 
 MINUTES ?= 60
 SECONDS ?= 600
+# What the Kubernetes cluster may lack in CI, see e2e/README.md.
+ALLOW_MISSING ?=
+E2E := e2e/kubernetes/run $(if $(ALLOW_MISSING),--allow-missing $(ALLOW_MISSING))
 
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
@@ -104,7 +107,7 @@ deny: ## check the licences, sources and duplicates of dependencies
 	@source scripts/lib.bash; "$$(cargo_tool cargo-deny 0.19.0)" check bans licenses sources
 
 e2e-gate: ## run the short scenarios on a real Kubernetes cluster
-	@e2e/kubernetes/run --gate
+	@$(E2E) --gate
 
 # It builds the same four programs as the gate. With fewer, cargo would select other features and build them again.
 test-release: export DIST := $(CURDIR)/dist/quick
@@ -118,7 +121,7 @@ test-release: ## build a release, install it on a bare Debian, and publish it to
 ##@ Long runs
 
 e2e: ## run all scenarios on a real Kubernetes cluster
-	@e2e/kubernetes/run
+	@$(E2E)
 
 soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINUTES=60
 	@scripts/setup system

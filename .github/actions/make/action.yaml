@@ -19,7 +19,11 @@ runs:
       # Earlier versions cannot load images into a node of Kubernetes 1.36.
       with: { install_only: true, version: v0.32.0 }
     - shell: bash
-      env: { TARGET: "${{ inputs.target }}", ROOT: "${{ inputs.root }}" }
+      env:
+        TARGET: ${{ inputs.target }}
+        ROOT: ${{ inputs.root }}
+        # What a cluster of kind does not offer to the scenarios.
+        ALLOW_MISSING: audit-log,machines,volume-expansion,other-versions,admission-policies
       run: |
         read -ra command <<<"make $TARGET"
         if [[ $ROOT == true ]]; then

@@ -213,7 +213,7 @@ settings! {
         advertise_address: Option<IpAddr> = None;
 
         /// Other members of the cluster to join, as host:port with the port for clients, or as
-        /// peer://host:port if the peer port is not 1000 higher. One that responds is enough. Names are
+        /// `peer://host:port` if the peer port is not 1000 higher. One that responds is enough. Names are
         /// resolved repeatedly, and all their addresses are used. A new node waits until a member admits it,
         /// or founds a cluster together with other new nodes. Without seeds, it founds one unless a member finds
         /// it within seconds.

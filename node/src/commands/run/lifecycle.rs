@@ -248,7 +248,8 @@ mod tests {
         assert!(matches!(written, Err(SubmitError::Stopping)), "{written:?}");
 
         let shutdown = CancellationToken::new();
-        let serving = running.node.database().spawn(server.serve(running.node.clone(), shutdown.clone()));
+        let serving =
+            running.node.database().spawn(server.serve(running.node.clone(), shutdown.clone()));
         let end = serve(&running.node, serving, &shutdown, std::future::pending());
         let ended = tokio::time::timeout(TIMEOUT, end).await.expect("it stops by itself");
         assert_eq!(ended, Ended::Failed);
