@@ -76,7 +76,7 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 
 test-docs: ## run the commands and the example programs of the docs
 	@scripts/setup clients
-	@program=$$(scripts/debug-program); KVS_BIN=$$program e2e/interop/walkthrough
+	@e2e/interop/walkthrough
 	@e2e/interop/clients
 
 test-console: ## test the web console in a browser
@@ -122,6 +122,11 @@ test-release: ## build a release, install it on a bare Debian, and publish it to
 
 e2e: ## run all scenarios on a real Kubernetes cluster
 	@$(E2E)
+
+e2e-install: release ## install on a bare Debian from source, and with the charts over the last release
+	@scripts/setup systemd e2e
+	@e2e/interop/bare-debian
+	@e2e/kubernetes/chart-test
 
 soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINUTES=60
 	@scripts/setup system

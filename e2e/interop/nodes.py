@@ -1,6 +1,7 @@
 """Nodes on this machine, for scripts that measure them."""
 
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -102,6 +103,7 @@ def build():
     return os.path.join(os.environ.get("CARGO_TARGET_DIR", f"{cache}/target"), "release/kvs")
 
 
+@functools.cache
 def debug_program() -> pathlib.Path:
     """Path of the program in KVS_BIN, or of a debug build."""
     return pathlib.Path(subprocess.check_output([ROOT / "scripts/debug-program"], text=True).strip())

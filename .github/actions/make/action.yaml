@@ -22,8 +22,6 @@ runs:
       env:
         TARGET: ${{ inputs.target }}
         ROOT: ${{ inputs.root }}
-        # What a cluster of kind does not offer to the scenarios.
-        ALLOW_MISSING: audit-log,machines,volume-expansion,other-versions,admission-policies
       run: |
         read -ra command <<<"make $TARGET"
         if [[ $ROOT == true ]]; then
@@ -31,5 +29,6 @@ runs:
           trap 'sudo chown -R "$USER" ~/.cache/kvs' EXIT
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" "${command[@]}"
         else
-          "${command[@]}"
+          # Without root, the scenarios run on kind, which does not offer them everything.
+          ALLOW_MISSING=audit-log,machines,volume-expansion,other-versions,admission-policies "${command[@]}"
         fi

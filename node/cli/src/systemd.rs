@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_package_has_the_unit_of_its_configuration() {
+    fn the_package_has_the_generated_unit_of_its_configuration() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging");
         let sources = Sources { file: Some(folder.join("kvs.yaml")), ..Sources::default() };
         let unit = Unit {
@@ -252,7 +252,7 @@ mod tests {
             fs::write(&file, &text).unwrap();
         }
         let committed = fs::read_to_string(&file).unwrap_or_default();
-        assert_eq!(committed, text, "run this test with KVS_UPDATE=1 to write the file");
+        assert_eq!(committed, text, "`make manifests` writes the file");
     }
 
     #[test]

@@ -117,9 +117,9 @@ pub async fn accept_until(
     }
 }
 
-/// Sets the options of a connection whose other end may take no bytes for `patience`.
-pub fn prepare(stream: &TcpStream, patience: Duration) {
-    if let Err(error) = set_options(stream, patience) {
+/// Sets the options of a connection whose other end may take no bytes for `send_timeout`.
+pub fn prepare(stream: &TcpStream, send_timeout: Duration) {
+    if let Err(error) = set_options(stream, send_timeout) {
         tracing::debug!(%error, "options of a connection cannot be set");
     }
 }
@@ -128,14 +128,14 @@ pub fn prepare(stream: &TcpStream, patience: Duration) {
     not(target_os = "linux"),
     expect(unused_variables, reason = "only Linux has the timeout")
 )]
-fn set_options(stream: &TcpStream, patience: Duration) -> io::Result<()> {
+fn set_options(stream: &TcpStream, send_timeout: Duration) -> io::Result<()> {
     // Answers are written whole: waiting to fill a packet would only delay them.
     stream.set_nodelay(true)?;
     // A client that takes no bytes for so long is gone, or holds the connection for nothing.
     #[cfg(target_os = "linux")]
     {
         use rustix::net::sockopt;
-        let millis = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+        let millis = u32::try_from(send_timeout.as_millis()).unwrap_or(u32::MAX);
         sockopt::set_tcp_user_timeout(stream, millis)?;
         // One that vanished while its connection was idle: after so long it is asked whether it is there.
         sockopt::set_socket_keepalive(stream, true)?;

@@ -1,5 +1,5 @@
 //! Backups in S3. `KVS_TEST_S3` is the URL of a server that has a bucket `kvs-test` and accepts the key `S3RVER`;
-//! `e2e/interop/backup-s3` starts two kinds.
+//! `e2e/interop/with-s3` starts two kinds.
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};

@@ -91,9 +91,9 @@ async fn every_write_waits_for_the_defaults_that_its_session_knows() {
     assert_eq!(problem(client.patch("billing/old", &1).await), behind);
     assert_eq!(problem(client.delete("billing/old").await), behind);
     assert_eq!(problem(client.batch(vec![BatchItem::put("billing/a", json("1"))]).await), behind);
-    let of_consul = reqwest::Client::new().put(format!("{}/v1/kv/billing/a", third.url()));
-    let of_consul = of_consul.header("kvs-session", author.session().unwrap()).body("1");
-    assert_eq!(of_consul.send().await.unwrap().status(), 503);
+    let consul_put = reqwest::Client::new().put(format!("{}/v1/kv/billing/a", third.url()));
+    let consul_put = consul_put.header("kvs-session", author.session().unwrap()).body("1");
+    assert_eq!(consul_put.send().await.unwrap().status(), 503);
 
     site.network.heal();
     all_connected(&nodes.each_ref()).await;

@@ -13,7 +13,7 @@ use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 
 /// How long a node that joins may show no progress. Its seeds get as long to answer.
-const PATIENCE: Duration = Duration::from_mins(1);
+const PROGRESS_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Make a node join as a new, empty one: after it left, or to end a split into two stores.
 ///
@@ -58,7 +58,7 @@ pub async fn until_joined(
     client: &Client,
     has_restarted: impl Fn(&ClusterStatus) -> bool,
 ) -> Result<ClusterStatus, Failure> {
-    let (mut shown, mut deadline) = (String::new(), monotonic() + PATIENCE);
+    let (mut shown, mut deadline) = (String::new(), monotonic() + PROGRESS_TIMEOUT);
     loop {
         let progress = match client.cluster().await {
             Ok(status) if !has_restarted(&status) => "waiting for a member that serves".to_owned(),
@@ -80,7 +80,7 @@ pub async fn until_joined(
         };
         if progress != shown {
             output::notice(&progress);
-            (shown, deadline) = (progress, monotonic() + PATIENCE);
+            (shown, deadline) = (progress, monotonic() + PROGRESS_TIMEOUT);
         }
         if monotonic() > deadline {
             return Err(Failure::new(

@@ -12,7 +12,7 @@ use crate::remote::{Address, Remote};
 /// The problem of a node that lacks something that this client has read from another one.
 const BEHIND: &str = "urn:kvs:problem:session-behind";
 /// For how long to insist on it. The other node may be lost for good, and this one may have newer changes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const MAX_TIME_BEHIND: Duration = Duration::from_secs(30);
 
 /// Why the node cannot be used now.
 pub(super) struct Trouble {
@@ -101,7 +101,7 @@ impl<'a> Connection<'a> {
             current.is_usable = false;
         }
         if trouble.is_behind
-            && self.behind_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE
+            && self.behind_since.get_or_insert_with(Instant::now).elapsed() > MAX_TIME_BEHIND
         {
             // Begins a new session.
             self.current = None;
