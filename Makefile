@@ -13,6 +13,8 @@ export KVS_CACHE CARGO_TARGET_DIR
 
 # cargo with this machine's RocksDB library, which is built if it is missing.
 CARGO := scripts/cargo
+# Most tests of real processes wait for them, so more tests run at a time than there are cores.
+export RUST_TEST_THREADS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # No test may find the Kubernetes cluster of the person who runs it.
 TEST := env KUBECONFIG=/dev/null $(CARGO) test --locked --workspace
 

@@ -138,8 +138,10 @@ impl Node {
     /// Whether this node can authenticate callers. Before it has synced it may miss revocations, so
     /// then only with `serve_while_syncing`.
     pub fn can_authenticate(&self) -> bool {
-        let serves_while_syncing =
-            self.database.settings().serve_while_syncing && self.phase() == Some(Phase::Syncing);
+        // This includes the moment between the end of the sync and the authenticator's being ready, in which such a node
+        // would otherwise refuse callers that it has already served.
+        let serves_while_syncing = self.database.settings().serve_while_syncing
+            && self.phase().is_some_and(Phase::has_data);
         self.database.authenticator().is_ready() && self.is_synced() || serves_while_syncing
     }
 
