@@ -98,6 +98,8 @@ pub struct Engine {
     /// Since when every peer that was asked for a page refused, because it is behind this node's
     /// purge horizon.
     sources_stale_since: Option<Duration>,
+    /// Since when no reachable node has had the data that this node is to copy.
+    no_source_since: Option<Duration>,
     running_sync: Option<RunningSync>,
     next_sync_at: Duration,
     coverage: Coverage,
@@ -155,6 +157,7 @@ impl Engine {
             bootstrap_request: None,
             next_page_at: Duration::ZERO,
             sources_stale_since: None,
+            no_source_since: None,
             running_sync: None,
             next_sync_at: Duration::ZERO,
             coverage,

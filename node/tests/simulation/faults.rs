@@ -220,8 +220,10 @@ impl World {
     /// Excuses what only this disk has.
     fn crash_for_good(&mut self, at: usize) {
         self.crash(at);
-        // The disk of a node that has left is no copy that the cluster could use.
-        let is_copy = |(other, machine): &(usize, &Machine)| *other != at && !machine.is_retired;
+        // The cluster cannot use the disk of a node that has left, or of another store, as a copy.
+        let is_copy = |(other, machine): &(usize, &Machine)| {
+            *other != at && !machine.is_retired && self.have_one_store(at, *other)
+        };
         let others = self.machines.iter().enumerate().filter(is_copy);
         let others: Vec<Arc<Disk>> = others.map(|(_, machine)| machine.disk.clone()).collect();
         let lost = self.machines[at].disk.clone();

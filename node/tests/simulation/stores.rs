@@ -100,6 +100,10 @@ impl World {
         }
     }
 
+    pub(crate) fn have_one_store(&self, at: usize, other: usize) -> bool {
+        founding(&self.machines[at].disk) == founding(&self.machines[other].disk)
+    }
+
     /// Saves the decision, and restarts the node. Until it has stopped, clients may still write to it.
     pub(crate) fn decide_start_over(
         &mut self,
@@ -154,8 +158,9 @@ impl World {
         else {
             return;
         };
-        let store = |at: usize| founding(&self.machines[at].disk);
-        if !self.stores.may_have_split && apart[at].iter().any(|other| store(*other) == store(at)) {
+        if !self.stores.may_have_split
+            && apart[at].iter().any(|other| self.have_one_store(at, *other))
+        {
             self.stores.violations.push(format!("{at} refuses a node of its own store"));
         }
         self.note(at, "is asked to give way");
@@ -173,10 +178,19 @@ impl World {
         (0..self.machines.len()).filter(has_data).filter(is_apart).collect()
     }
 
-    /// Founds a cluster if all nodes wait for one that is lost.
+    /// Founds a cluster if all nodes wait for one that is lost. First resets those that had begun to copy it.
     pub(crate) fn replace_lost_cluster(&mut self) {
         let in_use: Vec<usize> =
             (0..self.machines.len()).filter(|at| !self.machines[*at].is_retired).collect();
+        let has_no_data = |at: &usize| self.phase(*at).is_some_and(|phase| !phase.has_data());
+        if in_use.iter().all(has_no_data) {
+            for at in in_use.iter().copied() {
+                if self.phase(at) == Some(Phase::Bootstrapping) {
+                    self.lose_disk(at);
+                    self.start_within(at, Duration::ZERO);
+                }
+            }
+        }
         let is_empty = |at: &usize| self.phase(*at) == Some(Phase::Uninitialized);
         if in_use.iter().all(is_empty) && self.stores.foundings > 0 {
             self.step(in_use[0], Input::CreateCluster);

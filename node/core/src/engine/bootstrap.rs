@@ -125,10 +125,12 @@ impl Engine {
             if self.has_no_bootstrap_source() {
                 return self.finish_bootstrap(now, host);
             }
+            self.no_source_since.get_or_insert(now.uptime);
             self.repeat_hellos(now);
             self.next_page_at = now.uptime + RETRY;
             return Ok(());
         };
+        self.no_source_since = None;
         let request = self.bootstrap.request(
             self.peers_in(can_scan).contains(&peer),
             self.tracker.watermarks(host.clock()),
@@ -142,16 +144,29 @@ impl Engine {
     /// A member that serves, if possible one that can scan; if there is none, one that has data. Nodes of another store
     /// may be reachable too.
     fn choose_bootstrap_source(&self, random: u64) -> Option<NodeId> {
-        let is_member = |hello: &Hello| {
-            self.bootstrap.is_of_cluster(&hello.membership)
-                || hello.membership.departed.contains(&self.config.node)
-        };
         let among = |condition: fn(&Hello) -> bool| {
-            choose(&self.peers_in(|hello| is_member(hello) && condition(hello)), random)
+            choose(
+                &self.peers_in(|hello| self.is_of_joined_cluster(hello) && condition(hello)),
+                random,
+            )
         };
         among(|hello| hello.phase == Phase::Serving && can_scan(hello))
             .or_else(|| among(|hello| hello.phase == Phase::Serving))
             .or_else(|| among(|hello| hello.phase.has_data()))
+    }
+
+    fn is_of_joined_cluster(&self, hello: &Hello) -> bool {
+        self.bootstrap.is_of_cluster(&hello.membership)
+            || hello.membership.departed.contains(&self.config.node)
+    }
+
+    /// Whether the store that admitted this node has been gone for [`PEER_WAIT`], and the sender of `hello` serves
+    /// another one. The first may have given way to it, or lost its disks.
+    pub(super) fn is_stranded_beside(&self, hello: &Hello, now: Now) -> bool {
+        self.phase == Phase::Bootstrapping
+            && self.no_source_since.is_some_and(|since| now.uptime >= since + PEER_WAIT)
+            && hello.phase == Phase::Serving
+            && !self.is_of_joined_cluster(hello)
     }
 
     /// Whether every other member was met and is as empty as this one: the data is lost, or is what

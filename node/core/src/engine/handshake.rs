@@ -164,8 +164,12 @@ impl Engine {
         }
         self.rejoining.knows_cluster |=
             self.phase == Phase::Uninitialized && hello.phase.has_data() && !hello.header.is_unused;
+        let is_stranded = refusal.is_none() && self.is_stranded_beside(&hello, now);
+        if is_stranded && host.is_unused() {
+            self.give_way_to(&hello);
+        }
         let peer = self.peers.entry(id).or_default();
-        peer.of_other_store = None;
+        peer.of_other_store = is_stranded.then(|| hello.clone());
         let returned = peer.hello.as_ref().is_none_or(|before| before.boot_id != hello.boot_id);
         if returned {
             peer.reset_handshake();
