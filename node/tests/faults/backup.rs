@@ -163,6 +163,7 @@ fn a_restore_without_enough_space_fails_and_leaves_no_store() {
             }
             let error = String::from_utf8_lossy(&output.stderr).into_owned();
             assert!(error.starts_with("kvs: ") && error.lines().count() == 1, "{error}");
+            assert!(space >= size || error.contains("has room for"), "{error}");
             assert!(!target.data().join("store").exists(), "{space}: {error}");
         }
         if !target.data().join("store").exists() {

@@ -174,6 +174,13 @@ async fn a_socket_for_both_families_reaches_addresses_of_ipv4() {
     let b = cluster.node_on(Ipv6Addr::UNSPECIFIED.into(), 2, &[&a]);
     a.sees(&[(2, UP)]).await;
     b.until(|view| view.has_contact).await;
+    // Both know each other from the pull alone, which is not a datagram.
+    let arrived = async {
+        while a.detector.metrics().datagrams_in.load(Ordering::Relaxed) == 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(DEADLINE, arrived).await.expect("a datagram arrives over IPv4");
     assert_eq!(b.detector.metrics().unsent.load(Ordering::Relaxed), 0);
     cluster.stop().await;
 }

@@ -65,16 +65,14 @@ async fn put_large(client: &Client, seed: Seed, number: u64) -> Result<(), Clien
 
 /// Writes keys until the disk is full, and returns their number.
 async fn fill(client: &Client, seed: Seed) -> u64 {
-    let mut count = 0;
-    loop {
-        match put_large(client, seed, count).await {
-            Ok(()) => count += 1,
-            full => {
-                assert_full(full);
-                return count;
-            }
+    for count in 0..10_000 {
+        let result = put_large(client, seed, count).await;
+        if result.is_err() {
+            assert_full(result);
+            return count;
         }
     }
+    panic!("the node refuses no write");
 }
 
 #[test]

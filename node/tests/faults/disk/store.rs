@@ -25,7 +25,7 @@ fn open(folder: &Path) -> RocksStore {
 
 /// Writes rows until the store refuses one, and adds the others to `rows`.
 fn write_until_refused(store: &RocksStore, random: &mut StdRng, rows: &mut Rows) -> StoreError {
-    loop {
+    for _ in 0..10_000 {
         let key = random.random_range(0..500u16).to_be_bytes();
         let mut value = vec![0; random.random_range(1..60_000)];
         random.fill(&mut value[..]);
@@ -34,6 +34,7 @@ fn write_until_refused(store: &RocksStore, random: &mut StdRng, rows: &mut Rows)
         }
         rows.insert(key, value);
     }
+    panic!("the store refuses no write");
 }
 
 fn write(store: &RocksStore, key: [u8; 2], value: &[u8]) -> Result<(), StoreError> {
