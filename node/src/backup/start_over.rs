@@ -110,8 +110,10 @@ fn keep(
     start_over: &StartOver,
     now: UnixMillis,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    // For a store that gives way, the file would have every value again.
+    // For a store that gives way, the file would have every value again. A partial store has no writes of its own, and
+    // may not know which values are private.
     let rescued = match start_over.cause {
+        _ if local::cluster::is_partial(store)? => None,
         Cause::Stale | Cause::Forgotten | Cause::NewIdentity => {
             rescue::write(store, settings, start_over.replicated_up_to, now)?
         }

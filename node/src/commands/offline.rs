@@ -119,7 +119,7 @@ impl ResetIdentity {
                  add a node of its cluster there",
             ));
         }
-        let (fate, replicated_up_to) = if self.discard {
+        let (consequence, replicated_up_to) = if self.discard {
             ("writes that only it has are lost", Timestamp::MAX)
         } else {
             (
@@ -127,7 +127,8 @@ impl ResetIdentity {
                 local::cluster::read(store)?.watermarks.replicated_up_to,
             )
         };
-        let question = format!("{dir} will be emptied when the node starts, and {fate}. Continue?");
+        let question =
+            format!("{dir} will be emptied when the node starts, and {consequence}. Continue?");
         terminal::confirm(self.yes, &question)?;
         local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
         output::line(format_args!("{dir} will be a new, empty node at its next start"))

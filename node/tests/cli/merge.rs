@@ -1,5 +1,11 @@
 //! `kvs cluster merge`: what it must not open or bring back.
 
+use kvs_core::Timestamp;
+use kvs_core::engine::{BootstrapProgress, Cause, StartOver};
+use kvs_node::storage::local::start_over;
+use kvs_node::storage::store::rows::local::BOOTSTRAP;
+use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _};
+
 use crate::cli::growth::start;
 use crate::support::{Machine, stderr, stdout, wait};
 
@@ -79,4 +85,32 @@ fn the_only_node_gets_nothing_back_from_its_own_backup_that_it_has_deleted_and_p
     let output = machine.run(["cluster", "merge", &archive]);
     assert!(output.contains("keep membership admin/bob: it was deleted later here"), "{output}");
     assert!(output.contains("0 added, 0 replaced"), "{output}");
+}
+
+#[test]
+fn a_part_of_an_initial_sync_is_merged_only_on_request_since_it_may_lack_modes() {
+    let machine = Machine::new();
+    start(&machine, "here", "");
+    start(&machine, "there", "");
+    on(&machine, "there", ["put", "vault/secret", "1"]);
+    machine.run(["stop", "there"]);
+    let mut unfinished = Batch::default();
+    let progress = serde_json::to_vec(&BootstrapProgress::default()).unwrap();
+    unfinished.put(Column::Local, BOOTSTRAP, &progress);
+    let store = RocksStore::open(&machine.path("data-there"), &RocksOptions::SMALL).unwrap();
+    store.write(&unfinished, Flush::Synced).unwrap();
+    let mut reset = StartOver::new(Cause::NewIdentity, Timestamp::MIN);
+    reset.rejoining.knows_cluster = false;
+    start_over::schedule(&store, &reset).unwrap();
+    drop(store);
+    machine.run(["start", "there"]);
+
+    assert_eq!(machine.files("data-there", "rescue-"), [""; 0]);
+    let mut kept = machine.files("data-there/kept", "kvs-").into_iter();
+    let kept = format!("data-there/kept/{}", kept.find(|name| name.ends_with(".zst")).unwrap());
+    let refused = machine.kvs(["cluster", "merge", &kept, "--local", "here"]).assert().code(1);
+    assert!(stderr(&refused).contains("only a part of an initial sync"));
+    machine.kvs(["get", "vault/secret", "--local", "here"]).assert().code(1);
+    on(&machine, "here", ["cluster", "merge", &kept, "--allow-wider-access"]);
+    assert_eq!(on(&machine, "here", ["get", "vault/secret"]), "1\n");
 }

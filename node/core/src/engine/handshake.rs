@@ -168,6 +168,9 @@ impl Engine {
         if is_stranded && host.is_unused() {
             self.give_way_to(&hello);
         }
+        if is_stranded && !self.stopped {
+            self.report_refusal(id, Refusal::FoundedApart, RefusedBy::ThisNode);
+        }
         let peer = self.peers.entry(id).or_default();
         peer.of_other_store = is_stranded.then(|| hello.clone());
         let returned = peer.hello.as_ref().is_none_or(|before| before.boot_id != hello.boot_id);

@@ -19,8 +19,8 @@ use kvs_system::time::monotonic;
 use serde::Serialize;
 
 use self::source::Source;
-use crate::storage::records;
 use crate::storage::store::{Column, Read as _};
+use crate::storage::{local, records};
 
 /// Limits of a request, far below those of a node.
 const BATCH_BYTES: usize = 512 << 10;
@@ -109,6 +109,12 @@ fn merge(
     remote: &Remote,
     environment: &Environment,
 ) -> Result<Summary, Failure> {
+    if local::cluster::is_partial(&source.store)? && !options.allow_wider_access {
+        return Err(Failure::new(
+            "nothing was merged, since this store has only a part of an initial sync, which may lack the \
+             modes of its keys; set the modes in the cluster first, and add --allow-wider-access",
+        ));
+    }
     let mut summary = Summary::default();
     block_on(async {
         let mut merging =

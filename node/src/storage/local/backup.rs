@@ -14,13 +14,14 @@ use crate::storage::store::rows::{self, local};
 use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
-const IN_BACKUP: [&[u8]; 11] = [
+const IN_BACKUP: [&[u8]; 12] = [
     local::FORMAT,
     local::IDENTITY,
     local::CLOCK,
     local::PURGE_HORIZON,
     local::WATERMARKS,
     local::START_OVER,
+    local::BOOTSTRAP,
     audit::END,
     audit::BASE,
     audit::HEAD,

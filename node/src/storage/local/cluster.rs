@@ -82,6 +82,11 @@ pub fn allow_sharing_file(store: &dyn Store) -> Result<(), StoreError> {
     store.write(&batch, Flush::Synced)
 }
 
+/// Whether the store has only a part of an initial sync. It may then have values without the modes that protect them.
+pub fn is_partial(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(read(store)?.bootstrap.is_some())
+}
+
 /// Whether the store has nothing that a client wrote, not even a delete.
 pub fn is_unused(store: &dyn Read) -> Result<bool, StoreError> {
     let mut data = store.scan(Column::Data, &[], &[0xff]);
