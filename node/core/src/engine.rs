@@ -44,7 +44,7 @@ use crate::key::RecordId;
 use crate::members::{self, MemberRecords, MemberState};
 use crate::version::Version;
 use crate::watermarks::{self, WatermarkTracker};
-use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch};
+use crate::wire::{EncodedVersion, Hello, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch};
 
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
@@ -329,8 +329,16 @@ impl Engine {
     }
 
     fn is_only_member(&self) -> bool {
-        let me = self.config.node;
-        self.members.is_joined(me) && self.members.joined().all(|member| member.node == me)
+        self.members.is_joined(self.config.node) && self.knows_no_other_member()
+    }
+
+    /// A peer that replicates with this node is a member, even if its record has not arrived yet. The record of the member
+    /// that it replaced may arrive first.
+    fn knows_no_other_member(&self) -> bool {
+        let is_member =
+            |hello: &Hello| hello.phase.has_data() && self.members.get(hello.node).is_none();
+        self.members.joined().all(|member| member.node == self.config.node)
+            && self.peers_in(is_member).is_empty()
     }
 
     fn advance_purge_horizon<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {

@@ -107,7 +107,7 @@ fn a_part_of_an_initial_sync_is_merged_only_on_request_since_it_may_lack_modes()
 
     assert_eq!(machine.files("data-there", "rescue-"), [""; 0]);
     let mut kept = machine.files("data-there/kept", "kvs-").into_iter();
-    let kept = format!("data-there/kept/{}", kept.find(|name| name.ends_with(".zst")).unwrap());
+    let kept = format!("data-there/kept/{}", kept.find(|name| name.ends_with(".tar.zst")).unwrap());
     let refused = machine.kvs(["cluster", "merge", &kept, "--local", "here"]).assert().code(1);
     assert!(stderr(&refused).contains("only a part of an initial sync"));
     machine.kvs(["get", "vault/secret", "--local", "here"]).assert().code(1);

@@ -193,6 +193,9 @@ impl World {
         }
         let is_empty = |at: &usize| self.phase(*at) == Some(Phase::Uninitialized);
         if in_use.iter().all(is_empty) && self.stores.foundings > 0 {
+            // A node ignores the request while it exchanges hellos, which it does at a fixed interval.
+            let delay = Duration::from_millis(self.rng.random_range(0..500));
+            self.run(delay);
             self.step(in_use[0], Input::CreateCluster);
         }
     }

@@ -181,7 +181,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Pushes this node's record to every reachable member.
+    /// Pushes this node's record to every reachable member, together with those of the other members.
     fn announce_leave<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
         let due = self.members_to_notify(now);
         if due.is_empty() {
@@ -195,7 +195,7 @@ impl Engine {
             host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         }
         let watermarks = self.tracker.watermarks(host.clock());
-        let batch = self.own_record(host)?;
+        let batch = self.member_records(host)?;
         for id in due {
             let request_id =
                 self.send_request(id, PeerRequest::Push(watermarks, None, batch.clone()));
@@ -226,14 +226,18 @@ impl Engine {
             .collect()
     }
 
-    fn own_record<H: Host>(&self, host: &H) -> Result<VersionBatch, H::Error> {
-        let Ok(record) = Member::record(self.config.node) else {
-            return Ok(VersionBatch::default());
-        };
-        let record = record.encode();
-        let version = host.encoded_version(&record)?;
-        let sent = version.map(|version| EncodedVersion { record: record.into(), version });
-        Ok(VersionBatch::pack(&Vec::from_iter(sent)))
+    /// A member that was away may not know those that joined meanwhile. With this node's record alone, it could take
+    /// itself for the last member, serve without a sync, and purge tombstones that the others lack.
+    fn member_records<H: Host>(&self, host: &H) -> Result<VersionBatch, H::Error> {
+        let nodes = self.other_members().chain([self.config.node]);
+        let mut versions = Vec::new();
+        for record in nodes.filter_map(|node| Member::record(node).ok()) {
+            let record = record.encode();
+            if let Some(version) = host.encoded_version(&record)? {
+                versions.push(EncodedVersion { record: record.into(), version });
+            }
+        }
+        Ok(VersionBatch::pack(&versions))
     }
 
     /// Handles the response to [`Self::announce_leave`], if the request was one of those.

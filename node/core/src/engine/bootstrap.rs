@@ -351,8 +351,7 @@ impl Engine {
     /// Whether this node has synced with every member that it can reach since it started, or there
     /// is none.
     pub(super) fn is_synced(&self, now: Now) -> bool {
-        let me = self.config.node;
-        if self.members.joined().all(|member| member.node == me) {
+        if self.knows_no_other_member() {
             return true;
         }
         let timed_out = now.uptime >= self.phase_since + PEER_WAIT;
