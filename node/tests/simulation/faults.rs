@@ -222,7 +222,8 @@ impl World {
         self.crash(at);
         // The cluster cannot use the disk of a node that has left, or of another store, as a copy.
         let is_copy = |(other, machine): &(usize, &Machine)| {
-            *other != at && !machine.is_retired && self.have_one_store(at, *other)
+            let has_left = machine.is_retired || self.has_left(*other);
+            *other != at && !has_left && self.have_one_store(at, *other)
         };
         let others = self.machines.iter().enumerate().filter(is_copy);
         let others: Vec<Arc<Disk>> = others.map(|(_, machine)| machine.disk.clone()).collect();
