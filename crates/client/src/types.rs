@@ -17,6 +17,7 @@ mod problem;
 mod released;
 #[cfg(feature = "openapi")]
 mod schema;
+mod site;
 mod transfer;
 mod value;
 
@@ -58,4 +59,5 @@ pub use self::{
 pub mod full {
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
+    pub use super::site::{LinkStatus, SiteStatus};
 }

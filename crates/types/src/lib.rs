@@ -10,6 +10,7 @@ pub mod key;
 pub mod metadata;
 pub mod name;
 pub mod scope;
+pub mod site;
 
 pub use acks::RequiredAcks;
 pub use clock::{HybridClock, Timestamp, UnixMillis};
@@ -17,3 +18,4 @@ pub use id::{GroupId, NodeId, TokenId, UserId, VersionId};
 pub use key::{Key, KeyError, Kind, Prefix, RecordId};
 pub use metadata::{Meta, Mode};
 pub use scope::{Right, Scope, ScopeSet};
+pub use site::SiteName;

@@ -90,6 +90,10 @@ impl Cluster {
             cut_off: status.is_cut_off,
             audit_fills_disk: database.audit().metrics().is_some_and(|log| log.archives.fills_disk),
             kept_stores,
+            site: None,
+            sites: Vec::new(),
+            links: Vec::new(),
+            secrets: Vec::new(),
             peers: met.chain(unmet).collect(),
         }
     }
@@ -172,6 +176,9 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, running: Durat
         agreed_age: peer.sync_age.map(millis),
         clock_offset: peer.clock_offset,
         founded_apart: peer.is_founded_apart,
+        site: None,
+        remote: false,
+        secrets: Vec::new(),
     }
 }
 
@@ -196,6 +203,9 @@ fn unmet_member(member: &Member) -> PeerStatus {
         agreed_age: None,
         clock_offset: None,
         founded_apart: false,
+        site: None,
+        remote: false,
+        secrets: Vec::new(),
     }
 }
 

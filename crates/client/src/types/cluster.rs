@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::site::{LinkStatus, SiteStatus};
+
 /// The response header of `GET /livez` that names the build of a node, such as `debug`. Release builds do not send it.
 pub const BUILD_PROFILE_HEADER: &str = "kvs-build-profile";
 /// The header of all responses of a node that reaches no other member: the seconds since its last contact with one.
@@ -141,6 +143,18 @@ pub struct ClusterStatus {
     /// The stores that this node set aside when it started over. They stay until a person deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_stores: Vec<KeptStore>,
+    /// The site of this node, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// All sites that have members, with the own one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sites: Vec<SiteStatus>,
+    /// The links of this node's site.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<LinkStatus>,
+    /// If this node has a site: the fingerprints of the secrets in its cluster file, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
     /// All other nodes: members, former members, and reachable nodes that are not members.
     pub peers: Vec<PeerStatus>,
 }
@@ -189,6 +203,15 @@ pub struct PeerStatus {
     /// The membership: `joined`, `left` or `forgotten`. Missing if the node was never a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standing: Option<String>,
+    /// The site of the node, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// Whether the node is at another site. It then counts as reachable while its heartbeats arrive over a link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub remote: bool,
+    /// If the node has a site: the fingerprints of the secrets in its cluster file, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
     /// Whether the node is reachable.
     pub reachable: bool,
     /// The phase of the node, as in `ClusterStatus`, if it is known.

@@ -236,6 +236,9 @@ mod tests {
             agreed_age: None,
             clock_offset: None,
             founded_apart: false,
+            site: None,
+            remote: false,
+            secrets: Vec::new(),
         }
     }
 

@@ -1,0 +1,48 @@
+//! The sites of a cluster, and the links between them.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// A site, as seen by this node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SiteStatus {
+    /// The name.
+    pub name: String,
+    /// How its writes reach this node: `local` for the own site, `direct` over one link, `relayed` through one other site,
+    /// or `none`.
+    pub connection: String,
+    /// The number of its members.
+    pub members: u64,
+    /// How many of them are reachable.
+    pub reachable: u64,
+    /// For another site: this node has all of its writes that are older than this, in milliseconds. It is measured once a
+    /// second, so a few seconds are normal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag: Option<u64>,
+    /// The sites to which it has a working link, as far as this node knows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub linked_to: Vec<String>,
+}
+
+/// A link of this node's site to another site, or an attempt to open one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct LinkStatus {
+    /// The other site. Missing if the address has never answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// The address that this site dials. Missing if the other site dials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// Whether the link works.
+    pub up: bool,
+    /// The id of the node of this site that has the link, or that reports the error.
+    pub gateway: Uuid,
+    /// The id of the node at the other end, while the link works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote_gateway: Option<Uuid>,
+    /// Why the link does not work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
