@@ -25,6 +25,7 @@
 //! - [`clock_monitor`]: whether this node's clock can be trusted.
 //! - [`contact`]: whether this node is cut off from all other members.
 //! - [`admin`]: leaving, forgetting a member, upgrading the format.
+//! - [`sites`]: members that are reached over links; it lists further files.
 //! - [`peer`], [`status`]: what the engine knows of each peer, and what it reports.
 
 mod admin;
@@ -35,15 +36,20 @@ mod contact;
 mod coverage;
 mod failures;
 mod follow_logs;
+mod forwarding;
 mod founding;
 mod handshake;
 mod initiator;
 mod interface;
+mod link_checks;
+mod links;
 mod peer;
 mod readiness;
 mod responder;
 mod rounds;
 mod sessions;
+mod site_status;
+mod sites;
 mod slow_links;
 mod start_over;
 mod status;
@@ -72,19 +78,24 @@ pub use interface::{
     Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, RefusedBy,
     Report, RequestId, ScannedPage, UpgradeError,
 };
+pub use links::{LinkEvent, SiteLink};
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use rounds::ROUND_INTERVALS;
 pub use sessions::STREAM_DELAY;
+pub use site_status::{SiteConnection, SiteReplication};
 pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
 use initiator::RunningSync;
-use peer::{Peer, ReportedIssue, SyncPriority};
+use peer::{Path, Peer, ReportedIssue, SyncPriority};
 use sessions::{Checkpoints, origins};
+use sites::Sites;
 
 /// Approximate bytes of versions in one message.
 pub const MESSAGE_BYTES: usize = 1 << 20;
+/// The same over a link, where each message waits for a long round trip.
+const LINK_MESSAGE_BYTES: usize = 4 << 20;
 /// How long a member waits for its peers before it goes on without them.
 const PEER_WAIT: Duration = Duration::from_secs(30);
 /// How long an empty node whose seeds have all answered looks for one with data before it founds the
@@ -127,7 +138,9 @@ pub struct Engine {
     reported_no_source: Option<Duration>,
     /// See [`Input::Searched`]; without the nodes that have become unreachable since.
     found_at_start: Option<Vec<NodeId>>,
-    running_sync: Option<RunningSync>,
+    sites: Sites,
+    /// The syncs that this node has started, by peer: at most one within its site, and one over a link.
+    syncs: BTreeMap<NodeId, RunningSync>,
     next_sync_at: Duration,
     checkpoints: Option<Checkpoints>,
     coverage: Coverage,
@@ -200,7 +213,8 @@ impl Engine {
             no_source_since: None,
             reported_no_source: None,
             found_at_start: None,
-            running_sync: None,
+            sites: Sites::default(),
+            syncs: BTreeMap::new(),
             next_sync_at: Duration::ZERO,
             checkpoints: None,
             coverage,
@@ -234,7 +248,7 @@ impl Engine {
                 .handle_input(input, now, host)
                 .and_then(|()| self.run_due_work(now, random, host));
             if let Err(error) = done {
-                self.abort_sync(now);
+                self.abort_syncs(now);
                 self.bootstrap_request = None;
                 self.next_page_at = now.uptime + RETRY;
                 self.report_failure(error.to_string(), now);
@@ -255,10 +269,11 @@ impl Engine {
             }
             Phase::Uninitialized | Phase::Bootstrapping => Some(self.next_page_at),
         };
-        let all = peers
-            .chain(phase)
-            .chain(self.leave_retry_at())
-            .chain([self.next_sync_at, self.next_single_member_advance_at]);
+        let all = peers.chain(phase).chain(self.leave_retry_at()).chain([
+            self.next_sync_at,
+            self.next_single_member_advance_at,
+            self.sites.next_check_at,
+        ]);
         all.filter(|at| *at > self.last_step_at).min().unwrap_or(Duration::MAX)
     }
 
@@ -268,7 +283,7 @@ impl Engine {
             watermarks: self.tracker.watermarks(host.clock()),
             run: RunId::of(self.config.boot_id),
             has_data: self.has_data() && !self.stopped,
-            max_clock_drift: self.config.max_clock_drift,
+            message_bytes: MESSAGE_BYTES,
         }
     }
 
@@ -284,8 +299,17 @@ impl Engine {
     ) -> Result<(), H::Error> {
         match input {
             Input::Tick => {}
-            Input::Reachable(peer) => self.reachable(peer, now),
+            Input::Reachable(peer) => {
+                self.close_link(peer, now);
+                self.peers.entry(peer).or_default().path = Path::Direct;
+                self.reachable(peer, now);
+            }
             Input::Unreachable(peer) => self.unreachable(peer, now),
+            Input::Link(event) => self.handle_link_event(event, now),
+            Input::Forwarded { peer, message } => {
+                self.handle_forwarded(peer, message, now, host)?
+            }
+            Input::Secrets(secrets) => self.sites.secrets = Some(secrets),
             Input::Searched { found } => self.found_at_start = Some(found),
             Input::Response { request_id, response } => {
                 self.handle_response(request_id, response, now, host)?;
@@ -320,7 +344,8 @@ impl Engine {
             Input::SilentSeeds(seeds) => self.silent_seeds = Some(seeds),
             Input::CreateCluster => self.found_on_request(now, host)?,
             Input::JoinOnly(join_only) => self.config.join_only = join_only,
-            Input::Forget(node) => self.forget_member(node, now, host)?,
+            Input::Forget(node) => self.forget(self.member_to_forget(node, now), now, host)?,
+            Input::ForgetSite(site) => self.forget(self.site_to_forget(&site, now), now, host)?,
             Input::UpgradeFormat => self.upgrade_format(now, host)?,
             Input::Leave => self.begin_leave(host)?,
             Input::Rejoin => self.rejoin(),
@@ -339,6 +364,7 @@ impl Engine {
         }
         self.compare_clock_with_peers(now);
         self.advance_phase(now, random, host)?;
+        self.advance_sites(now, random, host)?;
         self.send_hellos(now, host);
         if self.has_data() {
             self.follow_logs(now);
@@ -366,8 +392,8 @@ impl Engine {
         if let Some((peer, _)) = self.bootstrap_request.filter(|(_, sent)| *sent == request_id) {
             return self.handle_bootstrap_response(peer, response, now, host);
         }
-        if self.running_sync.as_ref().is_some_and(|sync| sync.request_id == request_id) {
-            return self.handle_sync_response(response, now, host);
+        if let Some(sync) = self.syncs.values().find(|sync| sync.request_id == request_id) {
+            return self.handle_sync_response(sync.peer, response, now, host);
         }
         self.handle_leave_response(request_id, &response, now);
         // The peer was unreachable meanwhile and the request was dropped.
@@ -418,6 +444,44 @@ impl Engine {
 
     fn has_data(&self) -> bool {
         self.phase.has_data() && !self.has_left()
+    }
+
+    /// Decodes versions that a peer has sent to this member.
+    fn decode_from(
+        &self,
+        peer: NodeId,
+        batch: &VersionBatch,
+        now: Now,
+    ) -> Result<Vec<(RecordId, Version)>, Refusal> {
+        let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
+        if self.is_remote(peer) && contains_members(&versions) {
+            self.check_remote_versions(&versions)?;
+        }
+        Ok(versions)
+    }
+
+    /// Applies versions that a sync has brought, unless they are refused.
+    fn apply_repaired<H: Host>(
+        &mut self,
+        peer: NodeId,
+        batch: &VersionBatch,
+        now: Now,
+        host: &mut H,
+    ) -> Result<Option<Refusal>, H::Error> {
+        let versions = match self.decode_from(peer, batch, now) {
+            Ok(versions) => versions,
+            Err(refusal) => return Ok(Some(refusal)),
+        };
+        let concerns_members = contains_members(&versions);
+        self.note_arrivals(origins(&versions));
+        host.apply(versions, &[])?;
+        if self.is_remote(peer) {
+            self.forward_repaired(batch);
+        }
+        if concerns_members {
+            self.reload_members(now, host)?;
+        }
+        Ok(None)
     }
 
     fn send_request(&mut self, peer: NodeId, request: PeerRequest) -> RequestId {
@@ -484,10 +548,7 @@ fn check_timestamp(
 }
 
 fn contains_members(versions: &[(RecordId, Version)]) -> bool {
-    let concerns = |record: &RecordId| {
-        record.key.is_system() && record.key.as_str().starts_with(members::PREFIX)
-    };
-    versions.iter().any(|(record, _)| concerns(record))
+    versions.iter().any(|(record, _)| members::is_about_member(&record.key))
 }
 
 /// Any one of `nodes`.

@@ -3,6 +3,9 @@
 //! Each member has a record of its own, `_system/members/{node id}`, replicated like any other.
 //! Which nodes can be reached is up to the [`failure_detector`](crate::failure_detector), and never
 //! decides which nodes are members.
+//!
+//! A member at a site also has `_system/nodes/{node id}`, which it keeps up to date itself. If it rewrote its member record
+//! instead, that could overwrite the state `Forgotten`.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +14,17 @@ use serde::{Deserialize, Serialize};
 use crate::clock::UnixMillis;
 use crate::id::NodeId;
 use crate::key::{Key, KeyError, RecordId};
+use crate::site::SiteName;
 
 /// The prefix of the members' records.
 pub const PREFIX: &str = "_system/members";
+/// The prefix of the [`NodeRecord`]s.
+pub const NODES_PREFIX: &str = "_system/nodes";
+
+/// Whether a key is that of a [`Member`] or a [`NodeRecord`].
+pub fn is_about_member(key: &Key) -> bool {
+    key.is_system() && [PREFIX, NODES_PREFIX].iter().any(|prefix| key.as_str().starts_with(prefix))
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -57,6 +68,24 @@ impl Member {
     }
 }
 
+/// What members at other sites need to know of a node, since they get no hello from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRecord {
+    pub node: NodeId,
+    pub site: SiteName,
+    /// The newest format of versions that it reads.
+    pub newest_format: u8,
+    /// The fingerprints of the secrets in its cluster file.
+    pub secrets: Vec<String>,
+}
+
+impl NodeRecord {
+    /// Never fails for a well-formed id.
+    pub fn record(node: NodeId) -> Result<RecordId, KeyError> {
+        Key::system(&format!("{NODES_PREFIX}/{node}")).map(RecordId::value)
+    }
+}
+
 /// Identifies a list of members by its content: two nodes with the same id wait for the same
 /// members.
 #[derive(
@@ -67,7 +96,10 @@ pub struct MemberListId(pub u64);
 
 /// The records of every member there ever was, by id: also of those that left or were forgotten.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberRecords(BTreeMap<NodeId, Member>);
+pub struct MemberRecords {
+    members: BTreeMap<NodeId, Member>,
+    nodes: BTreeMap<NodeId, NodeRecord>,
+}
 
 /// What two nodes compare when they meet, to find out whether they are of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,15 +184,15 @@ impl MembershipSummary {
 
 impl MemberRecords {
     pub fn insert(&mut self, member: Member) {
-        self.0.insert(member.node, member);
+        self.members.insert(member.node, member);
     }
 
     pub fn get(&self, node: NodeId) -> Option<&Member> {
-        self.0.get(&node)
+        self.members.get(&node)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Member> + Clone {
-        self.0.values()
+        self.members.values()
     }
 
     pub fn joined(&self) -> impl Iterator<Item = &Member> + Clone {
@@ -169,6 +201,28 @@ impl MemberRecords {
 
     pub fn is_joined(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(|member| member.state == MemberState::Joined)
+    }
+
+    pub fn insert_node(&mut self, record: NodeRecord) {
+        self.nodes.insert(record.node, record);
+    }
+
+    pub fn node(&self, node: NodeId) -> Option<&NodeRecord> {
+        self.nodes.get(&node)
+    }
+
+    pub fn site_of(&self, node: NodeId) -> Option<&SiteName> {
+        self.node(node).map(|record| &record.site)
+    }
+
+    /// The joined members of a site.
+    pub fn at_site(&self, site: &SiteName) -> impl Iterator<Item = &Member> {
+        self.joined().filter(move |member| self.site_of(member.node) == Some(site))
+    }
+
+    pub fn has_several_sites(&self) -> bool {
+        let mut records = self.nodes.values().filter(|record| self.is_joined(record.node));
+        records.next().is_some_and(|first| records.any(|other| other.site != first.site))
     }
 
     pub fn list_id(&self) -> MemberListId {
@@ -201,7 +255,8 @@ impl MemberRecords {
 
 impl FromIterator<Member> for MemberRecords {
     fn from_iter<I: IntoIterator<Item = Member>>(members: I) -> Self {
-        Self(members.into_iter().map(|member| (member.node, member)).collect())
+        let members = members.into_iter().map(|member| (member.node, member)).collect();
+        Self { members, nodes: BTreeMap::new() }
     }
 }
 

@@ -69,15 +69,25 @@ pub struct LogInterval {
 }
 
 impl LogInterval {
+    /// The last write up to its end.
+    pub fn last(self) -> Timestamp {
+        self.writes.map_or(self.previous, |writes| writes.up_to)
+    }
+
     /// Both as one; nothing if writes or a restart lie between them.
     #[must_use]
     pub fn append(self, next: Self) -> Option<Self> {
-        let last = self.writes.map_or(self.previous, |writes| writes.up_to);
+        self.extend(next).filter(|_| next.previous == self.last())
+    }
+
+    /// Like [`Self::append`], but `next` may repeat writes, as it does while two gateways forward them.
+    #[must_use]
+    pub fn extend(self, next: Self) -> Option<Self> {
         let writes = match (self.writes, next.writes) {
             (Some(first), Some(second)) => Some(first.join(second)?),
             (first, second) => first.or(second),
         };
-        (next.previous == last).then_some(Self { writes, ..self })
+        (self.previous..=self.last()).contains(&next.previous).then_some(Self { writes, ..self })
     }
 }
 

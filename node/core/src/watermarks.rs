@@ -7,6 +7,10 @@
 //! - `purge_horizon`: the least `replicated_up_to` over all members, less the retention. Every
 //!   member has every version up to here, so tombstones up to here can be purged.
 //!
+//! A node never syncs with most members of other sites. It takes over the [`Proofs`] of a peer instead, after a sync that has
+//! brought everything that the peer had. Such a proof holds in one direction only: it does not show that the remote member
+//! has this node's writes.
+//!
 //! Laws, each tested: neither `replicated_up_to` nor `purge_horizon` ever falls; watermarks
 //! published under another list of members do not count; a node is stale exactly if it may have
 //! missed a delete whose tombstone may have been purged.
@@ -70,6 +74,21 @@ impl From<[u8; 32]> for Watermarks {
     }
 }
 
+/// What a node has proof of, directly or relayed, under one list of members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proofs {
+    pub member_list: MemberListId,
+    pub members: BTreeMap<NodeId, Proof>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proof {
+    /// The node with this proof has every version up to here that the member had.
+    pub received_up_to: Option<Timestamp>,
+    /// The `replicated_up_to` of the member.
+    pub published: Option<Timestamp>,
+}
+
 /// What is persisted: no restart takes back what was published.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedWatermarks {
@@ -85,18 +104,29 @@ pub struct SavedWatermarks {
     pub published_list: Option<MemberListId>,
     #[serde(rename = "horizon")]
     pub purge_horizon: Timestamp,
-    /// `replicated_up_to` when members were forgotten. If such members live on as another half of
+    /// [`Self::shared_up_to`] when members were forgotten. If such members live on as another half of
     /// the cluster, that half may lack everything written later.
     #[serde(rename = "parted", default)]
     pub replicated_when_forgotten: BTreeMap<NodeId, Timestamp>,
     /// For a node that has left: the members that had all of its data then.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub handed_over_to: BTreeSet<NodeId>,
+    /// The proofs that were taken over from peers. They belong to `member_list`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub relayed: BTreeMap<NodeId, Proof>,
+    /// Once the cluster has had several sites: the least `replicated_up_to` over all members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicated_everywhere: Option<Timestamp>,
 }
 
 impl SavedWatermarks {
+    /// Up to where all other members have what this store has.
+    pub fn shared_up_to(&self) -> Timestamp {
+        self.replicated_everywhere.unwrap_or(self.replicated_up_to)
+    }
+
     /// Up to where a cluster with the members `others` has what the store of node `me` has, whose own members are `known`.
-    /// That is `replicated_up_to`, unless the store forgot some of them, or never was in one cluster with any.
+    /// That is [`Self::shared_up_to`], unless the store forgot some of them, or never was in one cluster with any.
     pub fn replicated_to(
         &self,
         known: &MemberRecords,
@@ -105,7 +135,7 @@ impl SavedWatermarks {
     ) -> Timestamp {
         let up_to = |node| {
             let when_forgotten = self.replicated_when_forgotten.get(&node).copied();
-            when_forgotten.unwrap_or(Timestamp::MAX).min(self.replicated_up_to)
+            when_forgotten.unwrap_or(Timestamp::MAX).min(self.shared_up_to())
         };
         let common = others.filter(|node| *node != me && known.get(*node).is_some());
         common.map(up_to).min().unwrap_or(Timestamp::MIN)
@@ -153,6 +183,44 @@ impl WatermarkTracker {
         self.saved.synced_up_to.get(&peer).copied()
     }
 
+    /// This node has every version up to here that a member had, by a sync with it or by a relayed proof.
+    pub fn received_up_to(&self, member: NodeId) -> Option<Timestamp> {
+        self.synced_up_to(member).max(self.relayed(member).received_up_to)
+    }
+
+    /// What [`Self::synced_up_to`] is for a peer, for a member at another site.
+    pub fn exchanged_up_to(&self, member: NodeId) -> Option<Timestamp> {
+        self.synced_up_to(member).max(self.received_up_to(member).min(self.published(member)))
+    }
+
+    fn relayed(&self, member: NodeId) -> Proof {
+        self.saved.relayed.get(&member).copied().unwrap_or_default()
+    }
+
+    /// The proofs for a peer, without those about the two nodes themselves.
+    pub fn proofs(&self, members: &MemberRecords, peer: NodeId) -> Proofs {
+        let proof = |node| Proof {
+            received_up_to: self.received_up_to(node),
+            published: self.published(node),
+        };
+        let others = members.joined().map(|member| member.node);
+        let others = others.filter(|node| ![self.me, peer].contains(node));
+        let members = others.map(|node| (node, proof(node))).collect();
+        Proofs { member_list: self.saved.member_list, members }
+    }
+
+    /// Takes over the proofs of a peer, once everything that it had with them is on disk here.
+    pub fn adopt_proofs(&mut self, proofs: &Proofs) {
+        if proofs.member_list != self.saved.member_list {
+            return;
+        }
+        for (member, proof) in &proofs.members {
+            let known = self.saved.relayed.entry(*member).or_default();
+            known.received_up_to = known.received_up_to.max(proof.received_up_to);
+            known.published = known.published.max(proof.published);
+        }
+    }
+
     /// What this node's next message carries.
     pub fn watermarks(&self, clock: Timestamp) -> Watermarks {
         Watermarks {
@@ -166,23 +234,27 @@ impl WatermarkTracker {
     /// A changed list of members invalidates what was synced before. Otherwise the purge horizon could
     /// pass a member that some node does not know yet.
     pub fn set_members(&mut self, members: &MemberRecords) {
+        if members.has_several_sites() {
+            self.saved.replicated_everywhere.get_or_insert(self.saved.purge_horizon);
+        }
         self.note_forgotten(members);
         let list = members.list_id();
         if list != self.saved.member_list {
             self.saved.member_list = list;
             self.saved.synced_up_to.clear();
+            self.saved.relayed.clear();
             self.saved.published_list = None;
         }
     }
 
     fn note_forgotten(&mut self, members: &MemberRecords) {
-        let SavedWatermarks { replicated_when_forgotten: forgotten, replicated_up_to, .. } =
-            &mut self.saved;
+        let shared_up_to = self.saved.shared_up_to();
+        let forgotten = &mut self.saved.replicated_when_forgotten;
         for member in members.iter() {
             match member.state {
                 MemberState::Joined => drop(forgotten.remove(&member.node)),
                 MemberState::Forgotten => {
-                    forgotten.entry(member.node).or_insert(*replicated_up_to);
+                    forgotten.entry(member.node).or_insert(shared_up_to);
                 }
                 MemberState::Left => {}
             }
@@ -214,7 +286,8 @@ impl WatermarkTracker {
             return;
         }
         let others = members.joined().map(|member| member.node).filter(|node| *node != self.me);
-        let synced: Option<Vec<Timestamp>> = others.map(|other| self.synced_up_to(other)).collect();
+        let synced: Option<Vec<Timestamp>> =
+            others.map(|other| self.received_up_to(other)).collect();
         let Some(synced) = synced else { return };
         let least = synced.into_iter().min().unwrap_or_else(|| sync_point(clock));
         if least < Timestamp::MAX {
@@ -235,6 +308,9 @@ impl WatermarkTracker {
     /// Returns whether it rose.
     pub fn advance_purge_horizon(&mut self, members: &MemberRecords, step: Duration) -> bool {
         let Some(everywhere) = self.replicated_everywhere(members) else { return false };
+        if let Some(saved) = &mut self.saved.replicated_everywhere {
+            *saved = everywhere.max(*saved);
+        }
         let latest = everywhere.millis().before(self.tombstone_retention).0;
         let step = u64::try_from(step.as_millis()).unwrap_or(u64::MAX).max(1);
         self.adopt_purge_horizon(Timestamp::at(UnixMillis(latest - latest % step)))
@@ -262,7 +338,7 @@ impl WatermarkTracker {
             .peers
             .get(&node)
             .filter(|watermarks| watermarks.member_list == self.saved.member_list);
-        watermarks.map(|watermarks| watermarks.replicated_up_to)
+        watermarks.map(|watermarks| watermarks.replicated_up_to).max(self.relayed(node).published)
     }
 
     /// The member that keeps the horizon from rising: the one with the least `replicated_up_to`, or

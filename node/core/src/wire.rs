@@ -13,6 +13,7 @@
 
 mod encoding;
 mod route;
+mod sites;
 
 use std::collections::BTreeMap;
 
@@ -26,6 +27,7 @@ pub use encoding::{
 };
 pub(crate) use encoding::{decode, encode};
 pub use route::{Callers, PeerRoute};
+pub use sites::{Forwarded, ForwardedWrites, GatewayReport, Heartbeat, LinkReport, LinkState};
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -34,7 +36,7 @@ use crate::id::NodeId;
 use crate::members::{Member, MembershipSummary};
 use crate::reconciliation::{DigestRequest, DigestResponse, FetchList};
 use crate::seen::{LogInterval, Seen};
-use crate::watermarks::Watermarks;
+use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
 pub const PROTOCOL: u16 = 4;
@@ -43,6 +45,8 @@ pub const PROTOCOL: u16 = 4;
 pub const KEEPING_PROTOCOL: u16 = 4;
 /// The first version with [`Refusal::Busy`].
 pub const BUSY_PROTOCOL: u16 = 4;
+/// The first version with [`Forwarded`] and [`PeerRequest::Proofs`].
+pub const SITES_PROTOCOL: u16 = 4;
 /// The first version with [`PeerRequest::Scan`].
 pub const SCAN_PROTOCOL: u16 = 3;
 /// The first version in which nodes report what they have seen ([`PeerRequest::Seen`],
@@ -65,6 +69,8 @@ pub enum PeerRequest {
     FetchAll(Watermarks, FetchAllStart),
     Seen(Watermarks),
     Scan(Watermarks, ScanStart),
+    /// Takes the place of `Seen` in a cluster with several sites.
+    Proofs(Watermarks),
 }
 
 impl PeerRequest {
@@ -80,6 +86,7 @@ impl PeerRequest {
             Self::FetchAll(..) => PeerRoute::FetchAll,
             Self::Seen(_) => PeerRoute::Seen,
             Self::Scan(..) => PeerRoute::Scan,
+            Self::Proofs(_) => PeerRoute::Proofs,
         }
     }
 }
@@ -102,6 +109,7 @@ pub enum PeerResponse {
     Seen(Box<Seen>),
     /// With what remains, if there is more.
     Scanned(Watermarks, VersionBatch, Option<ScanRest>),
+    Proofs(Box<Seen>, Proofs),
 }
 
 /// Why a node refuses a request or a peer. Sent by the refusing node; messages call the other one
@@ -157,6 +165,11 @@ pub enum Refusal {
     /// The sync is to begin later, or it would send the same versions again.
     #[error("a slow transfer between the two nodes is in progress")]
     Busy,
+    /// Only sent over links, as is the next one.
+    #[error("the refusing node was removed from the cluster")]
+    RefusingNodeWasForgotten,
+    #[error("the member {0} has no site yet; restart it with the setting `site`, or forget it")]
+    MemberWithoutSite(String),
 }
 
 /// Identifies one run of a node's process. Every step of a sync carries the run that the
@@ -262,21 +275,42 @@ pub struct HelloHeader {
     pub knows_cluster: bool,
     /// The node is leaving, so no other can hand its data over to it.
     pub is_leaving: bool,
+    /// The node has a link to another site.
+    pub is_gateway: bool,
 }
 
 impl From<u16> for HelloHeader {
     fn from(bits: u16) -> Self {
-        let [is_unused, joins_only, knows_cluster, is_leaving] =
-            [8, 9, 10, 11].map(|at| (bits >> at) & 1 == 1);
-        Self { newest_protocol: bits & 0xff, is_unused, joins_only, knows_cluster, is_leaving }
+        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway] =
+            [8, 9, 10, 11, 12].map(|at| (bits >> at) & 1 == 1);
+        Self {
+            newest_protocol: bits & 0xff,
+            is_unused,
+            joins_only,
+            knows_cluster,
+            is_leaving,
+            is_gateway,
+        }
     }
 }
 
 impl From<HelloHeader> for u16 {
     fn from(header: HelloHeader) -> Self {
-        let HelloHeader { newest_protocol, is_unused, joins_only, knows_cluster, is_leaving } =
-            header;
-        let flags = [(is_unused, 8), (joins_only, 9), (knows_cluster, 10), (is_leaving, 11)];
+        let HelloHeader {
+            newest_protocol,
+            is_unused,
+            joins_only,
+            knows_cluster,
+            is_leaving,
+            is_gateway,
+        } = header;
+        let flags = [
+            (is_unused, 8),
+            (joins_only, 9),
+            (knows_cluster, 10),
+            (is_leaving, 11),
+            (is_gateway, 12),
+        ];
         flags
             .into_iter()
             .fold(newest_protocol, |bits, (is_set, at)| bits | (Self::from(is_set) << at))
@@ -359,17 +393,25 @@ impl Frame {
     /// Appends the next frame of the same log, so that one write applies both. Returns whether it
     /// did: only small frames are joined.
     pub fn append(&mut self, next: &Self) -> bool {
-        let small = self.versions.len() + next.versions.len() <= MAX_JOINED;
-        let follows = self.log_epoch == next.log_epoch && self.position <= next.position;
-        let interval = match (self.interval, next.interval) {
-            (Some(interval), Some(next)) => interval.append(next).map(Some),
-            (interval, next) => Some(interval.or(next)),
-        };
-        let Some(interval) = interval.filter(|_| small && follows) else { return false };
-        let Some(versions) = self.versions.concat(&next.versions) else { return false };
-        *self = Self { versions, interval, ..*next };
-        true
+        if self.log_epoch != next.log_epoch || self.position > next.position {
+            return false;
+        }
+        let joined = join_parts((self.interval, &self.versions), (next.interval, &next.versions));
+        joined.map(|(interval, versions)| *self = Self { versions, interval, ..*next }).is_some()
     }
+}
+
+/// Two consecutive parts of a log as one, if they are small.
+fn join_parts(
+    (first_interval, first): (Option<LogInterval>, &VersionBatch),
+    (next_interval, next): (Option<LogInterval>, &VersionBatch),
+) -> Option<(Option<LogInterval>, VersionBatch)> {
+    let interval = match (first_interval, next_interval) {
+        (Some(first), Some(next)) => Some(first.append(next)?),
+        (first, next) => first.or(next),
+    };
+    let is_small = first.len() + next.len() <= MAX_JOINED;
+    Some((interval, is_small.then(|| first.concat(next))??))
 }
 
 /// Up to where the log of a peer was applied.
@@ -379,6 +421,11 @@ pub struct LogPosition {
     #[serde(rename = "incarnation")]
     pub log_epoch: u64,
     pub position: u64,
+}
+
+impl LogPosition {
+    /// Asks for a log from its present end on.
+    pub const END: Self = Self { log_epoch: u64::MAX, position: u64::MAX };
 }
 
 #[cfg(test)]

@@ -150,8 +150,8 @@ async fn serve_from_store(
 ) -> Option<PeerResponse> {
     let snapshot = engine.latest().clone();
     let serving = tokio::task::spawn_blocking(move || {
-        let mut host = NodeHost::for_serving(&database, &snapshot);
-        engine::serve(request, &snapshot.peer_check, database.now(), &mut host)
+        let host = NodeHost::for_serving(&database, &snapshot);
+        engine::serve(request, &snapshot.peer_check, &host)
     });
     match serving.await.ok()? {
         Ok(served) => {

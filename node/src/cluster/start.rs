@@ -224,6 +224,8 @@ fn engine(
         bootstrap_revision_age: settings.bootstrap_max_age.into(),
         bootstrap_rate: settings.bootstrap_rate.map(|rate| rate.as_len() as u64),
         newest_format: database.newest_format(),
+        site: None,
+        links: Vec::new(),
     };
     let host = NodeHost {
         store,

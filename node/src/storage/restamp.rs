@@ -105,6 +105,8 @@ fn lower_watermarks(
         *timestamp = lowered(*timestamp);
     }
     saved.replicated_up_to = lowered(saved.replicated_up_to);
+    saved.replicated_everywhere = saved.replicated_everywhere.map(lowered);
+    saved.relayed.clear();
     saved.purge_horizon = lowered(saved.purge_horizon);
     let (name, value) = cluster::watermarks_row(&saved);
     let mut batch = Batch::default();

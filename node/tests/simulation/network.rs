@@ -156,13 +156,12 @@ impl World {
 
     fn respond(&mut self, from: usize, to: usize, request: PeerRequest) -> Option<PeerResponse> {
         let peer = self.id(from)?;
-        let wall = self.wall(to);
         let can_scan = self.machines[to].newest_format == Format::NEWEST;
         assert!(can_scan || request.route() != PeerRoute::Scan, "a scan of an earlier release");
         if needs_engine(&request) {
             return self.step(to, Input::Request { peer, request });
         }
-        let served = self.machines[to].node.as_mut()?.serve(request, wall);
+        let served = self.machines[to].node.as_ref()?.serve(request);
         for input in served.engine_inputs(peer) {
             self.step(to, input);
         }

@@ -194,6 +194,8 @@ impl Running {
             bootstrap_revision_age: Duration::from_hours(1),
             bootstrap_rate: None,
             newest_format,
+            site: None,
+            links: Vec::new(),
         };
         let host = NodeHost {
             store: disk.clone(),
@@ -217,10 +219,8 @@ impl Running {
     }
 
     /// Serves a request without the engine.
-    pub(crate) fn serve(&mut self, request: PeerRequest, wall: UnixMillis) -> ServedRequest {
-        self.wall.set(wall);
-        let check = self.peer_check();
-        serve(request, &check, wall, &mut self.host).unwrap()
+    pub(crate) fn serve(&self, request: PeerRequest) -> ServedRequest {
+        serve(request, &self.peer_check(), &self.host).unwrap()
     }
 
     pub(crate) fn format(&self) -> Format {

@@ -376,6 +376,7 @@ impl World {
             }
             Effect::ForgetResult(result) => self.note(at, format_args!("forget: {result:?}")),
             Effect::UpgradeResult(result) => self.note(at, format_args!("upgrade: {result:?}")),
+            Effect::Forward { .. } | Effect::Dial(_) | Effect::CloseLink(_) => unreachable!(),
             Effect::Left => {
                 self.note(at, "left");
                 self.machines[at].is_retired = true;

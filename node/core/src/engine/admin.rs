@@ -12,6 +12,7 @@ use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MemberState};
 use crate::reconciliation::IN_FLIGHT;
+use crate::site::SiteName;
 use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, VersionBatch};
 
 /// This node is leaving the cluster.
@@ -60,34 +61,60 @@ impl Engine {
         Ok(())
     }
 
-    pub(super) fn forget_member<H: Host>(
+    pub(super) fn forget<H: Host>(
         &mut self,
-        node: NodeId,
+        nodes: Result<Vec<NodeId>, ForgetError>,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let known = self.check_forget(node, now);
-        if let Ok(member) = &known
-            && member.state == MemberState::Joined
-        {
-            host.write_member(&Member { state: MemberState::Forgotten, ..member.clone() })?;
+        let is_named =
+            |member: &&Member| nodes.as_ref().is_ok_and(|ids| ids.contains(&member.node));
+        let forgotten =
+            |member: &Member| Member { state: MemberState::Forgotten, ..member.clone() };
+        let records: Vec<Member> = self.members.joined().filter(is_named).map(forgotten).collect();
+        if !records.is_empty() {
+            host.write_members(&records, &[])?;
             self.reload_members(now, host)?;
             host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         }
-        self.effects.push(Effect::ForgetResult(known.map(drop)));
+        self.effects.push(Effect::ForgetResult(nodes.map(drop)));
         Ok(())
     }
 
-    fn check_forget(&self, node: NodeId, now: Now) -> Result<Member, ForgetError> {
-        let me = self.config.node;
-        if node == me {
+    pub(super) fn member_to_forget(
+        &self,
+        node: NodeId,
+        now: Now,
+    ) -> Result<Vec<NodeId>, ForgetError> {
+        if node == self.config.node {
             return Err(ForgetError::Itself);
         }
-        if !self.members.is_joined(me) || self.leaving.is_some() {
+        self.check_forget(now)?;
+        self.members.get(node).map(|_| vec![node]).ok_or(ForgetError::Unknown)
+    }
+
+    pub(super) fn site_to_forget(
+        &self,
+        site: &SiteName,
+        now: Now,
+    ) -> Result<Vec<NodeId>, ForgetError> {
+        if self.site() == Some(site) {
+            return Err(ForgetError::OwnSite);
+        }
+        self.check_forget(now)?;
+        if self.is_site_reachable(site, now) {
+            return Err(ForgetError::ReachableSite);
+        }
+        let ids = self.members.iter().map(|member| member.node);
+        let ids: Vec<NodeId> = ids.filter(|id| self.members.site_of(*id) == Some(site)).collect();
+        if ids.is_empty() { Err(ForgetError::UnknownSite) } else { Ok(ids) }
+    }
+
+    fn check_forget(&self, now: Now) -> Result<(), ForgetError> {
+        if !self.members.is_joined(self.config.node) || self.leaving.is_some() {
             return Err(ForgetError::NotAMember);
         }
-        self.clock_monitor.check(now)?;
-        self.members.get(node).cloned().ok_or(ForgetError::Unknown)
+        Ok(self.clock_monitor.check(now)?)
     }
 
     /// Starts to leave: everything written so far must reach other members first.
@@ -102,9 +129,7 @@ impl Engine {
                 is_finished: false,
                 is_of_earlier_run: false,
             });
-            for peer in self.peers.values_mut() {
-                peer.needs_hello = true;
-            }
+            self.send_new_hellos();
         }
         Ok(())
     }
@@ -112,6 +137,10 @@ impl Engine {
     /// Whether this node's own record says that it left. It then serves no data, also after a restart.
     pub fn has_left(&self) -> bool {
         self.leaving.as_ref().is_some_and(|leave| leave.notices.is_some())
+    }
+
+    pub(super) fn has_finished_leaving(&self) -> bool {
+        self.leaving.as_ref().is_some_and(|leave| leave.is_finished)
     }
 
     /// Whether this node is leaving and has not synced with that member since.
@@ -132,7 +161,7 @@ impl Engine {
         self.other_members().filter(waits).collect()
     }
 
-    pub(super) fn other_members(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn other_members(&self) -> impl Iterator<Item = NodeId> + Clone {
         let me = self.config.node;
         self.members.joined().map(|member| member.node).filter(move |node| *node != me)
     }
@@ -170,10 +199,10 @@ impl Engine {
         *self.tracker.handed_over_to() = synced;
         host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         if let Some(me) = self.members.get(self.config.node) {
-            host.write_member(&Member { state: MemberState::Left, ..me.clone() })?;
+            host.write_members(&[Member { state: MemberState::Left, ..me.clone() }], &[])?;
             self.reload_members(now, host)?;
         }
-        self.abort_sync(now);
+        self.abort_syncs(now);
         self.restart_all_handshakes(now);
         if let Some(leave) = &mut self.leaving {
             leave.notices = Some(LeaveNotices::default());
@@ -314,16 +343,25 @@ impl Engine {
         }
         self.clock_monitor.check(now)?;
         let mut others = self.members.joined().filter(|member| member.node != me);
-        others.try_for_each(|member| self.check_member_format(member, next))
+        others.try_for_each(|member| self.check_member_format(member, next, now))
     }
 
-    fn check_member_format(&self, member: &Member, next: Format) -> Result<(), UpgradeError> {
+    fn check_member_format(
+        &self,
+        member: &Member,
+        next: Format,
+        now: Now,
+    ) -> Result<(), UpgradeError> {
         let met = self.peers.get(&member.node).filter(|peer| peer.reachable);
         let hello = met.and_then(|peer| peer.hello.as_ref());
-        let hello = hello.ok_or_else(|| UpgradeError::Unreachable(member.name.clone()))?;
-        if hello.newest_format >= next.number() {
-            return Ok(());
+        let record = self.members.node(member.node).filter(|_| self.is_remote(member.node));
+        // The record of a member that is away may be older than a return to the previous release.
+        let record = record.filter(|_| self.is_reachable(member.node, now));
+        let newest = hello.map(|hello| hello.newest_format);
+        match newest.or(record.map(|record| record.newest_format)) {
+            None => Err(UpgradeError::Unreachable(member.name.clone())),
+            Some(newest) if newest >= next.number() => Ok(()),
+            Some(newest) => Err(UpgradeError::Older { name: member.name.clone(), newest }),
         }
-        Err(UpgradeError::Older { name: member.name.clone(), newest: hello.newest_format })
     }
 }

@@ -38,9 +38,7 @@ impl Engine {
     pub(super) fn enter_phase(&mut self, phase: Phase, now: Now) {
         self.phase = phase;
         self.phase_since = now.uptime;
-        for peer in self.peers.values_mut() {
-            peer.needs_hello = true;
-        }
+        self.send_new_hellos();
         self.report(Report::Phase(phase));
     }
 
@@ -75,6 +73,9 @@ impl Engine {
         if self.phase != Phase::Serving || self.trusted_time(now).is_none() {
             return Ok(PeerResponse::Refused(Refusal::NotReady));
         }
+        if let Some(refusal) = self.check_remote_join(hello.node) {
+            return Ok(PeerResponse::Refused(refusal));
+        }
         let known = self.members.get(hello.node).map(|member| member.state);
         if matches!(known, Some(MemberState::Left | MemberState::Forgotten)) {
             return Ok(PeerResponse::Refused(Refusal::NoLongerMember));
@@ -86,7 +87,10 @@ impl Engine {
             admission: self.admission_id(hello.boot_id),
             state: MemberState::Joined,
         };
-        host.write_member(&member)?;
+        host.write_members(
+            std::slice::from_ref(&member),
+            self.record_of_joining(hello).as_slice(),
+        )?;
         self.reload_members(now, host)?;
         host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         self.reachable(hello.node, now);
@@ -195,7 +199,7 @@ impl Engine {
         }
         match response {
             Ok(PeerResponse::Admitted(admission)) if self.phase == Phase::Uninitialized => {
-                self.accept_admission(&admission, now, host)
+                self.accept_admission(peer, &admission, now, host)
             }
             Ok(PeerResponse::FetchedAll(watermarks, batch, next))
                 if self.phase == Phase::Bootstrapping =>
@@ -251,6 +255,7 @@ impl Engine {
 
     fn accept_admission<H: Host>(
         &mut self,
+        peer: NodeId,
         admission: &Admission,
         now: Now,
         host: &mut H,
@@ -258,7 +263,7 @@ impl Engine {
         let limit = self.config.max_clock_drift;
         if let Err(refusal) = super::check_timestamp(admission.watermarks.clock, now.wall, limit) {
             self.next_page_at = now.uptime + self.config.catchup_interval;
-            self.report_refusal(admission.member.node, refusal, RefusedBy::ThisNode);
+            self.report_refusal(peer, refusal, RefusedBy::ThisNode);
             return Ok(());
         }
         let members = admission.members.iter().cloned().collect();

@@ -86,6 +86,9 @@ impl Engine {
     /// How far the clock is ahead of the median of the peers' clocks, in milliseconds.
     pub(super) fn ahead_of_peers(&self, now: Now) -> Option<i64> {
         let met = self.peers.values().filter(|peer| peer.hello.is_some());
+        // The wrong clocks of one site must not stop the writes of another.
+        let has_local_peer = met.clone().any(|peer| peer.link.is_none());
+        let met = met.filter(|peer| peer.link.is_none() || !has_local_peer);
         let mut offsets: Vec<i64> = met.filter_map(|peer| peer.clock_offset(now)).collect();
         offsets.sort_unstable();
         // Of an even number, the one further behind: in doubt, no write is accepted.

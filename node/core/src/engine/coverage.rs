@@ -2,14 +2,14 @@
 //! seen once a sync has brought everything that they have.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Engine, Host, LocalStateUpdate, Peer};
+use super::{Engine, Host, LocalStateUpdate, Peer, SiteLink};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{NodeId, NodeTag};
-use crate::members::{Member, MemberRecords, MemberState};
+use crate::members::{Member, MemberState};
 use crate::seen::{LogInterval, Seen, checkpoint_tag};
 use crate::session::Session;
 
@@ -29,8 +29,12 @@ pub struct Coverage {
     pub predating_seen: Arc<[NodeId]>,
     /// The other members, without this node and without those that are known to have no data yet.
     pub others_with_data: Arc<[NodeId]>,
-    /// Those of them that can be asked to confirm writes.
+    /// Those of them that are at this node's site.
+    pub site_members: Arc<[NodeId]>,
+    /// The members at this site that can be asked to confirm writes.
     pub confirming: Arc<[NodeId]>,
+    /// One for each site to which this one has a working link.
+    pub links: Arc<[SiteLink]>,
     /// Every member there ever was.
     pub known: Arc<[NodeId]>,
     /// Members that cannot be reached, and whose name a new member has taken since. Their disks are probably lost.
@@ -69,7 +73,7 @@ impl Engine {
         Arc::make_mut(&mut self.coverage.seen).merge(seen);
         self.add_log_intervals();
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.wants_seen = false;
+            (peer.wants_seen, peer.wants_proofs) = (false, false);
         }
     }
 
@@ -113,6 +117,9 @@ impl Engine {
     /// another.
     pub(super) fn note_peers(&mut self) {
         let me = self.config.node;
+        let remote: BTreeSet<NodeId> =
+            self.other_members().filter(|id| self.is_remote(*id)).collect();
+        let is_local = |node: &NodeId| !remote.contains(node);
         let peers = &self.peers;
         let coverage = &mut self.coverage;
         let is_forgotten = |member: &&Member| member.state == MemberState::Forgotten;
@@ -122,11 +129,14 @@ impl Engine {
         // It does not rise while a member is away.
         let since = self.tracker.replicated_up_to().millis();
         let members = &self.members;
-        let newest = LazyCell::new(|| newest_by_name(members));
+        let newest = LazyCell::new(|| {
+            newest_by_name(members.joined().filter(|member| is_local(&member.node)))
+        });
         let is_replaced = |old: &&Member| {
             let is_later = |started: &UnixMillis| *started > old.first_started.max(since);
             old.state == MemberState::Joined
                 && old.node != me
+                && is_local(&old.node)
                 && !peers.get(&old.node).is_some_and(|peer| peer.reachable)
                 && (*newest).get(old.name.as_str()).is_some_and(is_later)
         };
@@ -139,17 +149,21 @@ impl Engine {
         let others = self.members.joined().map(|member| member.node).filter(|node| *node != me);
         let has_data = |node: &NodeId| !peers.get(node).is_some_and(Peer::is_known_empty);
         replace(&mut coverage.others_with_data, others.filter(has_data));
+        replace(
+            &mut coverage.site_members,
+            coverage.others_with_data.iter().copied().filter(is_local),
+        );
         let confirms =
             |peer: &Peer| peer.can_replicate() && peer.has_data() && peer.supports_seen();
         let confirming = ids(peers, confirms).filter(|node| members.is_joined(*node));
-        replace(&mut coverage.confirming, confirming);
+        replace(&mut coverage.confirming, confirming.filter(is_local));
     }
 }
 
 /// When the newest member with each name first started.
-fn newest_by_name(members: &MemberRecords) -> BTreeMap<&str, UnixMillis> {
+fn newest_by_name<'a>(members: impl Iterator<Item = &'a Member>) -> BTreeMap<&'a str, UnixMillis> {
     let mut newest = BTreeMap::new();
-    for member in members.joined() {
+    for member in members {
         let started = newest.entry(member.name.as_str()).or_insert(member.first_started);
         *started = member.first_started.max(*started);
     }

@@ -4,14 +4,13 @@ use super::failures::Exchange;
 use super::peer::SyncPriority;
 use super::status::LogStream;
 use super::{
-    Effect, Engine, Host, LocalStateUpdate, Now, Peer, RefusedBy, contains_members,
-    decode_versions, origins,
+    Effect, Engine, Host, LocalStateUpdate, Now, Peer, RefusedBy, contains_members, origins,
 };
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::seen::LogInterval;
 use crate::version::Version;
-use crate::wire::{Frame, LogPosition, Refusal};
+use crate::wire::{Frame, LogPosition, Refusal, VersionBatch};
 
 impl Engine {
     /// Opens the log of every peer that has data and is not followed yet.
@@ -26,7 +25,9 @@ impl Engine {
             if due(peer) {
                 peer.stream = LogStream::Open;
                 peer.followed_at = now.uptime;
-                let position = self.log_positions.get(id).copied().unwrap_or_default();
+                let applied = self.log_positions.get(id).copied().unwrap_or_default();
+                // Earlier writes of a far gateway have come through other gateways, or come with the first sync.
+                let position = if peer.link.is_some() { LogPosition::END } else { applied };
                 let with_intervals = peer.supports_seen();
                 self.effects.push(Effect::Follow { peer: *id, position, with_intervals });
             }
@@ -50,80 +51,95 @@ impl Engine {
             self.suspend_log(id, refusal, now);
             return Ok(());
         }
-        let purge_horizon = self.tracker.purge_horizon();
-        let versions = match decode_versions(&frame.versions, now.wall, self.config.max_clock_drift)
-        {
-            // A log also has versions that were overwritten since. Up to the purge horizon this
-            // node has everything, or has purged the tombstone that replaced it.
-            Ok(mut versions) => {
-                versions.retain(|(_, version)| version.timestamp > purge_horizon);
-                versions
-            }
-            Err(refusal) => {
-                self.suspend_log(id, refusal, now);
-                return Ok(());
-            }
-        };
         let position = LogPosition { log_epoch: frame.log_epoch, position: frame.position };
-        let is_idle = versions.is_empty();
-        let concerns_members = contains_members(&versions);
-        if let Err(error) = self.apply_frame(id, versions, position, frame.interval, host) {
-            self.suspend_log(id, Refusal::StoreFailed, now);
-            return Err(error);
+        let interval = frame.interval.map(|interval| (id, interval));
+        if !self.apply_streamed(id, &frame.versions, Some(position), interval, now, host)? {
+            return Ok(());
         }
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.record_frame_clock(frame.wall, is_idle, now);
+            peer.record_frame_clock(frame.wall, frame.versions.is_empty(), now);
             peer.last_frame_at = Some(now.uptime);
             peer.slow_log.take_if(|_| frame.position >= frame.log_end);
             peer.log_end = frame.log_end;
             peer.bytes_behind = frame.bytes_behind;
         }
-        if concerns_members { self.reload_members(now, host) } else { Ok(()) }
+        self.forward_frame(id, frame, now);
+        Ok(())
+    }
+
+    /// Applies versions from the stream of a peer, with their position in its log and their interval in that of their
+    /// origin. Returns whether it did; if not, the stream is suspended.
+    pub(super) fn apply_streamed<H: Host>(
+        &mut self,
+        id: NodeId,
+        batch: &VersionBatch,
+        position: Option<LogPosition>,
+        interval: Option<(NodeId, LogInterval)>,
+        now: Now,
+        host: &mut H,
+    ) -> Result<bool, H::Error> {
+        let mut versions = match self.decode_from(id, batch, now) {
+            Ok(versions) => versions,
+            Err(refusal) => {
+                self.suspend_log(id, refusal, now);
+                return Ok(false);
+            }
+        };
+        // A log also has versions that were overwritten since. Up to the purge horizon this
+        // node has everything, or has purged the tombstone that replaced it.
+        versions.retain(|(_, version)| version.timestamp > self.tracker.purge_horizon());
+        let concerns_members = contains_members(&versions);
+        if let Err(error) = self.write_streamed(id, versions, position, interval, host) {
+            self.suspend_log(id, Refusal::StoreFailed, now);
+            return Err(error);
+        }
+        if concerns_members {
+            self.reload_members(now, host)?;
+        }
+        Ok(true)
     }
 
     /// Writes versions in one batch with what they complete, so that a node that restarts still knows that it has them.
-    fn apply_frame<H: Host>(
+    fn write_streamed<H: Host>(
         &mut self,
         id: NodeId,
         versions: Vec<(RecordId, Version)>,
-        position: LogPosition,
-        interval: Option<LogInterval>,
+        position: Option<LogPosition>,
+        mut interval: Option<(NodeId, LogInterval)>,
         host: &mut H,
     ) -> Result<(), H::Error> {
         self.note_arrivals(origins(&versions));
-        let earlier = self.log_intervals.get(&id).copied();
-        let joined = earlier.zip(interval).and_then(|(earlier, next)| earlier.append(next));
-        let interval = joined.or(interval);
-        let mut updates = Vec::new();
-        // Without versions, a frame only reports the end of the log. With versions, the position can be known too: a frame of
-        // an earlier stream may have arrived before this one, which also has what came before that frame.
-        if !versions.is_empty() || self.log_positions.get(&id) != Some(&position) {
-            updates.push(LocalStateUpdate::LogPosition(id, position));
-        }
-        if let Some(interval) = interval.filter(|_| interval != earlier) {
-            updates.push(LocalStateUpdate::LogInterval(id, interval));
-            if joined.is_none() {
+        let moved = position.filter(|position| self.log_positions.get(&id) != Some(position));
+        let mut updates = Vec::from_iter(moved.map(|to| LocalStateUpdate::LogPosition(id, to)));
+        if let Some((origin, interval)) = &mut interval {
+            let earlier = self.log_intervals.get(origin).copied();
+            let join =
+                if self.is_remote(*origin) { LogInterval::extend } else { LogInterval::append };
+            let joined = earlier.and_then(|earlier| join(earlier, *interval));
+            *interval = joined.unwrap_or(*interval);
+            if Some(*interval) != earlier {
+                updates.push(LocalStateUpdate::LogInterval(*origin, *interval));
                 // This takes the place of the earlier interval, which may not be saved anywhere else.
-                updates.push(LocalStateUpdate::Seen(&self.coverage.seen));
+                updates
+                    .extend(joined.is_none().then(|| LocalStateUpdate::Seen(&self.coverage.seen)));
             }
         }
-        if !updates.is_empty() {
+        if !versions.is_empty() || !updates.is_empty() {
             host.apply(versions, &updates)?;
         }
-        self.log_positions.insert(id, position);
-        if let Some(interval) = interval {
-            self.note_interval(id, interval);
+        self.log_positions.extend(moved.map(|position| (id, position)));
+        if let Some((origin, interval)) = interval {
+            self.note_interval(origin, interval);
         }
         Ok(())
     }
 
-    /// Whether the log of every other member arrives. Versions from a member whose log does not
+    /// Whether the log of every other member of this site arrives. Versions from a member whose log does not
     /// arrive come through syncs only.
     pub(super) fn receives_every_log(&self) -> bool {
         let arrives =
             |peer: &Peer| peer.is_known_empty() || peer.is_log_arriving(self.last_step_at);
-        let mut others = self.members.joined().filter(|member| member.node != self.config.node);
-        others.all(|member| self.peers.get(&member.node).is_some_and(arrives))
+        self.local_members().all(|id| self.peers.get(&id).is_some_and(arrives))
     }
 
     /// Stops following a log whose content cannot be applied. The position stays, and the log is

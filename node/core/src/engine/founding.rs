@@ -3,7 +3,7 @@
 //! Joining loses nothing, whereas a cluster that is founded by mistake answers "never written" for keys that exist, and
 //! takes writes that a person has to merge later. So a node founds one only if all of this holds:
 //!
-//! - `join_only` is off, and neither this node nor a reachable one knows that the cluster exists.
+//! - `join_only` is off, there are no `links`, and neither this node nor a reachable one knows that the cluster exists.
 //! - Every reachable node is empty.
 //! - Every seed has answered, or had [`Config::founding_delay`] to do so. A node without seeds waits that long for
 //!   members that look for it.
@@ -20,13 +20,13 @@ use super::{
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MemberState};
-use crate::wire::{Hello, PeerRequest};
+use crate::wire::{Hello, LinkState, PeerRequest};
 
 /// What an empty node waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
     pub reason: WaitReason,
-    /// The seeds that do not answer, as they are configured, each with its last error.
+    /// The seeds and links that do not answer, as they are configured, each with its last error.
     pub silent_seeds: Vec<String>,
 }
 
@@ -34,6 +34,8 @@ pub struct Waiting {
 pub enum WaitReason {
     /// [`Config::join_only`] is set.
     JoinOnly,
+    /// [`Config::links`] has addresses.
+    Links,
     /// This node or a reachable one has been in the cluster, or has met a member.
     ClusterExists,
     /// It may still found a cluster.
@@ -44,6 +46,7 @@ impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.reason {
             WaitReason::JoinOnly => "a member to join through, since `join_only` is set",
+            WaitReason::Links => "a member to join through, since `links` is set",
             WaitReason::ClusterExists => {
                 "a member to join through, since its cluster is known to exist"
             }
@@ -117,7 +120,7 @@ impl Engine {
     }
 
     fn is_founder(&self) -> bool {
-        let has_company = !self.config.has_seeds || !self.peers_in(|_| true).is_empty();
+        let has_company = !self.config.has_seeds || self.local_hellos().next().is_some();
         let candidates = self.peers_in(|hello| !hello.header.joins_only);
         self.wait_reason() == WaitReason::OtherNodes
             && self.are_all_peers_empty()
@@ -135,7 +138,9 @@ impl Engine {
 
     fn wait_reason(&self) -> WaitReason {
         let is_told = !self.peers_in(|hello| hello.header.knows_cluster).is_empty();
-        if self.config.join_only {
+        if !self.config.links.is_empty() {
+            WaitReason::Links
+        } else if self.config.join_only {
             WaitReason::JoinOnly
         } else if self.rejoining.knows_cluster || is_told {
             WaitReason::ClusterExists
@@ -146,7 +151,11 @@ impl Engine {
 
     /// Nothing once the node is a member.
     pub(super) fn waiting(&self) -> Option<Waiting> {
-        let silent_seeds = self.silent_seeds.clone().unwrap_or_default();
+        let mut silent_seeds = self.silent_seeds.clone().unwrap_or_default();
+        silent_seeds.extend(self.sites.reported.iter().filter_map(|link| match &link.state {
+            LinkState::Down(error) => Some(format!("{} ({error})", link.address.as_ref()?)),
+            LinkState::Up { .. } => None,
+        }));
         let waiting = Waiting { reason: self.wait_reason(), silent_seeds };
         (self.phase == Phase::Uninitialized).then_some(waiting)
     }
@@ -178,7 +187,7 @@ impl Engine {
         host.initialize(None, self.newest_common_format(), &[])?;
         // What this node has is all there is.
         Arc::make_mut(&mut self.coverage.seen).raise_complete_up_to(host.clock());
-        host.write_member(&self.own_member())?;
+        host.write_members(&[self.own_member()], &[])?;
         self.reload_members(now, host)?;
         self.enter_phase(Phase::Syncing, now);
         self.restart_all_handshakes(now);
@@ -200,7 +209,7 @@ impl Engine {
         if known || self.phase != Phase::Serving || self.trusted_time(now).is_none() {
             return Ok(());
         }
-        host.write_member(&self.own_member())?;
+        host.write_members(&[self.own_member()], &[])?;
         self.reload_members(now, host)?;
         host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])
     }

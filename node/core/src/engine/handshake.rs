@@ -14,6 +14,7 @@
 //!    restarts with an empty one, and joins like a new node.
 //!
 //! Two nodes whose stores were founded apart refuse each other, and both keep their data until a person decides.
+//! Gateways of two sites do that in all of these cases (`link_checks.rs`).
 
 use std::mem;
 use std::time::Duration;
@@ -85,6 +86,17 @@ impl Engine {
     }
 
     /// A node that has left introduces itself as an empty one: no peer may take its old list of members for a cluster.
+    pub(super) fn announced_phase(&self) -> Phase {
+        if self.has_left() { Phase::Uninitialized } else { self.phase }
+    }
+
+    /// Has a hello sent to every peer, since something in it has changed.
+    pub(super) fn send_new_hellos(&mut self) {
+        for peer in self.peers.values_mut() {
+            peer.needs_hello = true;
+        }
+    }
+
     pub(super) fn own_hello<H: Host>(&self, now: Now, host: &H) -> Hello {
         let knows_cluster = self.rejoining.knows_cluster || self.has_left();
         Hello {
@@ -92,16 +104,17 @@ impl Engine {
             header: HelloHeader {
                 newest_protocol: PROTOCOL,
                 is_unused: self.has_data() && host.is_unused(),
-                joins_only: self.config.join_only,
+                joins_only: self.config.join_only || !self.config.links.is_empty(),
                 knows_cluster: knows_cluster && !self.has_data(),
                 is_leaving: self.leaving.is_some(),
+                is_gateway: self.is_gateway(),
             },
             cluster: self.config.cluster,
             node: self.config.node,
             name: self.config.name.clone(),
             first_started: self.config.first_started,
             boot_id: self.config.boot_id,
-            phase: if self.has_left() { Phase::Uninitialized } else { self.phase },
+            phase: self.announced_phase(),
             wall: now.wall,
             watermarks: self.tracker.watermarks(host.clock()),
             membership: self.members.summary(),
@@ -159,13 +172,14 @@ impl Engine {
         host: &mut H,
     ) -> Result<Option<Refusal>, H::Error> {
         let id = hello.node;
+        let is_remote = self.is_remote(id);
+        let both_have_data = self.has_data() && hello.phase.has_data();
         let refusal = match self.incompatibility(&hello, host) {
-            None if self.has_data() && hello.phase.has_data() => {
-                self.check_relation(&hello, now, host)
-            }
+            None if both_have_data && is_remote => self.check_remote_store(&hello, host),
+            None if both_have_data => self.check_relation(&hello, now, host),
             refusal => refusal,
         };
-        if refusal == Some(Refusal::FoundedApart) {
+        if refusal == Some(Refusal::FoundedApart) && !is_remote {
             self.refuse_other_store(hello, now, host);
             return Ok(refusal);
         }
@@ -203,6 +217,10 @@ impl Engine {
                 peer.failures.clear(Exchange::Transfer);
             }
             peer.was_accepted = true;
+            if let Some(link) = &mut peer.link {
+                link.is_accepted = true;
+                self.sites.next_check_at = now.uptime;
+            }
             peer.hello = Some(hello);
             if self.has_data() && has_data {
                 return self.accept_watermarks(id, watermarks, now, host);
@@ -238,7 +256,7 @@ impl Engine {
                 {
                     return Some(ahead);
                 }
-                self.start_over(StartOver::new(Cause::Stale, self.tracker.replicated_up_to()));
+                self.start_over(StartOver::new(Cause::Stale, self.tracker.saved().shared_up_to()));
                 Some(Refusal::RefusingNodeIsStale)
             }
             // A purge horizon proves nothing about a node that its cluster does not know. It may be that of an old image
@@ -298,6 +316,9 @@ impl Engine {
 
     /// Reports a refusal, once until the two nodes sync again.
     pub(super) fn report_refusal(&mut self, id: NodeId, refusal: Refusal, by: RefusedBy) {
+        if self.link_with(id).is_some() {
+            return self.refuse_link(id, &refusal, by);
+        }
         let reported = ReportedIssue::Refusal { kind: mem::discriminant(&refusal), by };
         if self.peers.entry(id).or_default().reported.insert(reported) {
             self.report(Report::Refused { peer: id, refusal, by });

@@ -4,7 +4,7 @@
 //! | step | initiator sends | responder answers |
 //! | --- | --- | --- |
 //! | 1 | `Begin`: clock and watermarks | `Begun`: the clock that both continue from |
-//! | 2 | `Seen` | `Seen`: up to where it has each node's writes |
+//! | 2 | `Seen`, or `Proofs` if there are several sites | up to where it has each node's writes |
 //! | 3 | `Compare`: digests of its tree | `Compared`: which of them differ |
 //! | 4 | `Push`: versions that the peer lacks | `Pushed` |
 //! | 5 | `Fetch`: what this node lacks | `Fetched`: those versions |
@@ -20,10 +20,11 @@ use std::mem;
 use std::time::Duration;
 
 use super::failures::Exchange;
+use super::peer::SyncPriority;
 use super::sync_schedule::SyncError;
 use super::{
-    Engine, Host, MESSAGE_BYTES, Now, Peer, RefusedBy, Report, RequestId, check_timestamp,
-    contains_members, decode_versions, origins,
+    Engine, Host, LINK_MESSAGE_BYTES, MESSAGE_BYTES, Now, Peer, RefusedBy, Report, RequestId,
+    check_timestamp,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -32,7 +33,7 @@ use crate::reconciliation::{
     DigestRequest, DigestResponse, FetchList, NextStep, ReconcileError, Reconciler,
 };
 use crate::seen::Seen;
-use crate::watermarks::{Watermarks, sync_point};
+use crate::watermarks::{Proofs, Watermarks, sync_point};
 use crate::wire::{
     EncodedVersion, FetchAllStart, HorizonId, PeerRequest, PeerResponse, Refusal, RunId,
     VersionBatch,
@@ -44,6 +45,7 @@ const NO_REVISIONS: UnixMillis = UnixMillis(u64::MAX);
 #[derive(Debug)]
 pub(super) struct RunningSync {
     pub(super) peer: NodeId,
+    pub(super) is_over_link: bool,
     /// The request that is unanswered.
     pub(super) request_id: RequestId,
     /// When that request was sent.
@@ -56,6 +58,8 @@ pub(super) struct RunningSync {
     run: RunId,
     /// What the peer had seen when the comparison began. Nothing from peers of earlier releases.
     seen: Option<Box<Seen>>,
+    /// What it had proof of at that time.
+    proofs: Proofs,
     /// Nothing until `Begin` is answered.
     reconciler: Option<Reconciler>,
     /// To be sent before the next comparison.
@@ -105,6 +109,10 @@ impl RunningSync {
         matches!(self.pending, PendingStep::Push | PendingStep::Fetch(_) | PendingStep::FetchAll)
     }
 
+    pub(super) const fn has_begun(&self) -> bool {
+        !matches!(self.pending, PendingStep::Begin)
+    }
+
     /// Starts at the roots. Without `streamed`, versions in flight are fetched too, since this node
     /// does not receive every log, or needs what the peer has seen.
     fn start_reconciling<H: Host>(
@@ -117,6 +125,9 @@ impl RunningSync {
         let (mut reconciler, request) = Reconciler::start(clock, host);
         if !streamed {
             reconciler.fetch_in_flight();
+        }
+        if self.is_over_link {
+            reconciler.save_bytes();
         }
         self.reconciler = Some(reconciler);
         request
@@ -145,29 +156,36 @@ impl Engine {
     pub(super) fn begin_sync<H: Host>(&mut self, peer: NodeId, now: Now, host: &H) {
         let watermarks = self.tracker.watermarks(host.clock());
         let request_id = self.send_request(peer, PeerRequest::Begin(watermarks));
-        self.running_sync = Some(RunningSync {
+        if let Some(chosen) = self.peers.get_mut(&peer) {
+            // A request that arrives from here on needs another sync.
+            chosen.sync_priority = SyncPriority::Soon;
+        }
+        let sync = RunningSync {
             peer,
+            is_over_link: self.link_with(peer).is_some(),
             request_id,
             sent_at: now.uptime,
             started_at: now.wall,
             clock: watermarks.clock,
             run: RunId::of(0),
             seen: None,
+            proofs: Proofs::default(),
             reconciler: None,
             steps: VecDeque::new(),
             pending: PendingStep::Begin,
-        });
+        };
+        self.syncs.insert(peer, sync);
     }
 
     /// Handles the response to the sync's last request.
     pub(super) fn handle_sync_response<H: Host>(
         &mut self,
+        peer: NodeId,
         response: Result<PeerResponse, String>,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let Some(mut sync) = self.running_sync.take() else { return Ok(()) };
-        let peer = sync.peer;
+        let Some(mut sync) = self.syncs.remove(&peer) else { return Ok(()) };
         let result = match response {
             Ok(response) => self.handle_step_response(&mut sync, response, now, host),
             Err(error) => {
@@ -185,12 +203,12 @@ impl Engine {
         match result {
             Ok(true) => Ok(()),
             Ok(false) => {
-                self.running_sync = Some(sync);
+                self.syncs.insert(peer, sync);
                 Ok(())
             }
             Err(error) => {
-                self.running_sync = Some(sync);
-                self.abort_sync(now);
+                self.syncs.insert(peer, sync);
+                self.abort_sync_with(peer, now);
                 self.fail_sync(peer, error, now)
             }
         }
@@ -206,6 +224,7 @@ impl Engine {
         let has_all = sync.reconciler.as_ref().is_some_and(Reconciler::fetches_everything);
         if let Some(seen) = sync.seen.as_ref().filter(|_| has_all) {
             self.note_seen(sync.peer, seen);
+            self.tracker.adopt_proofs(&sync.proofs);
         }
         self.tracker.record_sync(&self.members, sync.peer, sync_point(sync.clock));
         self.save_sync(host)?;
@@ -251,6 +270,9 @@ impl Engine {
                 }
             }
             (PendingStep::Seen, PeerResponse::Seen(seen)) => sync.seen = Some(seen),
+            (PendingStep::Seen, PeerResponse::Proofs(seen, proofs)) => {
+                (sync.seen, sync.proofs) = (Some(seen), proofs);
+            }
             (PendingStep::Compare, PeerResponse::Compared(response)) => {
                 sync.plan_steps(response, host)?;
             }
@@ -295,15 +317,21 @@ impl Engine {
         host: &mut H,
     ) -> Result<(PeerRequest, PendingStep), H::Error> {
         let watermarks = self.tracker.watermarks(host.clock());
-        let run = sync.run;
+        let (run, peer) = (sync.run, self.peers.get(&sync.peer));
+        let bytes = if sync.is_over_link { LINK_MESSAGE_BYTES } else { MESSAGE_BYTES };
         let horizon = HorizonId::of(watermarks.purge_horizon);
         let compare = |request| (PeerRequest::Compare(run, horizon, request), PendingStep::Compare);
         Ok(match sync.steps.pop_front() {
             Some(SyncStep::Begin) => (PeerRequest::Begin(watermarks), PendingStep::Begin),
+            Some(SyncStep::Seen)
+                if peer.is_some_and(Peer::supports_sites) && self.members.has_several_sites() =>
+            {
+                (PeerRequest::Proofs(watermarks), PendingStep::Seen)
+            }
             Some(SyncStep::Seen) => (PeerRequest::Seen(watermarks), PendingStep::Seen),
             Some(SyncStep::Compare(request)) => compare(request),
             Some(SyncStep::Push(records)) => {
-                let (batch, rest) = pack(records, host)?;
+                let (batch, rest) = pack(records, bytes, host)?;
                 if !rest.is_empty() {
                     sync.steps.push_front(SyncStep::Push(rest));
                 }
@@ -317,7 +345,7 @@ impl Engine {
                 (PeerRequest::FetchAll(watermarks, from), PendingStep::FetchAll)
             }
             Some(SyncStep::PushAll(position)) => {
-                let (sent, next) = host.read_page(position, NO_REVISIONS, MESSAGE_BYTES)?;
+                let (sent, next) = host.read_page(position, NO_REVISIONS, bytes)?;
                 sync.steps.extend(next.map(SyncStep::PushAll));
                 (
                     PeerRequest::Push(watermarks, Some(run), VersionBatch::pack(&sent)),
@@ -332,7 +360,7 @@ impl Engine {
             // The comparison begins; or everything was pushed or fetched, and it begins once more, for what
             // is left.
             None => {
-                let needs_all = self.peers.get(&sync.peer).is_some_and(Peer::is_seen_due);
+                let needs_all = sync.is_over_link || peer.is_some_and(Peer::is_full_sync_due);
                 let streamed = self.receives_every_log() && !needs_all;
                 compare(sync.start_reconciling(sync.clock, streamed, host))
             }
@@ -362,14 +390,8 @@ impl Engine {
     ) -> Result<(), SyncError<H::Error>> {
         self.note_success(peer, Exchange::Transfer);
         self.accept_peer_watermarks(peer, watermarks, now, host)?;
-        let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
-        let members = contains_members(&versions);
-        self.note_arrivals(origins(&versions));
-        host.apply(versions, &[]).map_err(SyncError::Store)?;
-        if members {
-            self.reload_members(now, host).map_err(SyncError::Store)?;
-        }
-        Ok(())
+        let refusal = self.apply_repaired(peer, batch, now, host).map_err(SyncError::Store)?;
+        refusal.map_or(Ok(()), |refusal| Err(refusal.into()))
     }
 }
 
@@ -377,13 +399,14 @@ impl Engine {
 /// records.
 fn pack<H: Host>(
     mut records: Vec<Vec<u8>>,
+    bytes: usize,
     host: &H,
 ) -> Result<(VersionBatch, Vec<Vec<u8>>), H::Error> {
     let mut sent = Vec::new();
     let mut size = 0;
     let mut taken = 0;
     for record in &records {
-        if size >= MESSAGE_BYTES {
+        if size >= bytes {
             break;
         }
         taken += 1;

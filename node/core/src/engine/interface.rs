@@ -6,20 +6,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{BootstrapProgress, ClockAhead, Rejoining, Stall, StartOver, Waiting};
+use super::{BootstrapProgress, ClockAhead, LinkEvent, Rejoining, Stall, StartOver, Waiting};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::key::RecordId;
-use crate::members::{Member, MemberRecords, MemberState};
+use crate::members::{Member, MemberRecords, MemberState, NodeRecord};
 use crate::reconciliation::{RepairCounts, Replica};
 use crate::seen::{Interval, LogInterval, Seen};
 use crate::session::Session;
+use crate::site::SiteName;
 use crate::version::Version;
 use crate::watermarks::{SavedWatermarks, Watermarks};
 use crate::wire::{
-    Admission, EncodedVersion, Frame, LogPosition, PeerRequest, PeerResponse, Phase, Refusal,
+    Admission, EncodedVersion, Forwarded, Frame, LinkReport, LogPosition, PeerRequest,
+    PeerResponse, Phase, Refusal,
 };
 
 #[derive(Clone, Debug)]
@@ -52,6 +54,9 @@ pub struct Config {
     /// Limit for that copying, in bytes per second.
     pub bootstrap_rate: Option<u64>,
     pub newest_format: Format,
+    pub site: Option<SiteName>,
+    /// Addresses of other sites. The cluster may exist there, so a node with any founds none by itself.
+    pub links: Vec<String>,
 }
 
 /// What the last run of the node persisted.
@@ -112,6 +117,14 @@ pub enum Input {
         peer: NodeId,
         frame: Box<Frame>,
     },
+    /// A message of a gateway arrived in the stream of its log.
+    Forwarded {
+        peer: NodeId,
+        message: Forwarded,
+    },
+    Link(LinkEvent),
+    /// The fingerprints of the secrets that this node uses, for its [`NodeRecord`].
+    Secrets(Vec<String>),
     /// A frame of this peer's log has been arriving for a while. Repeated until the frame is complete.
     SlowFrame(NodeId),
     /// The stream of a followed log ended: the peer refused it, or the connection failed.
@@ -151,6 +164,8 @@ pub enum Input {
     JoinOnly(bool),
     /// Remove a member that does not come back. Answered by [`Effect::ForgetResult`].
     Forget(NodeId),
+    /// Remove all members of a site that does not come back. Answered by [`Effect::ForgetResult`].
+    ForgetSite(SiteName),
     /// Make all members write in the newest format that all of them read. Answered by [`Effect::UpgradeResult`].
     UpgradeFormat,
     /// Leave the cluster for good. The driver refuses writes of clients from here on;
@@ -167,6 +182,14 @@ pub enum ForgetError {
     /// The node never was a member.
     #[error("no member with this id is known")]
     Unknown,
+    #[error("a site cannot forget itself; ask a member of another site, or let this site leave")]
+    OwnSite,
+    #[error("no site with this name is known")]
+    UnknownSite,
+    #[error(
+        "the site can be reached, and may have writes that are nowhere else; let it leave instead"
+    )]
+    ReachableSite,
     #[error("this node is not a member of a cluster")]
     NotAMember,
     /// Other members would refuse the record that this node writes.
@@ -209,6 +232,15 @@ pub enum Effect {
     Unfollow {
         peer: NodeId,
     },
+    /// Add a message to the stream in which a peer follows this node's log. It is dropped if there is none, or if too much
+    /// waits already.
+    Forward {
+        peer: NodeId,
+        message: Forwarded,
+    },
+    /// Open a link to this address, and report [`LinkEvent::Opened`] or [`LinkEvent::DialFailed`].
+    Dial(String),
+    CloseLink(NodeId),
     /// The response to the [`Input::Request`] of this step.
     Respond(PeerResponse),
     /// Save this decision, and restart the node.
@@ -260,6 +292,8 @@ pub enum Report {
         versions: u64,
     },
     Stalled(Stall),
+    /// A link of this node has begun to work, or has a new error.
+    Link(LinkReport),
     /// The node has begun to serve, although it reaches no other member.
     CutOff,
     /// Requests to a reachable peer, or its log, have failed for a while.
@@ -336,8 +370,12 @@ pub trait Host: Replica {
     /// Purges tombstones and expired values up to the horizon.
     fn purge(&mut self, purge_horizon: Timestamp) -> Result<(), Self::Error>;
 
-    /// Writes a member's record as a write of this node, and syncs it to disk.
-    fn write_member(&mut self, member: &Member) -> Result<(), Self::Error>;
+    /// Writes these records in one batch as writes of this node, and syncs them to disk.
+    fn write_members(
+        &mut self,
+        members: &[Member],
+        nodes: &[NodeRecord],
+    ) -> Result<(), Self::Error>;
 
     /// The format that versions are written in.
     fn format(&self) -> Format;

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use super::RefusedBy;
 use super::failures::{Exchange, Failures};
+use super::links::Link;
 use super::slow_links::SlowLog;
 use crate::clock::UnixMillis;
 use crate::engine::status::LogStream;
 use crate::engine::{Now, RequestId};
-use crate::wire::{Hello, Refusal, SEEN_PROTOCOL};
+use crate::wire::{GatewayReport, Hello, Refusal, SEEN_PROTOCOL, SITES_PROTOCOL};
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
 /// second at least, and a dead connection takes longer to fail.
@@ -21,6 +22,12 @@ const SILENT: Duration = Duration::from_secs(4);
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a peer")]
 pub(super) struct Peer {
     pub(super) reachable: bool,
+    pub(super) path: Path,
+    pub(super) link: Option<Link>,
+    /// With the time at which it arrived.
+    pub(super) last_report: Option<(GatewayReport, Duration)>,
+    /// Whether the last report for this peer had any content.
+    pub(super) was_sent_report: bool,
     pub(super) hello: Option<Hello>,
     pub(super) hello_request: Option<RequestId>,
     /// Its last hello, while it is refused because its store was founded apart.
@@ -49,6 +56,8 @@ pub(super) struct Peer {
     pub(super) next_sync_at: Duration,
     /// Whether this node is to start a sync, to learn what the peer has seen.
     pub(super) wants_seen: bool,
+    /// The same for the proofs of a gateway, although nothing is known to be missing.
+    pub(super) wants_proofs: bool,
     /// The newest protocol that it supports, by its last hello.
     pub(super) protocol: Option<u16>,
     /// The last position of its log.
@@ -60,6 +69,15 @@ pub(super) struct Peer {
     pub(super) wall_at_start: Option<UnixMillis>,
     /// The wall clock in the last frame of its log.
     pub(super) frame_wall: Option<UnixMillis>,
+}
+
+/// How a peer was last reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Path {
+    #[default]
+    Unknown,
+    Direct,
+    Link,
 }
 
 /// Whether the two nodes have synced since their last handshake.
@@ -116,6 +134,25 @@ impl Peer {
     /// Whether this node needs what the peer has seen, and can get it.
     pub(super) fn is_seen_due(&self) -> bool {
         self.wants_seen && self.supports_seen()
+    }
+
+    /// Whether this node is to start a sync that fetches everything.
+    pub(super) fn is_full_sync_due(&self) -> bool {
+        self.is_seen_due() || self.wants_proofs
+    }
+
+    pub(super) fn supports_sites(&self) -> bool {
+        self.protocol.is_some_and(|newest| newest >= SITES_PROTOCOL)
+    }
+
+    pub(super) fn takes_forwarded(&self) -> bool {
+        self.can_replicate() && self.has_data() && self.supports_sites()
+    }
+
+    /// Its last report, while that is recent.
+    pub(super) fn gateway_report(&self, now: Duration) -> Option<&GatewayReport> {
+        let (report, at) = self.last_report.as_ref()?;
+        (self.stream == LogStream::Open && now < *at + SILENT).then_some(report)
     }
 
     /// Whether the peer is known to run an earlier release, which does not report what it has seen.
@@ -197,6 +234,7 @@ impl Peer {
         self.hello_request = None;
         self.stream = LogStream::Off;
         self.last_frame_at = None;
+        self.last_report = None;
         self.sync_state = PeerSyncState::NotSynced;
     }
 }

@@ -6,15 +6,9 @@
 //! thread, so that large transfers do not delay the engine. It checks them against the engine's
 //! state after its last step, a [`PeerCheck`].
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
-use super::{
-    Engine, Host, Input, MESSAGE_BYTES, Now, check_timestamp, contains_members, decode_versions,
-    origins,
-};
-use crate::clock::UnixMillis;
-use crate::id::{NodeId, NodeTag};
+use super::peer::Path;
+use super::{Engine, Host, Input, LINK_MESSAGE_BYTES, Now, RefusedBy, check_timestamp};
+use crate::id::NodeId;
 use crate::reconciliation::{self, DigestRequest, DigestResponse, FetchList, RespondError};
 use crate::watermarks::{Staleness, Watermarks, sync_point};
 use crate::wire::{
@@ -41,23 +35,39 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
+        let is_over_link = self.peers.get(&id).is_some_and(|peer| peer.path == Path::Link);
+        let link = self.link_with(id);
+        let is_refused = link.is_some_and(|link| link.refusal.is_some());
         let response = match request {
+            _ if is_over_link && link.is_none() => PeerResponse::Refused(Refusal::NotReady),
             PeerRequest::Hello(hello) if hello.node == id => {
                 self.answer_hello(*hello, now, host)?
             }
+            _ if is_refused => PeerResponse::Refused(Refusal::NotReady),
             PeerRequest::Join(hello) if hello.node == id => {
                 self.handle_hello((*hello).clone(), now, host)?;
                 self.compare_clock_with_peers(now);
                 self.admit_node(&hello, now, host)?
             }
             PeerRequest::Begin(watermarks) => self.answer_begin(id, watermarks, now, host)?,
-            push @ PeerRequest::Push(..) => self.answer_push(id, push, now, host)?,
+            PeerRequest::Push(watermarks, run, batch) => {
+                self.answer_push(id, watermarks, run, &batch, now, host)?
+            }
             PeerRequest::ConfirmSync(watermarks, run) => {
                 self.answer_confirm_sync(id, watermarks, run, now, host)?
             }
             PeerRequest::Seen(watermarks) => self.answer_seen(id, watermarks, now, host)?,
+            PeerRequest::Proofs(watermarks) => match self.answer_seen(id, watermarks, now, host)? {
+                PeerResponse::Seen(seen) => {
+                    PeerResponse::Proofs(seen, self.tracker.proofs(&self.members, id))
+                }
+                refused => refused,
+            },
             _ => not_served_here(),
         };
+        if let PeerResponse::Refused(refusal) = &response {
+            self.refuse_link(id, refusal, RefusedBy::ThisNode);
+        }
         self.respond(response);
         Ok(())
     }
@@ -83,7 +93,7 @@ impl Engine {
         let clock =
             host.advance_clock(watermarks.clock.max(self.trusted_time(now).unwrap_or_default()))?;
         self.defer_sync_with(id, now);
-        if self.next_sync_at <= now.uptime && self.receives_every_log() {
+        if self.next_sync_at <= now.uptime && self.receives_every_log() && !self.is_remote(id) {
             // This sync takes the place of the periodic one.
             self.next_sync_at = now.uptime + self.sync_spacing();
         }
@@ -103,16 +113,19 @@ impl Engine {
     fn answer_push<H: Host>(
         &mut self,
         id: NodeId,
-        push: PeerRequest,
+        watermarks: Watermarks,
+        run: Option<RunId>,
+        batch: &VersionBatch,
         now: Now,
         host: &mut H,
     ) -> Result<PeerResponse, H::Error> {
-        let served = serve(push, &self.peer_check(host), now.wall, host)?;
-        self.note_arrivals(served.origins.iter().copied());
-        for input in served.engine_inputs(id) {
-            self.handle_input(input, now, host)?;
-        }
-        Ok(served.response)
+        let check = self.peer_check(host);
+        let refusal = match check.check_staleness(&watermarks).and(check.check_run(run)) {
+            Ok(()) => self.apply_repaired(id, batch, now, host)?,
+            Err(refusal) => Some(refusal),
+        };
+        self.handle_input(Input::PeerWatermarks { peer: id, watermarks }, now, host)?;
+        Ok(refusal.map_or(PeerResponse::Pushed(check.watermarks), PeerResponse::Refused))
     }
 
     /// Completes a sync: the peer has it on disk, and so has this node before it answers.
@@ -132,13 +145,16 @@ impl Engine {
             return Ok(PeerResponse::Refused(Refusal::Restarted));
         }
         host.persist(&[])?;
-        self.tracker.record_sync(&self.members, id, sync_point(clock));
-        self.save_sync(host)?;
+        // The peer has not pushed versions in flight, and over a link no log brings those that they replaced.
+        if self.link_with(id).is_none() {
+            self.tracker.record_sync(&self.members, id, sync_point(clock));
+            self.save_sync(host)?;
+        }
         self.last_contact_at = Some(now.uptime);
         let streamed = self.receives_every_log();
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.mark_synced();
-            if !streamed || peer.is_seen_due() {
+            if !streamed || peer.is_full_sync_due() {
                 // This node needs a sync that it starts itself, and the peer may start the next one before that.
                 peer.next_sync_at = now.uptime;
             }
@@ -181,11 +197,17 @@ pub struct PeerCheck {
     /// Steps of a sync that began with another run are refused.
     pub run: RunId,
     pub has_data: bool,
-    /// How far ahead of the wall clock a timestamp may be.
-    pub max_clock_drift: Duration,
+    /// Approximate bytes of versions in a response.
+    pub(super) message_bytes: usize,
 }
 
 impl PeerCheck {
+    /// For a request that came over a link.
+    #[must_use]
+    pub const fn for_link(self) -> Self {
+        Self { message_bytes: LINK_MESSAGE_BYTES, ..self }
+    }
+
     /// Refuses a stale peer, and any peer while this node is stale itself or has no data.
     pub fn check_staleness(&self, theirs: &Watermarks) -> Result<(), Refusal> {
         if !self.has_data {
@@ -199,12 +221,7 @@ impl PeerCheck {
     }
 
     /// Refuses a step of a sync that began with another run of this node.
-    fn check_run(&self, request: &PeerRequest) -> Result<(), Refusal> {
-        let run = match request {
-            PeerRequest::Compare(run, ..) | PeerRequest::Fetch(_, run, _) => Some(*run),
-            PeerRequest::Push(_, run, _) => *run,
-            _ => None,
-        };
+    fn check_run(&self, run: Option<RunId>) -> Result<(), Refusal> {
         run.is_none_or(|run| run == self.run).then_some(()).ok_or(Refusal::Restarted)
     }
 }
@@ -217,10 +234,6 @@ pub struct ServedRequest {
     watermarks: Option<Watermarks>,
     /// Whether the request was a step of a sync without watermarks.
     is_sync_step: bool,
-    /// Whether records of members came.
-    has_members: bool,
-    /// The nodes of which writes came.
-    origins: BTreeSet<NodeTag>,
 }
 
 impl ServedRequest {
@@ -229,8 +242,7 @@ impl ServedRequest {
         let watermarks =
             self.watermarks.map(|watermarks| Input::PeerWatermarks { peer, watermarks });
         let syncs = self.is_sync_step.then_some(Input::PeerSyncs { peer });
-        let members = self.has_members.then_some(Input::MembersChanged);
-        [watermarks, syncs, members].into_iter().flatten()
+        [watermarks, syncs].into_iter().flatten()
     }
 }
 
@@ -238,55 +250,45 @@ impl ServedRequest {
 pub fn serve<H: Host>(
     request: PeerRequest,
     check: &PeerCheck,
-    wall: UnixMillis,
-    host: &mut H,
+    host: &H,
 ) -> Result<ServedRequest, H::Error> {
     let watermarks = match &request {
         PeerRequest::Fetch(watermarks, ..)
-        | PeerRequest::Push(watermarks, ..)
         | PeerRequest::FetchAll(watermarks, _)
         | PeerRequest::Scan(watermarks, _) => Some(*watermarks),
         _ => None,
     };
     let is_sync_step = matches!(request, PeerRequest::Compare(..));
-    let mut has_members = false;
-    let mut arrived = BTreeSet::new();
+    let run = match &request {
+        PeerRequest::Compare(run, ..) | PeerRequest::Fetch(_, run, _) => Some(*run),
+        _ => None,
+    };
     let passed = watermarks.map_or(Ok(()), |theirs| check.check_staleness(&theirs));
-    let passed = passed.and_then(|()| check.check_run(&request));
+    let passed = passed.and_then(|()| check.check_run(run));
     let response = match (passed, request) {
         (Err(refusal), _) => PeerResponse::Refused(refusal),
         (Ok(()), PeerRequest::Compare(_, horizon, request)) => {
             compare(horizon, &request, check, host)?
         }
         (Ok(()), PeerRequest::Fetch(_, _, fetch)) => {
-            let (sent, served) = read_requested(&fetch, host)?;
+            let (sent, served) = read_requested(&fetch, check.message_bytes, host)?;
             PeerResponse::Fetched(check.watermarks, VersionBatch::pack(&sent), served)
-        }
-        (Ok(()), PeerRequest::Push(_, _, batch)) => {
-            match decode_versions(&batch, wall, check.max_clock_drift) {
-                Err(refusal) => PeerResponse::Refused(refusal),
-                Ok(versions) => {
-                    has_members = contains_members(&versions);
-                    arrived.extend(origins(&versions));
-                    host.apply(versions, &[])?;
-                    PeerResponse::Pushed(check.watermarks)
-                }
-            }
         }
         (Ok(()), PeerRequest::FetchAll(_, from)) => {
             let (sent, next) =
-                host.read_page(from.position, from.revisions_since, MESSAGE_BYTES)?;
+                host.read_page(from.position, from.revisions_since, check.message_bytes)?;
             PeerResponse::FetchedAll(check.watermarks, VersionBatch::pack(&sent), next)
         }
         (Ok(()), PeerRequest::Scan(_, from)) => {
-            let (sent, next) = host.scan_page(&from.record, from.revisions_since, MESSAGE_BYTES)?;
+            let (sent, next) =
+                host.scan_page(&from.record, from.revisions_since, check.message_bytes)?;
             let total = host.is_digest_ready().then(|| host.summary(0, 0).count);
             let rest = next.map(|record| ScanRest { record, total });
             PeerResponse::Scanned(check.watermarks, VersionBatch::pack(&sent), rest)
         }
         (Ok(()), _) => not_served_here(),
     };
-    Ok(ServedRequest { response, watermarks, is_sync_step, has_members, origins: arrived })
+    Ok(ServedRequest { response, watermarks, is_sync_step })
 }
 
 fn compare<H: Host>(
@@ -314,13 +316,14 @@ fn compare<H: Host>(
 /// The requested versions, as many as fit into one message, and the number of positions they cover.
 fn read_requested<H: Host>(
     fetch: &FetchList,
+    bytes: usize,
     host: &H,
 ) -> Result<(Vec<EncodedVersion>, u32), H::Error> {
     let mut sent = Vec::new();
     let mut size = 0;
     let mut served = 0;
     for position in fetch.positions() {
-        if size >= MESSAGE_BYTES {
+        if size >= bytes {
             break;
         }
         served += 1;

@@ -37,7 +37,7 @@ impl Engine {
         let earlier = peer.slow_log.filter(|slow| now.uptime < slow.last_at + GAP);
         let since = earlier.map_or(now.uptime, |slow| slow.since);
         peer.slow_log = Some(SlowLog { since, last_at: now.uptime });
-        let is_comparing = self.running_sync.as_ref().is_some_and(|sync| !sync.is_transferring());
+        let is_comparing = self.syncs.get(&id).is_some_and(|sync| !sync.is_transferring());
         if is_comparing && peer.is_log_slow(now.uptime) {
             self.abort_sync_with(id, now);
         }
@@ -45,9 +45,14 @@ impl Engine {
 
     /// Whether a peer is to begin its sync later. Earlier releases cannot be told so.
     pub(super) fn is_link_busy(&self, id: NodeId, now: Now) -> bool {
-        let has_slow_step = self.running_sync.as_ref().is_some_and(|sync| {
-            sync.peer == id && sync.is_transferring() && now.uptime >= sync.sent_at + SLOW_STEP
-        });
+        // Two gateways take turns. If both begin at once, the one with the lesser id goes first.
+        if let Some(sync) = self.syncs.get(&id).filter(|sync| sync.is_over_link) {
+            return sync.has_begun() || self.config.node < id;
+        }
+        let has_slow_step = self
+            .syncs
+            .get(&id)
+            .is_some_and(|sync| sync.is_transferring() && now.uptime >= sync.sent_at + SLOW_STEP);
         self.peers.get(&id).is_some_and(|peer| {
             peer.protocol.is_some_and(|newest| newest >= BUSY_PROTOCOL)
                 && (has_slow_step || peer.is_log_slow(now.uptime))

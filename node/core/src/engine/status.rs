@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use super::{Engine, Now, Peer, Phase, Stall, Waiting};
+use super::{Engine, Now, Peer, Phase, SiteReplication, Stall, Waiting};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::members::{MemberListId, MemberRecords, MemberState};
+use crate::site::SiteName;
 use crate::watermarks::{self, SavedWatermarks};
-use crate::wire::Refusal;
+use crate::wire::{LinkReport, Refusal};
 
 /// Whether the log of a peer is followed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,13 +37,20 @@ pub struct ReplicationStatus {
     pub replicated_up_to: Timestamp,
     /// Every member has every version written up to here: older tombstones are purged.
     pub purge_horizon: Timestamp,
+    /// All other members have what this node had up to here.
+    pub shared_up_to: Timestamp,
     /// The member that keeps the horizon from rising.
     pub purge_blocker: Option<NodeId>,
     pub member_list: MemberListId,
     pub watermarks: SavedWatermarks,
     /// While this node leaves: the members that it has yet to sync with.
     pub leaving: Option<Vec<NodeId>>,
+    /// The nodes of this site that were met, and all members at other sites.
     pub peers: Vec<PeerReplication>,
+    pub site: Option<SiteName>,
+    pub sites: Vec<SiteReplication>,
+    /// The links of all nodes of this site.
+    pub links: Vec<LinkReport>,
     /// How far this node's clock is ahead of its peers' clocks, in milliseconds.
     pub clock_ahead: i64,
 }
@@ -52,6 +60,7 @@ pub struct PeerReplication {
     pub node: NodeId,
     pub name: Option<String>,
     pub state: Option<MemberState>,
+    pub is_remote: bool,
     pub reachable: bool,
     pub phase: Option<Phase>,
     pub newest_format: Option<u8>,
@@ -71,7 +80,7 @@ pub struct PeerReplication {
     pub bytes_behind: u64,
     /// Both nodes have every version written up to here that either had.
     pub synced_up_to: Option<Timestamp>,
-    /// Age of `synced_up_to`.
+    /// Age of `synced_up_to`; for a remote member, of the proof that this node has what it had.
     pub sync_age: Option<Duration>,
     /// How far its clock is ahead of this node's, in milliseconds.
     pub clock_offset: Option<i64>,
@@ -79,6 +88,11 @@ pub struct PeerReplication {
 
 impl Engine {
     pub fn status(&self, now: Now) -> ReplicationStatus {
+        let local = self.peers.iter().filter(|(id, _)| !self.is_remote(**id));
+        let local = local.map(|(id, peer)| self.peer_status(*id, peer, now));
+        let remote = self.members.iter().filter(|member| self.is_remote(member.node));
+        let remote = remote.map(|member| self.remote_status(member.node, now));
+        let links = self.link_status(now);
         ReplicationStatus {
             phase: self.phase,
             waiting: self.waiting(),
@@ -88,12 +102,31 @@ impl Engine {
             members: self.members.clone(),
             replicated_up_to: self.tracker.replicated_up_to(),
             purge_horizon: self.tracker.purge_horizon(),
+            shared_up_to: self.tracker.saved().shared_up_to(),
             purge_blocker: self.tracker.purge_blocker(&self.members),
             member_list: self.tracker.member_list(),
             watermarks: self.tracker.saved().clone(),
             leaving: self.leaving.is_some().then(|| self.pending_handovers()),
-            peers: self.peers.iter().map(|(id, peer)| self.peer_status(*id, peer, now)).collect(),
+            peers: local.chain(remote).collect(),
+            site: self.site().cloned(),
+            sites: self.site_status(&links, now),
+            links,
             clock_ahead: self.clock_monitor.ahead(now),
+        }
+    }
+
+    /// A far gateway is shown like the other members of its site. What fails with it belongs to the link.
+    fn remote_status(&self, id: NodeId, now: Now) -> PeerReplication {
+        let is_arriving = self.arrivals(now).any(|arrival| arrival.origin == id);
+        let received_up_to = self.tracker.received_up_to(id);
+        PeerReplication {
+            is_remote: true,
+            reachable: self.is_reachable(id, now),
+            newest_format: self.members.node(id).map(|record| record.newest_format),
+            stream: if is_arriving { LogStream::Open } else { LogStream::Off },
+            synced_up_to: self.tracker.exchanged_up_to(id),
+            sync_age: received_up_to.map(|timestamp| watermarks::lag(timestamp, now.wall)),
+            ..self.peer_status(id, &Peer::default(), now)
         }
     }
 
@@ -108,6 +141,7 @@ impl Engine {
                 .map(|hello| hello.name.clone())
                 .or(member.map(|member| member.name.clone())),
             state: member.map(|member| member.state),
+            is_remote: false,
             reachable: peer.reachable,
             phase: hello.map(|hello| hello.phase),
             newest_format: hello.map(|hello| hello.newest_format),

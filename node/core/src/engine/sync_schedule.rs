@@ -25,43 +25,59 @@ impl<E> From<Refusal> for SyncError<E> {
     }
 }
 
+impl Peer {
+    fn can_sync(&self, now: Now) -> bool {
+        self.can_replicate()
+            && self.has_data()
+            && !self.is_leaving()
+            && !self.is_log_slow(now.uptime)
+            && self.next_sync_at <= now.uptime
+    }
+}
+
 impl Engine {
-    /// Starts a sync if one is due.
+    /// Starts the syncs that are due. One over a link may take minutes, and must not delay those within the site.
     pub(super) fn start_sync<H: Host>(&mut self, now: Now, random: u64, host: &H) {
-        if self.running_sync.is_some() {
-            return;
-        }
         if !host.is_digest_ready() {
             self.next_sync_at = self.next_sync_at.max(now.uptime + RETRY);
             return;
         }
-        let Some(peer) = self.choose_sync_peer(now, random) else { return };
-        if let Some(chosen) = self.peers.get_mut(&peer) {
-            // A request that arrives from here on needs another sync.
-            chosen.sync_priority = SyncPriority::Soon;
+        if self.syncs.values().all(|sync| sync.is_over_link)
+            && let Some(peer) = self.choose_sync_peer(now, random)
+        {
+            self.begin_sync(peer, now, host);
+            // Syncs with gateways come in every interval, and would keep all others from their turn.
+            if !self.members.has_several_sites() {
+                self.next_sync_at = now.uptime + self.sync_spacing();
+            }
         }
-        self.begin_sync(peer, now, host);
-        self.next_sync_at = now.uptime + self.sync_spacing();
+        if !self.syncs.values().any(|sync| sync.is_over_link)
+            && let Some(peer) = self.choose_far_gateway(now)
+        {
+            self.begin_sync(peer, now, host);
+        }
     }
 
-    /// A peer that has not synced since the last handshake. Once the interval has passed, else the
+    fn choose_far_gateway(&self, now: Now) -> Option<NodeId> {
+        let works = |peer: &Peer| peer.link.as_ref().is_some_and(|link| link.refusal.is_none());
+        let ready = self.peers.iter().filter(|(_, peer)| works(peer) && peer.can_sync(now));
+        let due = ready.filter(|(id, peer)| self.is_sync_urgent(**id, peer));
+        due.map(|(id, _)| *id).min_by_key(|id| self.tracker.synced_up_to(*id))
+    }
+
+    fn is_sync_urgent(&self, id: NodeId, peer: &Peer) -> bool {
+        peer.sync_priority > SyncPriority::Periodic
+            || peer.is_full_sync_due()
+            || self.must_sync_before_leaving(id)
+    }
+
+    /// A local peer that has not synced since the last handshake. Once the interval has passed, else the
     /// one that synced with this node the longest time ago: if chosen at random, some pairs would not
     /// sync for minutes, and tombstones wait for all of them.
     pub(super) fn choose_sync_peer(&mut self, now: Now, random: u64) -> Option<NodeId> {
-        let is_ready = |peer: &Peer| {
-            peer.can_replicate()
-                && peer.has_data()
-                && !peer.is_leaving()
-                && !peer.is_log_slow(now.uptime)
-                && peer.next_sync_at <= now.uptime
-        };
-        let ready = self.peers.iter().filter(|(_, peer)| is_ready(peer));
+        let ready = self.peers.iter().filter(|(_, peer)| peer.link.is_none() && peer.can_sync(now));
         let ready: Vec<(NodeId, &Peer)> = ready.map(|(id, peer)| (*id, peer)).collect();
-        let urgent = ready.iter().filter(|(id, peer)| {
-            peer.sync_priority > SyncPriority::Periodic
-                || peer.is_seen_due()
-                || self.must_sync_before_leaving(*id)
-        });
+        let urgent = ready.iter().filter(|(id, peer)| self.is_sync_urgent(*id, peer));
         let urgent: Vec<NodeId> = urgent.map(|(id, _)| *id).collect();
         if !urgent.is_empty() {
             return choose(&urgent, random);
@@ -80,29 +96,29 @@ impl Engine {
         chosen
     }
 
-    pub(super) fn abort_sync(&mut self, now: Now) {
-        if let Some(sync) = self.running_sync.take()
-            && let Some(peer) = self.peers.get_mut(&sync.peer)
+    pub(super) fn abort_syncs(&mut self, now: Now) {
+        while let Some(id) = self.syncs.keys().next() {
+            self.abort_sync_with(*id, now);
+        }
+    }
+
+    pub(super) fn abort_sync_with(&mut self, id: NodeId, now: Now) {
+        if self.syncs.remove(&id).is_some()
+            && let Some(peer) = self.peers.get_mut(&id)
         {
             peer.sync_priority = peer.sync_priority.max(SyncPriority::Soon);
             peer.next_sync_at = now.uptime + RETRY;
         }
     }
 
-    pub(super) fn abort_sync_with(&mut self, peer: NodeId, now: Now) {
-        if self.running_sync.as_ref().is_some_and(|sync| sync.peer == peer) {
-            self.abort_sync(now);
-        }
-    }
-
     /// Gives up a sync with a peer that has fallen silent, so that another one can start. A transfer of versions goes on:
     /// on a slow link, it may be the reason for the silence.
     pub(super) fn abort_stalled_sync(&mut self, now: Now) {
-        let Some(sync) = &self.running_sync else { return };
+        let Some(sync) = self.syncs.values().find(|sync| !sync.is_over_link) else { return };
         let is_silent =
             self.peers.get(&sync.peer).is_some_and(|peer| peer.log_silence(now.uptime).is_some());
         if is_silent && !sync.is_transferring() {
-            self.abort_sync(now);
+            self.abort_sync_with(sync.peer, now);
         }
     }
 

@@ -18,7 +18,7 @@ use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::{Summary, TreePosition};
 use crate::format::Format;
 use crate::key::RecordId;
-use crate::members::Member;
+use crate::members::{Member, NodeRecord};
 use crate::reconciliation::{IndexRow, Reconciler, Replica};
 use crate::seen::Interval;
 use crate::version::Version;
@@ -129,8 +129,17 @@ impl Host for Empty {
         Ok(())
     }
 
-    fn write_member(&mut self, member: &Member) -> Result<(), Infallible> {
-        self.members.insert(member.clone());
+    fn write_members(
+        &mut self,
+        members: &[Member],
+        nodes: &[NodeRecord],
+    ) -> Result<(), Infallible> {
+        for member in members {
+            self.members.insert(member.clone());
+        }
+        for record in nodes {
+            self.members.insert_node(record.clone());
+        }
         Ok(())
     }
 
@@ -179,6 +188,8 @@ fn engine(host: &Empty, has_seeds: bool, born: bool) -> Engine {
         bootstrap_revision_age: Duration::ZERO,
         bootstrap_rate: None,
         newest_format: Format::Two,
+        site: None,
+        links: Vec::new(),
     };
     let resumed = PersistedState { initialized: born, ..PersistedState::default() };
     let mut engine = Engine::new(config, resumed, at(0), host).unwrap();

@@ -27,6 +27,8 @@ pub struct Reconciler {
     work: Vec<Work>,
     counts: RepairCounts,
     awaits_streams: bool,
+    /// Everything is transferred if one node has more than this many times the records of the other.
+    lopsided_ratio: u64,
 }
 
 #[derive(Debug)]
@@ -51,6 +53,7 @@ impl Reconciler {
             work: Vec::new(),
             counts: RepairCounts::default(),
             awaits_streams: false,
+            lopsided_ratio: 2,
         };
         (reconciler, DigestRequest::Root(root))
     }
@@ -59,6 +62,11 @@ impl Reconciler {
     /// may never arrive otherwise.
     pub const fn fetch_in_flight(&mut self) {
         self.streamed = false;
+    }
+
+    /// Transfers everything only if nearly all of it is missing: for a link, where bytes cost more than comparing does.
+    pub const fn save_bytes(&mut self) {
+        self.lopsided_ratio = 8;
     }
 
     /// Handles the response to the last request.
@@ -101,7 +109,7 @@ impl Reconciler {
         if ours == others {
             return Ok(NextStep::InSync(self.settled_up_to));
         }
-        if lopsided(ours.count, others.count) {
+        if lopsided(ours.count, others.count, self.lopsided_ratio) {
             return Ok(NextStep::Lopsided { mine: ours.count, theirs: others.count });
         }
         self.depth = self.depth.min(theirs.depth.into());
@@ -203,9 +211,9 @@ fn last_settled(clock: Timestamp) -> Timestamp {
     Timestamp::from_bits(clock.bits().saturating_sub(span.bits()))
 }
 
-fn lopsided(mine: u32, theirs: u32) -> bool {
+fn lopsided(mine: u32, theirs: u32, ratio: u64) -> bool {
     let (less, more) = (mine.min(theirs), mine.max(theirs));
-    more >= LOPSIDED_FROM && u64::from(less) * 2 < u64::from(more)
+    more >= LOPSIDED_FROM && u64::from(less) * ratio < u64::from(more)
 }
 
 /// Refuses a response that has records of another range, or that would make the reconciliation

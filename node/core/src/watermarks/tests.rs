@@ -37,7 +37,7 @@ fn saved_watermarks_keep_the_json_of_earlier_releases() {
         published_list: Some(MemberListId(1)),
         purge_horizon: Timestamp::from_bits(4),
         replicated_when_forgotten: [(node(3), Timestamp::from_bits(5))].into(),
-        handed_over_to: BTreeSet::new(),
+        ..SavedWatermarks::default()
     };
     let json = r#"{"list":1,"agreed":{"02020202-0202-0202-0202-020202020202":2},"held":3,"published":1,"horizon":4,"parted":{"03030303-0303-0303-0303-030303030303":5}}"#;
     assert_eq!(serde_json::to_string(&saved).unwrap(), json);

@@ -23,7 +23,9 @@ impl PeerRequest {
     pub fn encode(&self) -> Vec<u8> {
         match self {
             Self::Hello(hello) | Self::Join(hello) => encode(hello),
-            Self::Begin(watermarks) | Self::Seen(watermarks) => encode(watermarks),
+            Self::Begin(watermarks) | Self::Seen(watermarks) | Self::Proofs(watermarks) => {
+                encode(watermarks)
+            }
             Self::Compare(RunId(run), HorizonId(horizon), request) => {
                 [run.as_slice(), horizon, &request.encode()].concat()
             }
@@ -68,6 +70,7 @@ impl PeerRequest {
                 let (watermarks, from) = decode(name, bytes)?;
                 Self::Scan(watermarks, from)
             }
+            PeerRoute::Proofs => Self::Proofs(decode(name, bytes)?),
             PeerRoute::Seen => Self::Seen(decode(name, bytes)?),
             _ => return Err(WireError(name)),
         })
@@ -195,14 +198,21 @@ impl VersionBatch {
         } else {
             encode(&versions)
         };
-        if plain.len() >= COMPRESS_FROM
-            && let Ok(unpacked) = u32::try_from(plain.len())
-            && let Ok(packed) = zstd::bulk::compress(&plain, LEVEL)
-            && packed.len() < plain.len()
+        Self { unpacked: 0, bytes: plain.into() }.compressed()
+    }
+
+    /// The same versions, compressed if that makes them smaller.
+    #[must_use]
+    pub fn compressed(&self) -> Self {
+        if self.unpacked == 0
+            && self.len() >= COMPRESS_FROM
+            && let Ok(unpacked) = u32::try_from(self.len())
+            && let Ok(packed) = zstd::bulk::compress(&self.bytes, LEVEL)
+            && packed.len() < self.len()
         {
             return Self { unpacked, bytes: packed.into() };
         }
-        Self { unpacked: 0, bytes: plain.into() }
+        self.clone()
     }
 
     /// Fails for more than [`MAX_BATCH_BYTES`] bytes.

@@ -4,8 +4,8 @@
 //!
 //! | route | request and response |
 //! | --- | --- |
-//! | `Hello`, `Join`, `Begin`, `Seen`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
-//! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame) |
+//! | `Hello`, `Join`, `Begin`, `Seen`, `Proofs`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
+//! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame), [`Forwarded`](super::Forwarded) |
 //! | `ConfirmWrites` | timestamps: `node/src/cluster/replication/acks.rs` |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
 //! | `Audit` | JSON: `node/src/storage/audit_log/heads.rs` |
@@ -78,6 +78,8 @@ pub enum PeerRoute {
     ConfirmWrites,
     /// Returns everything from a key on, for the initial sync of the sender.
     Scan,
+    /// Returns what `Seen` does, and what is proven of the members at all sites.
+    Proofs,
 }
 
 struct Row {
@@ -123,11 +125,12 @@ static TABLE: [Row; PeerRoute::COUNT] = {
         row(Is::Seen,            "seen",    Nodes,            (SMALL,  MEDIUM)),
         row(Is::ConfirmWrites,   "confirm", Nodes,            (SMALL,  SMALL)),
         row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE)),
+        row(Is::Proofs,          "proofs",  Nodes,            (SMALL,  MEDIUM)),
     ]
 };
 
 impl PeerRoute {
-    pub const COUNT: usize = 18;
+    pub const COUNT: usize = 19;
 
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.route)

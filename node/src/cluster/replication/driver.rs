@@ -287,7 +287,12 @@ impl Driver {
                 self.metrics.record(&report, self.database.now());
                 log(&report);
             }
-            Effect::Respond(_) | Effect::ForgetResult(_) | Effect::UpgradeResult(_) => {}
+            Effect::Respond(_)
+            | Effect::ForgetResult(_)
+            | Effect::UpgradeResult(_)
+            | Effect::Forward { .. }
+            | Effect::Dial(_)
+            | Effect::CloseLink(_) => {}
         }
     }
 
@@ -418,6 +423,7 @@ fn log(report: &Report) {
         Report::BootstrapProgress { percent, versions } => {
             tracing::info!(percent, versions, "initial sync");
         }
+        Report::Link(link) => tracing::info!(?link, "a link has changed"),
         Report::Stalled(stall) => tracing::warn!("this node waits for {stall}"),
         Report::CutOff => tracing::warn!(
             "this node reaches no other member, and serves the data that it has; `kvs cluster \

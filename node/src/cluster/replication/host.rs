@@ -6,14 +6,15 @@ use bytes::Bytes;
 use kvs_core::codec::{self, LocalFields};
 use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
 use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
-use kvs_core::members::{self, Member, MemberRecords};
+use kvs_core::members::{self, Member, MemberRecords, NodeRecord};
 use kvs_core::reconciliation::{IndexRow, Replica};
 use kvs_core::seen::Interval;
 use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
 use kvs_core::{
-    Body, Command, ContentType, Format, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, Value,
-    Version, VersionId,
+    Body, Command, ContentType, Format, Key, KeyError, Kind, Prefix, RecordId, Timestamp,
+    UnixMillis, Value, Version, VersionId,
 };
+use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::EngineSnapshot;
@@ -248,10 +249,16 @@ impl<C: Commit> Host for NodeHost<C> {
         self.commit.purge(horizon)
     }
 
-    fn write_member(&mut self, member: &Member) -> Result<(), SubmitError> {
-        let record =
-            Member::record(member.node).map_err(|error| StoreError::Failed(error.to_string()))?;
-        self.put_system_record(record, member.to_json())
+    fn write_members(
+        &mut self,
+        members: &[Member],
+        nodes: &[NodeRecord],
+    ) -> Result<(), SubmitError> {
+        // A struct of numbers and strings always serializes.
+        let json = |record| serde_json::to_vec(record).unwrap_or_default();
+        let nodes = nodes.iter().map(|record| (NodeRecord::record(record.node), json(record)));
+        let members = members.iter().map(|member| (Member::record(member.node), member.to_json()));
+        self.put_system_records(nodes.chain(members))
     }
 
     fn format(&self) -> Format {
@@ -259,8 +266,7 @@ impl<C: Commit> Host for NodeHost<C> {
     }
 
     fn raise_format(&mut self, format: Format) -> Result<(), SubmitError> {
-        let record = Format::record().map_err(|error| StoreError::Failed(error.to_string()))?;
-        self.put_system_record(record, format.to_json())
+        self.put_system_records([(Format::record(), format.to_json())])
     }
 
     fn initialize(
@@ -315,13 +321,19 @@ impl NodeHost<Arc<Database>> {
 }
 
 impl<C: Commit> NodeHost<C> {
-    /// Writes a system record as a write of this node, and syncs it to disk.
-    fn put_system_record(&mut self, record: RecordId, json: Vec<u8>) -> Result<(), SubmitError> {
-        let value = Value::plain(ContentType::JSON, json.into());
-        let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
-        self.commit
-            .merge_blocking(vec![Write { record, command }], Vec::new(), Flush::Synced)
-            .map(drop)
+    /// Writes system records as writes of this node, and syncs them to disk.
+    fn put_system_records(
+        &mut self,
+        records: impl IntoIterator<Item = (Result<RecordId, KeyError>, Vec<u8>)>,
+    ) -> Result<(), SubmitError> {
+        let mut writes = Vec::new();
+        for (record, json) in records {
+            let record = record.map_err(|error| StoreError::Failed(error.to_string()))?;
+            let value = Value::plain(ContentType::JSON, json.into());
+            let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
+            writes.push(Write { record, command });
+        }
+        self.commit.merge_blocking(writes, Vec::new(), Flush::Synced).map(drop)
     }
 
     fn index_row(&self, row_key: &[u8], value: &[u8]) -> Result<IndexRow, StoreError> {
@@ -381,20 +393,31 @@ impl<C: Commit> NodeHost<C> {
 
 /// Every member there ever was, from the records in a store.
 pub fn stored_members(store: &dyn Store) -> Result<MemberRecords, StoreError> {
-    let prefix =
-        Key::system(members::PREFIX).map_err(|error| StoreError::Failed(error.to_string()))?;
+    let mut found: MemberRecords = stored_records(store, members::PREFIX)?.into_iter().collect();
+    for record in stored_records(store, members::NODES_PREFIX)? {
+        found.insert_node(record);
+    }
+    Ok(found)
+}
+
+/// The system records below a prefix, without malformed ones.
+fn stored_records<T: DeserializeOwned>(
+    store: &dyn Store,
+    prefix: &str,
+) -> Result<Vec<T>, StoreError> {
+    let prefix = Key::system(prefix).map_err(|error| StoreError::Failed(error.to_string()))?;
     let (start, end) = Prefix::Under(prefix).range(Kind::Value);
     let mut data = store.scan(Column::Data, &start, &end);
-    let mut found = MemberRecords::default();
+    let mut found = Vec::new();
     while let Some((row_key, value)) = data.next()? {
         let value = Bytes::copy_from_slice(value);
         let damaged = |error| rows::damaged(Column::Data, row_key, error);
         let (_, version) = codec::decode_row_value(&value).map_err(damaged)?;
         if let Body::Value(value) = &version.body
             && let Ok(json) = value.bytes()
-            && let Some(member) = Member::parse(&json)
+            && let Ok(record) = serde_json::from_slice(&json)
         {
-            found.insert(member);
+            found.push(record);
         }
     }
     Ok(found)

@@ -82,7 +82,7 @@ impl From<ForgetMemberError> for Problem {
             }
             ForgetMemberError::Refused(ForgetError::NotAMember) => NotForgotten::NotMember.into(),
             // The member existed a moment before, so neither is expected.
-            ForgetMemberError::Refused(ForgetError::Unknown) | ForgetMemberError::NoResponse => {
+            ForgetMemberError::Refused(_) | ForgetMemberError::NoResponse => {
                 Self::Internal(error.to_string())
             }
         }

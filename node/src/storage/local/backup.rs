@@ -81,7 +81,9 @@ pub fn convert_to_new_node(
     let BackupState { identity, clock, purge_horizon, .. } = inspect(store)?;
     let mut batch = Batch::default();
     delete_others(store, &DATA_ROWS, &mut batch)?;
-    delete_records(store, members::PREFIX, &identity, &mut batch)?;
+    for prefix in [members::PREFIX, members::NODES_PREFIX] {
+        delete_records(store, prefix, &identity, &mut batch)?;
+    }
     if identity.cluster != Some(cluster) {
         // Anyone with the file of the old cluster could otherwise sign tokens for the new one.
         for prefix in AccountPath::CLUSTER_BOUND {

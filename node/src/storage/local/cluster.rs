@@ -109,7 +109,9 @@ fn is_of_nodes(record: &RecordId, head: &Head) -> bool {
     match AccountPath::parse(&record.key) {
         Some(AccountPath::Token(_)) => true,
         Some(_) => head.timestamp == Timestamp::MIN.next(),
-        None => record.key.is_system() && (key.starts_with(members::PREFIX) || key == format::KEY),
+        None => {
+            members::is_about_member(&record.key) || record.key.is_system() && key == format::KEY
+        }
     }
 }
 

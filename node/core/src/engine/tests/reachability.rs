@@ -82,7 +82,7 @@ fn a_member_whose_syncs_always_fail_is_reported_once_and_waited_for_only_so_long
     for second in [11, 21, 31] {
         run_until(&mut engine, &mut host, second - 2);
         assert_eq!(engine.phase(), Phase::Syncing);
-        let request_id = engine.running_sync.as_ref().unwrap().request_id;
+        let request_id = engine.syncs.values().next().unwrap().request_id;
         reports.extend(fail(&mut engine, &mut host, request_id, at(second)));
     }
     let failing = Report::Failing { peer: node(2), error: "timeout".into() };
@@ -153,13 +153,13 @@ fn no_sync_begins_in_either_direction_while_a_slow_frame_arrives() {
     };
     for second in 2..100 {
         engine.step(Input::SlowFrame(node(2)), at(second), 0, &mut host);
-        assert!(engine.running_sync.is_none() && is_refused(&mut engine, &mut host, second));
+        assert!(engine.syncs.is_empty() && is_refused(&mut engine, &mut host, second));
     }
     heartbeat(&mut engine, &mut host, at(100).wall, at(100));
-    assert!(engine.running_sync.is_some() && !is_refused(&mut engine, &mut host, 100));
+    assert!(!engine.syncs.is_empty() && !is_refused(&mut engine, &mut host, 100));
 
     for second in 101..=701 {
         engine.step(Input::SlowFrame(node(2)), at(second), 0, &mut host);
     }
-    assert!(engine.running_sync.is_some(), "a log that never catches up does not end all syncs");
+    assert!(!engine.syncs.is_empty(), "a log that never catches up does not end all syncs");
 }

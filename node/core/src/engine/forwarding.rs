@@ -1,0 +1,190 @@
+//! How writes reach other sites within milliseconds, and cross each link once.
+//!
+//! A gateway forwards what it receives:
+//!
+//! | writes of | to |
+//! | --- | --- |
+//! | its own site | all of its links |
+//! | another site, if they came over its own link | its local peers |
+//! | a directly linked site | each of its links whose far site has no link to that one |
+//!
+//! So a write crosses at most two links, and cannot loop. The gateway's own log could not replace this: it is compacted, so
+//! it proves no interval of the origin, and every session would wait for a sync.
+//!
+//! Forwarded writes are not sent again. Instead, a report names the last write of each origin once a second, and a node that
+//! lacks one syncs with the sender. After a partition, only the gateways compare their stores over the link.
+
+use std::time::Duration;
+
+use super::status::LogStream;
+use super::{Effect, Engine, Host, Now, Peer};
+use crate::id::{NodeId, NodeTag};
+use crate::site::SiteName;
+use crate::wire::{Forwarded, ForwardedWrites, Frame, GatewayReport, Heartbeat, VersionBatch};
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// One way on which the writes of a node arrive here.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    pub(super) origin: NodeId,
+    /// Between the origin and this node.
+    links_crossed: u8,
+    is_over_own_link: bool,
+}
+
+impl Arrival {
+    fn through(sender: &Peer, origin: NodeId, links_crossed: u8) -> Self {
+        let is_over_own_link = sender.link.is_some();
+        let links_crossed = links_crossed.saturating_add(is_over_own_link.into());
+        Self { origin, links_crossed, is_over_own_link }
+    }
+}
+
+impl Engine {
+    /// The nodes whose heartbeats arrive, directly or forwarded.
+    pub(super) fn arrivals(&self, now: Now) -> impl Iterator<Item = Arrival> {
+        self.peers.iter().flat_map(move |(id, peer)| {
+            let own = peer.is_log_arriving(now.uptime).then(|| Arrival::through(peer, *id, 0));
+            let beats = peer.gateway_report(now.uptime).into_iter().flat_map(|all| &all.heartbeats);
+            beats.map(|beat| Arrival::through(peer, beat.origin, beat.links_crossed)).chain(own)
+        })
+    }
+
+    /// The table in the first lines of this file.
+    fn forwards(&self, arrival: Arrival, to: &Peer, now: Now) -> bool {
+        let Some(link) = &to.link else { return arrival.is_over_own_link };
+        let is_needed = |site: &SiteName| {
+            let report = to.gateway_report(now.uptime);
+            *site != link.site && !report.is_some_and(|far| far.linked_sites.contains(site))
+        };
+        match arrival.links_crossed {
+            0 => true,
+            1 => self.members.site_of(arrival.origin).is_some_and(is_needed),
+            _ => false,
+        }
+    }
+
+    /// Passes on a frame that was applied.
+    pub(super) fn forward_frame(&mut self, origin: NodeId, frame: &Frame, now: Now) {
+        if self.site().is_none() {
+            return;
+        }
+        let Frame { interval, bytes_behind, wall, .. } = *frame;
+        let seen = &self.coverage.seen;
+        let has_all = interval.is_some_and(|part| seen.covers(NodeTag::of(origin), part.last()));
+        if has_all && bytes_behind == 0 {
+            self.sites.current_at.insert(origin, wall);
+        }
+        if !frame.versions.is_empty() {
+            let versions = frame.versions.clone();
+            let writes = ForwardedWrites { origin, links_crossed: 0, interval, versions };
+            self.forward_writes(origin, &writes, now);
+        }
+    }
+
+    fn forward_writes(&mut self, from: NodeId, writes: &ForwardedWrites, now: Now) {
+        let Some(sender) = self.peers.get(&from) else { return };
+        let arrival = Arrival::through(sender, writes.origin, writes.links_crossed);
+        for (id, peer) in &self.peers {
+            if peer.takes_forwarded() && self.forwards(arrival, peer, now) {
+                let versions = &writes.versions;
+                let versions =
+                    if peer.link.is_some() { versions.compressed() } else { versions.clone() };
+                let links_crossed = arrival.links_crossed;
+                let message =
+                    Forwarded::Writes(ForwardedWrites { links_crossed, versions, ..*writes });
+                self.effects.push(Effect::Forward { peer: *id, message });
+            }
+        }
+    }
+
+    /// Passes on what a sync has brought over a link. The nodes of a site then stay alike during a long repair, so clients
+    /// can change between them.
+    pub(super) fn forward_repaired(&mut self, versions: &VersionBatch) {
+        for (id, peer) in &self.peers {
+            if peer.takes_forwarded() && peer.link.is_none() {
+                let message = Forwarded::Repaired(versions.clone());
+                self.effects.push(Effect::Forward { peer: *id, message });
+            }
+        }
+    }
+
+    pub(super) fn handle_forwarded<H: Host>(
+        &mut self,
+        from: NodeId,
+        message: Forwarded,
+        now: Now,
+        host: &mut H,
+    ) -> Result<(), H::Error> {
+        let is_followed = self.peers.get(&from).is_some_and(|peer| peer.stream == LogStream::Open);
+        if !is_followed || !self.has_data() {
+            return Ok(());
+        }
+        match message {
+            Forwarded::Report(report) => self.handle_gateway_report(from, report, now),
+            Forwarded::Repaired(versions) => {
+                self.apply_streamed(from, &versions, None, None, now, host)?;
+            }
+            Forwarded::Writes(writes) => {
+                let interval = writes.interval.map(|interval| (writes.origin, interval));
+                if self.apply_streamed(from, &writes.versions, None, interval, now, host)? {
+                    self.forward_writes(from, &writes, now);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_gateway_report(&mut self, from: NodeId, report: GatewayReport, now: Now) {
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        for beat in report.heartbeats.iter().filter(|beat| beat.origin != self.config.node) {
+            if self.coverage.seen.covers(NodeTag::of(beat.origin), beat.last_write) {
+                let known = self.sites.current_at.entry(beat.origin).or_default();
+                // The origin's clock may have been ahead.
+                *known = beat.current_at.max(*known).min(now.wall);
+            } else {
+                peer.wants_seen = true;
+            }
+        }
+        if peer.gateway_report(now.uptime).is_none_or(|last| last.links != report.links) {
+            self.sites.next_check_at = now.uptime;
+        }
+        peer.last_report = Some((report, now.uptime));
+    }
+
+    pub(super) fn send_reports(&mut self, now: Now) {
+        if now.uptime < self.sites.next_report_at {
+            return;
+        }
+        self.sites.next_report_at = now.uptime + REPORT_INTERVAL;
+        let arrivals: Vec<Arrival> = self.arrivals(now).collect();
+        let receivers = self.peers.iter().filter(|(_, peer)| peer.takes_forwarded());
+        let reports = receivers.map(|(id, peer)| (*id, self.report_for(peer, &arrivals, now)));
+        for (id, report) in reports.collect::<Vec<_>>() {
+            let has_content = report != GatewayReport::default();
+            let Some(peer) = self.peers.get_mut(&id) else { continue };
+            if std::mem::replace(&mut peer.was_sent_report, has_content) || has_content {
+                self.effects.push(Effect::Forward { peer: id, message: Forwarded::Report(report) });
+            }
+        }
+    }
+
+    fn report_for(&self, peer: &Peer, arrivals: &[Arrival], now: Now) -> GatewayReport {
+        let heartbeat = |&Arrival { origin, links_crossed, .. }: &Arrival| Heartbeat {
+            origin,
+            links_crossed,
+            last_write: self.coverage.seen.last_of(origin).unwrap_or_default(),
+            current_at: self.sites.current_at.get(&origin).copied().unwrap_or_default(),
+        };
+        let forwarded = arrivals.iter().filter(|arrival| self.forwards(**arrival, peer, now));
+        let heartbeats = forwarded.map(heartbeat).collect();
+        let Some(link) = &peer.link else {
+            let links = self.sites.reported.clone();
+            return GatewayReport { heartbeats, links, linked_sites: Vec::new() };
+        };
+        let linked = self.coverage.links.iter().map(|other| other.site.clone());
+        let linked_sites = linked.filter(|site| *site != link.site).collect();
+        GatewayReport { heartbeats, links: Vec::new(), linked_sites }
+    }
+}

@@ -1,0 +1,111 @@
+//! Which sites a gateway refuses.
+//!
+//! Law, tested by the simulation: no link makes a node with data start over. Within a site, a stale node is replaced by a
+//! copy of its peers. A stale gateway would be filled again by peers that are just as stale, and a wrong address could empty
+//! a whole site. So both sites keep serving, and a person decides.
+
+use super::{Engine, Host, RefusedBy};
+use crate::id::NodeId;
+use crate::key::RecordId;
+use crate::members::{ClusterRelation, Member, MemberState, MembershipSummary};
+use crate::site::SiteName;
+use crate::version::{Body, Version};
+use crate::watermarks::Staleness;
+use crate::wire::{Hello, Refusal};
+
+impl Engine {
+    /// Why two gateways with data must not replicate. Both decide from the same facts.
+    pub(super) fn check_remote_store<H: Host>(&self, hello: &Hello, host: &H) -> Option<Refusal> {
+        let (mine, theirs) = (&self.members.summary(), &hello.membership);
+        let their_site = self.link_with(hello.node).map(|link| &link.site);
+        match ClusterRelation::between((self.config.node, mine), (hello.node, theirs)) {
+            ClusterRelation::Apart => Some(Refusal::FoundedApart),
+            ClusterRelation::KeepThis => Some(Refusal::NoLongerMember),
+            ClusterRelation::KeepOther => Some(Refusal::RefusingNodeWasForgotten),
+            _ if self.is_forgotten(their_site, theirs, mine) => Some(Refusal::NoLongerMember),
+            _ if self.is_forgotten(self.site(), mine, theirs) => {
+                Some(Refusal::RefusingNodeWasForgotten)
+            }
+            ClusterRelation::Same => {
+                match Staleness::between(&self.tracker.watermarks(host.clock()), &hello.watermarks)
+                {
+                    Staleness::Neither => None,
+                    Staleness::Peer => Some(Refusal::RefusedNodeIsStale),
+                    Staleness::ThisNode | Staleness::Both => Some(Refusal::RefusingNodeIsStale),
+                }
+            }
+        }
+    }
+
+    /// Whether a site has members `inside` that were removed `outside`, and none that was not. Its gateway may have joined
+    /// since, and is then unknown outside.
+    fn is_forgotten(
+        &self,
+        site: Option<&SiteName>,
+        inside: &MembershipSummary,
+        outside: &MembershipSummary,
+    ) -> bool {
+        let members =
+            || inside.ids().filter(|id| site.is_some() && self.members.site_of(*id) == site);
+        members().any(|id| outside.departed.contains(&id)) && !members().any(|id| outside.lists(id))
+    }
+
+    /// Refuses the record that removes this node, if a third site passes it on before the next handshake.
+    pub(super) fn check_remote_versions(
+        &self,
+        versions: &[(RecordId, Version)],
+    ) -> Result<(), Refusal> {
+        let own = Member::record(self.config.node).ok();
+        let state = |version: &Version| match &version.body {
+            Body::Value(value) => Some(Member::parse(&value.bytes().ok()?)?.state),
+            _ => None,
+        };
+        let forgets = |(record, version): &(RecordId, Version)| {
+            Some(record) == own.as_ref() && state(version) == Some(MemberState::Forgotten)
+        };
+        if versions.iter().any(forgets) { Err(Refusal::RefusingNodeWasForgotten) } else { Ok(()) }
+    }
+
+    /// Refuses the first node of a second site while a member has no site. Both sites would count that member as theirs.
+    pub(super) fn check_remote_join(&self, id: NodeId) -> Option<Refusal> {
+        self.link_with(id).filter(|_| !self.members.has_several_sites())?;
+        let mut others = self.members.joined().filter(|member| member.node != id);
+        let member = others.find(|member| self.members.site_of(member.node).is_none())?;
+        Some(Refusal::MemberWithoutSite(member.name.clone()))
+    }
+
+    /// Has the link with a peer closed, unless the refusal passes by itself.
+    pub(super) fn refuse_link(&mut self, id: NodeId, refusal: &Refusal, by: RefusedBy) {
+        if let Some(link) = self.peers.get_mut(&id).and_then(|peer| peer.link.as_mut())
+            && let Some(reason) = explain(refusal, by, &link.site)
+        {
+            link.refusal.get_or_insert((reason, self.last_step_at));
+        }
+    }
+}
+
+fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> {
+    let (this, other) = ("this site", &*format!("site {site}"));
+    let (refusing, refused) = if by == RefusedBy::ThisNode { (this, other) } else { (other, this) };
+    let join_again = |site: &str, cause: &str| {
+        format!(
+            "{site} {cause}. It keeps its data; save its writes, and let it join again as an empty site"
+        )
+    };
+    let stale = "has missed deletes whose tombstones were purged";
+    let forgotten = "was removed from the cluster";
+    Some(match refusal {
+        Refusal::Restarted | Refusal::HorizonChanged | Refusal::NotReady | Refusal::Busy => {
+            return None;
+        }
+        Refusal::RefusedNodeIsStale => join_again(refused, stale),
+        Refusal::RefusingNodeIsStale => join_again(refusing, stale),
+        Refusal::NoLongerMember => join_again(refused, forgotten),
+        Refusal::RefusingNodeWasForgotten => join_again(refusing, forgotten),
+        Refusal::FoundedApart => format!(
+            "{other} has another store: the two were founded apart, or have forgotten each other. \
+             Both keep their data; correct `links`, or let one of them join again as an empty site"
+        ),
+        refusal => format!("{refusing} refuses {refused}: {refusal}"),
+    })
+}

@@ -1,0 +1,102 @@
+//! What gateways send to their peers, beside the frames of their own logs: see `engine/forwarding.rs`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{VersionBatch, WireError, decode, encode, join_parts};
+use crate::clock::{Timestamp, UnixMillis};
+use crate::id::NodeId;
+use crate::seen::LogInterval;
+use crate::site::SiteName;
+
+/// These messages keep their order, but any of them may be lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Forwarded {
+    Writes(ForwardedWrites),
+    /// Versions that a sync has brought over a link.
+    Repaired(VersionBatch),
+    Report(GatewayReport),
+}
+
+/// The content of a [`Frame`](super::Frame) of another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForwardedWrites {
+    pub origin: NodeId,
+    /// Between the origin and the sender.
+    pub links_crossed: u8,
+    pub interval: Option<LogInterval>,
+    pub versions: VersionBatch,
+}
+
+/// Sent once a second, unless it is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GatewayReport {
+    /// One for each node whose writes the sender forwards to the receiver.
+    pub heartbeats: Vec<Heartbeat>,
+    /// Within a site: the links that the sender has, or fails to have.
+    pub links: Vec<LinkReport>,
+    /// Over a link: the further sites to which the sender's site has a working link.
+    pub linked_sites: Vec<SiteName>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heartbeat {
+    pub origin: NodeId,
+    /// Between the origin and the sender.
+    pub links_crossed: u8,
+    /// The sender has all writes of the origin up to this one.
+    pub last_write: Timestamp,
+    /// The origin had no later write at this time of its clock.
+    pub current_at: UnixMillis,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkReport {
+    /// The node at this end.
+    pub gateway: NodeId,
+    /// Nothing if the address has never answered.
+    pub site: Option<SiteName>,
+    /// Nothing if the other site dials.
+    pub address: Option<String>,
+    pub state: LinkState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LinkState {
+    Up {
+        remote_gateway: NodeId,
+        /// The further sites to which the other site has a working link.
+        linked_sites: Vec<SiteName>,
+    },
+    /// With the last error.
+    Down(String),
+}
+
+impl LinkReport {
+    /// The other site and its gateway, if the link works.
+    pub const fn far_end(&self) -> Option<(&SiteName, NodeId)> {
+        match (&self.site, &self.state) {
+            (Some(site), LinkState::Up { remote_gateway, .. }) => Some((site, *remote_gateway)),
+            _ => None,
+        }
+    }
+}
+
+impl Forwarded {
+    pub fn encode(&self) -> Vec<u8> {
+        encode(self)
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        decode("forwarded message", bytes)
+    }
+
+    /// Appends the next writes of the same origin, so that one batch applies both. Returns whether it did.
+    pub fn append(&mut self, next: &Self) -> bool {
+        let (Self::Writes(first), Self::Writes(next)) = (self, next) else { return false };
+        if (first.origin, first.links_crossed) != (next.origin, next.links_crossed) {
+            return false;
+        }
+        let joined = join_parts((first.interval, &first.versions), (next.interval, &next.versions));
+        joined.map(|joined| (first.interval, first.versions) = joined).is_some()
+    }
+}
