@@ -80,7 +80,7 @@ impl FromStr for Seed {
     }
 }
 
-fn split(address: &str) -> Result<(String, u16), SeedError> {
+pub(crate) fn split(address: &str) -> Result<(String, u16), SeedError> {
     let (host, port) = address.rsplit_once(':').ok_or(SeedError::Port)?;
     let host = match host.strip_prefix('[') {
         Some(rest) => rest.strip_suffix(']').ok_or(SeedError::Brackets)?,

@@ -11,6 +11,7 @@ use crate::{
     quantity::Size,
     schedule::Schedule,
     settings::Settings,
+    site::check_link,
 };
 
 /// Returns a problem for each violated rule.
@@ -21,6 +22,8 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("data_dir", data_dir(settings)),
         ("cors_allowed_origins", cors(settings)),
         ("seed_nodes", seed_nodes(settings)),
+        ("site", site(settings)),
+        ("links", links(settings)),
         ("trusted_proxies", trusted_proxies(settings)),
         ("oidc", oidc(settings)),
         ("kubernetes.audience", kubernetes_audience(settings)),
@@ -66,6 +69,22 @@ fn seed_nodes(settings: &Settings) -> Option<Reason> {
     let refused = |text: &String| Some((text.clone(), text.parse::<Seed>().err()?));
     let (text, error) = settings.seed_nodes.iter().find_map(refused)?;
     Some(Reason::not_a("seed", &text, Some(error.to_string())))
+}
+
+fn site(settings: &Settings) -> Option<Reason> {
+    let value = settings.site.as_ref().filter(|_| !settings.clustering_enabled)?.to_string();
+    Some(Reason::AtOdds { value, why: "a site requires clustering_enabled".to_owned() })
+}
+
+fn links(settings: &Settings) -> Option<Reason> {
+    let invalid = settings.links.iter().find_map(|text| {
+        Some(Reason::not_a("link", text, Some(check_link(text).err()?.to_string())))
+    });
+    invalid.or_else(|| {
+        let value = settings.links.first().filter(|_| settings.site.is_none())?.clone();
+        let why = "links require site, the name of this node's own site".to_owned();
+        Some(Reason::AtOdds { value, why })
+    })
 }
 
 fn trusted_proxies(settings: &Settings) -> Option<Reason> {

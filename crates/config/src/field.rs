@@ -76,7 +76,8 @@ macro_rules! settings_struct {
     (
         $(#[$attribute:meta])*
         $name:ident {
-            $( $(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr; )+
+            $( $(#[doc = $doc:literal])+ $(#[schemars(with = $schema:tt)])?
+               $field:ident: $type:ty = $default:expr; )+
         }
         $( $(#[doc = $group_doc:literal])+ $group:ident: $Group:ty; )*
     ) => {
@@ -91,6 +92,7 @@ macro_rules! settings_struct {
                 $(#[doc = $doc])+
                 #[doc = concat!("\n\nDefault: `", stringify!($default), "`.")]
                 #[schemars(description = concat!($($doc),+).trim())]
+                $(#[schemars(with = $schema)])?
                 pub $field: $type,
             )+
             $( $(#[doc = $group_doc])+ pub $group: $Group, )*
@@ -112,7 +114,7 @@ macro_rules! settings {
     (
         $(#[$top_attribute:meta])*
         settings {
-            $( $(#[doc = $doc:literal])+
+            $( $(#[doc = $doc:literal])+ $(#[schemars(with = $schema:tt)])?
                $field:ident: $type:ty = $default:expr $(, $bounds:expr)?; )+
         }
         groups { $(
@@ -125,7 +127,9 @@ macro_rules! settings {
     ) => {
         $crate::field::settings_struct! {
             $(#[$top_attribute])*
-            Settings { $( $(#[doc = $doc])+ $field: $type = $default; )+ }
+            Settings {
+                $( $(#[doc = $doc])+ $(#[schemars(with = $schema)])? $field: $type = $default; )+
+            }
             $( $(#[doc = $group_doc])+ $group: $Group; )+
         }
 

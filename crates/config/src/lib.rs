@@ -19,6 +19,7 @@ mod reload;
 mod renamed;
 mod schedule;
 mod settings;
+mod site;
 mod source;
 mod value;
 
@@ -41,6 +42,7 @@ pub use crate::{
     reload::{Changes, diff, may_be_live, reloadable},
     schedule::{Schedule, ScheduleError},
     settings::{BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
+    site::{LinkAddressError, check_link},
     source::Origin,
 };
 

@@ -9,6 +9,7 @@ const RELOADABLE: &[&str] = &[
     "failed_login_limit",
     "backup_schedule",
     "join_only",
+    "links",
     "tls.cert_file",
     "tls.key_file",
     "tls.client_ca_file",

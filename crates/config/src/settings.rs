@@ -5,6 +5,8 @@ use std::{
     path::PathBuf,
 };
 
+use kvs_types::SiteName;
+
 use crate::{
     address::AdvertiseAddress,
     choice::{ClientName, Durability, LogFormat, LogLevel},
@@ -252,6 +254,21 @@ settings! {
         /// Port for other nodes, for both TCP and UDP. Default: port + 1000. 0 selects a free port, which
         /// only the nodes that this node joins will know.
         peer_port: Option<u16> = None, between(0, 65_535);
+
+        /// Name of the site of this node, such as `fra`, in a store that spans several Kubernetes clusters or
+        /// regions: up to 32 lowercase letters, digits or hyphens. The nodes of a site reach each other directly,
+        /// and other sites through `links`.
+        #[schemars(with = "Option<String>")]
+        site: Option<SiteName> = None;
+
+        /// Addresses of other sites, as host:port with their `link_port`. Only one of two sites needs the address
+        /// of the other. Names are resolved at each attempt. A node with links never founds a cluster. Requires
+        /// `site`. Reloaded without a restart.
+        links: Vec<String> = Vec::new();
+
+        /// TCP port for links from other sites, which is open only if `site` is set. It requires the certificate
+        /// of a member, and serves only replication. Default: the peer port + 1. 0 selects a free port.
+        link_port: Option<u16> = None, between(0, 65_535);
 
         /// Interval of digest comparisons with one other member after another. With more than four members, they are
         /// more frequent, so that each member has its turn within three intervals. Longer: less traffic, but writes

@@ -61,6 +61,8 @@ fn released_names_and_defaults_are_unchanged() {
         ("port", "8080"),
         ("data_dir", "./data"),
         ("seed_nodes", "[]"),
+        ("site", ""),
+        ("links", "[]"),
         ("cluster_file", ""),
         ("read_only", "false"),
         ("log_level", "info"),

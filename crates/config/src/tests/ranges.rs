@@ -27,6 +27,7 @@ const EDGES: &[[&str; 5]] = &[
     ["rate_limit_window", "999ms", "1s", "1d", "86400001ms"],
     ["failed_login_limit", "0", "1", "1000000000", "1000000001"],
     ["peer_port", "-1", "0", "65535", "65536"],
+    ["link_port", "-1", "0", "65535", "65536"],
     ["sync_interval", "999ms", "1s", "1h", "3600001ms"],
     ["seed_timeout", "999ms", "1s", "1h", "61m"],
     ["catchup_interval", "99ms", "100ms", "1m", "60001ms"],

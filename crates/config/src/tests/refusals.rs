@@ -328,3 +328,18 @@ KVS__REVISIONS: 0 is out of range: 1 to 255 is allowed";
     let text = "port: 70000\nprot: 1\n";
     assert_eq!(refused(text, &env, &[]), expected);
 }
+
+#[test]
+fn links_need_a_site_and_an_address_with_a_port() {
+    assert!(from_file("site: iad\nlinks: [fra.example.org:9081, '[fd00::1]:443']").is_ok());
+    for (file, reason) in [
+        ("links: [fra:9081]", "links require site"),
+        ("site: iad\nlinks: [fra]", "fra is not a link: it needs a port"),
+        ("site: iad\nlinks: ['https://fra:9081']", "write one host:port"),
+        ("site: IAD", "IAD is not a site name: it must have 1 to 32 lowercase"),
+        ("site: iad\nclustering_enabled: false", "a site requires clustering_enabled"),
+    ] {
+        let message = refused(file, &[], &[]);
+        assert!(message.contains(reason), "{message}");
+    }
+}
