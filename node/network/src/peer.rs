@@ -4,9 +4,11 @@
 //! - [`tls`]: certificates, and which of them are trusted.
 //! - [`server`]: accepts connections and requests of peers.
 //! - [`client`]: connects to peers and sends requests.
+//! - [`link`]: the connection between two sites, on which both sides send requests.
 //! - [`metrics`]: metrics, and reasons for refusing peers.
 
 pub mod client;
+pub mod link;
 pub mod metrics;
 pub mod server;
 pub mod tls;
@@ -177,6 +179,8 @@ pub struct PeerLimits {
     pub body: Duration,
     /// Interval of HTTP/2 pings on an idle connection. After twice that time without a byte, a client closes it.
     pub ping: Duration,
+    /// A link between sites is closed after this time without a byte.
+    pub link_silence: Duration,
     /// For each round trip while connecting.
     pub connect: Duration,
     /// For the beginning of a reply, and for each further part unless it is a stream.
@@ -196,6 +200,7 @@ impl Default for PeerLimits {
             headers: 16 << 10,
             body: Duration::from_mins(1),
             ping: Duration::from_secs(5),
+            link_silence: Duration::from_secs(8),
             connect: Duration::from_secs(5),
             reply: Duration::from_mins(1),
             shutdown: Duration::from_secs(10),

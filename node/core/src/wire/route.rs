@@ -170,6 +170,25 @@ impl PeerRoute {
         matches!(self, Self::Stream)
     }
 
+    /// Whether the gateway of another site may call it. Links serve only replication.
+    pub const fn crosses_links(self) -> bool {
+        matches!(
+            self,
+            Self::Hello
+                | Self::Join
+                | Self::Stream
+                | Self::Begin
+                | Self::Seen
+                | Self::Compare
+                | Self::Push
+                | Self::Fetch
+                | Self::FetchAll
+                | Self::Scan
+                | Self::ConfirmSync
+                | Self::ConfirmWrites
+        )
+    }
+
     /// The position in [`Self::all`].
     pub const fn index(self) -> usize {
         self as usize

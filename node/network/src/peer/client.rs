@@ -30,8 +30,8 @@ pub use self::connection::{PeerConnection, PeerStream};
 
 use kvs_system::listener::{Tracked, prepare};
 
-use self::activity::{Activity, Watched};
-use self::connection::{Closing, root_cause};
+pub(super) use self::activity::{Activity, Watched};
+pub(super) use self::connection::{Closing, root_cause};
 use super::tls::{CredentialsError, PeerName, anonymous_config, name_of, refuses_certificate};
 use super::{
     CONNECTION_WINDOW, Credentials, PONG_TIMEOUT, PeerError, PeerLimits, PeerMetrics, STREAM_WINDOW,
@@ -44,11 +44,11 @@ type Io = TokioIo<Stream>;
 #[derive(Clone, Debug)]
 pub struct PeerClient {
     authentication: Authentication,
-    metrics: Arc<PeerMetrics>,
-    limits: PeerLimits,
-    tasks: TaskTracker,
+    pub(super) metrics: Arc<PeerMetrics>,
+    pub(super) limits: PeerLimits,
+    pub(super) tasks: TaskTracker,
     /// Drops all connections once it is cancelled.
-    shutdown: CancellationToken,
+    pub(super) shutdown: CancellationToken,
     /// For each node, notified when bytes arrive from it.
     arrivals: Arc<Mutex<HashMap<NodeId, Arc<Notify>>>>,
 }
@@ -93,9 +93,7 @@ impl PeerClient {
     ) -> Result<PeerConnection, PeerError> {
         let config = self.tls_config(address)?;
         let after = self.limits.connect;
-        let connected = timeout(after, TcpStream::connect(address)).await;
-        let connected = connected.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()));
-        let stream = connected.map_err(|source| PeerError::Unreachable { address, source })?;
+        let stream = self.connect_tcp(address).await?;
         prepare(&stream, self.limits.ping * 2);
         let activity = Arc::new(Activity::new());
         let stream = Watched { stream, activity: activity.clone() };
@@ -116,6 +114,12 @@ impl PeerClient {
             .map_err(|error| PeerError::NotANode { address, reason: error.to_string() })?;
         self.run(connection, chain, closing.clone(), activity.clone());
         Ok(PeerConnection::new(node, address, send, closing, activity, self))
+    }
+
+    pub(super) async fn connect_tcp(&self, address: SocketAddr) -> Result<TcpStream, PeerError> {
+        let connected = timeout(self.limits.connect, TcpStream::connect(address)).await;
+        let connected = connected.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()));
+        connected.map_err(|source| PeerError::Unreachable { address, source })
     }
 
     /// Waits until bytes arrive on any connection of this client to a node.
@@ -199,7 +203,7 @@ impl PeerClient {
     }
 }
 
-async fn tls_handshake(
+pub(super) async fn tls_handshake(
     config: Arc<ClientConfig>,
     stream: Watched<TcpStream>,
 ) -> io::Result<Stream> {
@@ -208,7 +212,7 @@ async fn tls_handshake(
     TlsConnector::from(config).connect(ServerName::DnsName(name), stream).await
 }
 
-fn node_of(
+pub(super) fn node_of(
     address: SocketAddr,
     chain: &[CertificateDer<'_>],
     expected: Option<NodeId>,
@@ -236,7 +240,7 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<()> {
     Ok(())
 }
 
-fn handshake_error(address: SocketAddr, error: &io::Error) -> PeerError {
+pub(super) fn handshake_error(address: SocketAddr, error: &io::Error) -> PeerError {
     use rustls::Error as Tls;
     let outsider = |reason: String| PeerError::Outsider { address, reason };
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Tls>()) {

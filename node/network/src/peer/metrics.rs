@@ -1,10 +1,12 @@
 //! Metrics of the peer port, and why connections and requests are refused there.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
+use kvs_core::SiteName;
 use kvs_system::log_throttle::LogLimiter;
 
 use super::PeerRoute;
@@ -29,6 +31,14 @@ pub struct PeerMetrics {
     connections_in: AtomicU64,
     connections_out: AtomicU64,
     refusal_log: LogLimiter,
+    links: Mutex<BTreeMap<SiteName, Arc<LinkTraffic>>>,
+}
+
+/// Bytes on all links of this node with one site, without the headers of TLS, TCP and IP.
+#[derive(Debug, Default)]
+pub struct LinkTraffic {
+    pub sent: AtomicU64,
+    pub received: AtomicU64,
 }
 
 impl Default for PeerMetrics {
@@ -43,6 +53,7 @@ impl Default for PeerMetrics {
             connections_in: AtomicU64::new(0),
             connections_out: AtomicU64::new(0),
             refusal_log: LogLimiter::default(),
+            links: Mutex::default(),
         }
     }
 }
@@ -86,6 +97,15 @@ impl PeerMetrics {
     /// Open connections that this node made.
     pub fn connections_out(&self) -> u64 {
         self.connections_out.load(Ordering::Relaxed)
+    }
+
+    /// The traffic with each site for which this node has been a gateway since its start.
+    pub fn links(&self) -> BTreeMap<SiteName, Arc<LinkTraffic>> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn link_traffic(&self, site: SiteName) -> Arc<LinkTraffic> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).entry(site).or_default().clone()
     }
 
     pub(super) fn received(&self, route: PeerRoute, bytes: usize) {

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use webpki::KeyUsage;
 
-use self::request::RequestContext;
+pub(super) use self::request::RequestContext;
 use super::tls::{name_of, refuses_certificate};
 use super::{
     CONNECTION_WINDOW, Credentials, PONG_TIMEOUT, PeerCaller, PeerHandler, PeerLimits, PeerMetrics,
@@ -102,7 +102,7 @@ impl PeerServer {
     }
 }
 
-fn http2_builder(executor: Tracked, limits: &PeerLimits) -> Builder<Tracked> {
+pub(super) fn http2_builder(executor: Tracked, limits: &PeerLimits) -> Builder<Tracked> {
     let mut builder = Builder::new(executor);
     builder
         .timer(TokioTimer::new())
@@ -200,7 +200,7 @@ impl Connections {
     }
 }
 
-fn handshake_failure(error: &io::Error) -> RefusalReason {
+pub(super) fn handshake_failure(error: &io::Error) -> RefusalReason {
     use rustls::Error as Tls;
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Tls>()) {
         Some(Tls::InvalidCertificate(_)) => RefusalReason::Outsider,
@@ -227,7 +227,7 @@ fn explain(reason: RefusalReason, error: &io::Error) -> String {
 /// Bounds the number of connections, and of those without a certificate: a handshake costs this node
 /// more than the caller.
 #[derive(Debug)]
-struct Admission {
+pub(super) struct Admission {
     connections: Arc<Semaphore>,
     unauthenticated: Arc<Semaphore>,
     by_address: Arc<ByAddress>,
@@ -241,14 +241,14 @@ struct ByAddress {
 
 /// Dropped once the caller has shown a certificate.
 #[derive(Debug)]
-struct UnauthenticatedPermit {
+pub(super) struct UnauthenticatedPermit {
     _total: OwnedSemaphorePermit,
     by_address: Arc<ByAddress>,
     address: IpAddr,
 }
 
 impl Admission {
-    fn new(limits: &PeerLimits) -> Self {
+    pub(super) fn new(limits: &PeerLimits) -> Self {
         let counts = Mutex::default();
         let limit = limits.unauthenticated_per_address;
         Self {
@@ -258,7 +258,7 @@ impl Admission {
         }
     }
 
-    fn admit(
+    pub(super) fn admit(
         &self,
         address: IpAddr,
     ) -> Result<(OwnedSemaphorePermit, UnauthenticatedPermit), RefusalReason> {

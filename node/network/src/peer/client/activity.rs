@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use crate::peer::{STREAM_WINDOW, sending_time};
 
 #[derive(Debug)]
-pub(super) struct Activity {
+pub(in crate::peer) struct Activity {
     arrived_at: Mutex<Instant>,
     /// Bytes of the requests that have no reply yet.
     unanswered: AtomicUsize,
@@ -32,7 +32,7 @@ pub(super) struct Unanswered<'a> {
 }
 
 impl Activity {
-    pub(super) fn new() -> Self {
+    pub(in crate::peer) fn new() -> Self {
         let arrived_at = Mutex::new(Instant::now());
         Self { arrived_at, unanswered: AtomicUsize::new(0), arrivals: OnceLock::new() }
     }
@@ -48,7 +48,7 @@ impl Activity {
 
     /// Waits until nothing has arrived for `limit`. While a peer receives a request, it sends nothing but an update of its
     /// window now and then, so the time for one window is added.
-    pub(super) async fn until_silent(&self, limit: Duration) {
+    pub(in crate::peer) async fn until_silent(&self, limit: Duration) {
         loop {
             let silence = self.arrived_at().elapsed();
             let in_flight = self.unanswered.load(Ordering::Relaxed).min(STREAM_WINDOW as usize);
@@ -79,9 +79,9 @@ impl Drop for Unanswered<'_> {
 
 /// A stream that notes when bytes arrive. It lies below TLS, which passes nothing on until a whole record of 16 KiB has
 /// arrived.
-pub(super) struct Watched<S> {
-    pub(super) stream: S,
-    pub(super) activity: Arc<Activity>,
+pub(in crate::peer) struct Watched<S> {
+    pub(in crate::peer) stream: S,
+    pub(in crate::peer) activity: Arc<Activity>,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {

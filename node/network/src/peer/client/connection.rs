@@ -36,22 +36,26 @@ pub struct PeerConnection {
 
 /// Closes a connection, and keeps the reason.
 #[derive(Clone, Debug)]
-pub(super) struct Closing {
+pub(in crate::peer) struct Closing {
     token: CancellationToken,
     reason: Arc<OnceLock<String>>,
 }
 
 impl Closing {
-    pub(super) fn new(shutdown: &CancellationToken) -> Self {
+    pub(in crate::peer) fn new(shutdown: &CancellationToken) -> Self {
         Self { token: shutdown.child_token(), reason: Arc::default() }
     }
 
-    pub(super) const fn token(&self) -> &CancellationToken {
+    pub(in crate::peer) const fn token(&self) -> &CancellationToken {
         &self.token
     }
 
+    pub(in crate::peer) fn reason(&self) -> Option<String> {
+        self.reason.get().cloned()
+    }
+
     /// Only the first reason is kept.
-    pub(super) fn close(&self, reason: &str) {
+    pub(in crate::peer) fn close(&self, reason: &str) {
         let _already_closed = self.reason.set(reason.to_owned());
         self.token.cancel();
     }
@@ -68,13 +72,12 @@ struct Shared {
 
 impl Shared {
     fn closed_error(&self, error: &(dyn Error + 'static)) -> PeerError {
-        let reason = self.closing.reason.get().cloned();
-        PeerError::Closed(reason.unwrap_or_else(|| root_cause(error)))
+        PeerError::Closed(self.closing.reason().unwrap_or_else(|| root_cause(error)))
     }
 }
 
 impl PeerConnection {
-    pub(super) fn new(
+    pub(in crate::peer) fn new(
         node: NodeId,
         address: SocketAddr,
         send: SendRequest<Full<Bytes>>,
@@ -96,6 +99,11 @@ impl PeerConnection {
 
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Whether both are clones of one connection.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
     }
 
     pub fn is_closed(&self) -> bool {
@@ -243,7 +251,7 @@ impl fmt::Debug for PeerStream {
     }
 }
 
-pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
+pub(in crate::peer) fn root_cause(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.last().map_or_else(String::new, ToString::to_string)
 }

@@ -23,10 +23,11 @@ type Messages = BoxStream<'static, Result<Bytes, ErrorReply>>;
 
 /// What the requests of one connection share.
 #[derive(Clone)]
-pub(super) struct RequestContext {
+pub(in crate::peer) struct RequestContext {
     serving: PeerServing,
     caller: PeerCaller,
     shutdown: CancellationToken,
+    is_link: bool,
 }
 
 /// The transport refuses a request: the handler is not called.
@@ -49,15 +50,20 @@ impl Rejection {
 }
 
 impl RequestContext {
-    pub(super) const fn new(
+    pub(in crate::peer) const fn new(
         serving: PeerServing,
         caller: PeerCaller,
         shutdown: CancellationToken,
     ) -> Self {
-        Self { serving, caller, shutdown }
+        Self { serving, caller, shutdown, is_link: false }
     }
 
-    pub(super) async fn respond(
+    /// Serves only the routes of replication.
+    pub(in crate::peer) fn over_link(self) -> Self {
+        Self { is_link: true, ..self }
+    }
+
+    pub(in crate::peer) async fn respond(
         self,
         request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
@@ -76,6 +82,10 @@ impl RequestContext {
 
     async fn read(&self, request: Request<Incoming>) -> Result<(PeerRoute, Bytes), Rejection> {
         let route = find_route(&request)?;
+        if self.is_link && !route.crosses_links() {
+            let text = format!("{} is not served over a link between sites", route.name());
+            return Err(Rejection::new(RefusalReason::NotAllowed, 403, text));
+        }
         check_caller(route, &self.caller)?;
         let body = self.read_body(route, request).await?;
         self.serving.metrics.received(route, body.len());
