@@ -19,7 +19,7 @@ use crate::world::World;
 
 const KEYS: u32 = 4;
 /// Longer than a trial: nothing is purged.
-const TOMBSTONE_RETENTION: Duration = Duration::from_hours(100);
+pub(crate) const TOMBSTONE_RETENTION: Duration = Duration::from_hours(100);
 
 struct Known {
     head: Head,
@@ -99,40 +99,45 @@ fn each_lost_write_is_listed_once_and_no_overwrite_is() {
             world.start_within(at, Duration::from_millis(500));
         }
         world.heal(Duration::from_secs(20))?;
-        let mut writes = BTreeMap::new();
-        let end = world.now + Duration::from_secs(30);
-        while world.now < end {
-            let pause = Duration::from_millis(world.rng.random_range(1..60));
-            world.run(pause);
-            world.write_noted(&mut writes);
-            if world.rng.random_bool(0.02) {
-                world.inject_fault();
-            }
-            if world.rng.random_bool(0.01) {
-                world.change_cuts();
-            }
-        }
-        world.heal(Duration::from_mins(2))?;
-        // A conflict that was found last is sent after the data is equal.
-        world.run(Duration::from_secs(5));
-        let expected: Vec<_> = writes.values().map(Writes::expected).collect();
-        for at in 0..count {
-            let listed = world.listed(at);
-            let once: BTreeSet<_> = listed.iter().copied().collect();
-            for (lost, replaced) in &expected {
-                let missing: Vec<_> = lost.difference(&once).collect();
-                let wrong: Vec<_> = replaced.intersection(&once).collect();
-                if !missing.is_empty() || !wrong.is_empty() || listed.len() != once.len() {
-                    let twice = listed.len() - once.len();
-                    let log = world.log.join("\n");
-                    return Err(format!(
-                        "{at}: missing {missing:?}, wrong {wrong:?}, {twice} twice\n{log}"
-                    ));
-                }
-            }
-        }
-        let lost: usize = expected.iter().map(|(lost, _)| lost.len()).sum();
-        let written: usize = writes.values().map(|of_key| of_key.0.len()).sum();
-        Ok(format!("{lost} of {written} writes were lost"))
+        listed_once(world)
     });
+}
+
+pub(crate) fn listed_once(mut world: World) -> Result<String, String> {
+    let count = world.machines.len();
+    let mut writes = BTreeMap::new();
+    let end = world.now + Duration::from_secs(30);
+    while world.now < end {
+        let pause = Duration::from_millis(world.rng.random_range(1..60));
+        world.run(pause);
+        world.write_noted(&mut writes);
+        if world.rng.random_bool(0.02) {
+            world.inject_fault();
+        }
+        if world.rng.random_bool(0.01) {
+            world.change_cuts();
+        }
+    }
+    world.heal(Duration::from_mins(2))?;
+    // A conflict that was found last is sent after the data is equal.
+    world.run(Duration::from_secs(5));
+    let expected: Vec<_> = writes.values().map(Writes::expected).collect();
+    for at in 0..count {
+        let listed = world.listed(at);
+        let once: BTreeSet<_> = listed.iter().copied().collect();
+        for (lost, replaced) in &expected {
+            let missing: Vec<_> = lost.difference(&once).collect();
+            let wrong: Vec<_> = replaced.intersection(&once).collect();
+            if !missing.is_empty() || !wrong.is_empty() || listed.len() != once.len() {
+                let twice = listed.len() - once.len();
+                let log = world.log.join("\n");
+                return Err(format!(
+                    "{at}: missing {missing:?}, wrong {wrong:?}, {twice} twice\n{log}"
+                ));
+            }
+        }
+    }
+    let lost: usize = expected.iter().map(|(lost, _)| lost.len()).sum();
+    let written: usize = writes.values().map(|of_key| of_key.0.len()).sum();
+    Ok(format!("{lost} of {written} writes were lost"))
 }

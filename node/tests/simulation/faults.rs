@@ -116,6 +116,9 @@ impl World {
     }
 
     pub(crate) fn inject_fault(&mut self) {
+        if self.site_count() > 0 && self.rng.random_bool(0.25) {
+            return self.change_site_cuts();
+        }
         let at = self.rng.random_range(0..self.machines.len());
         match self.rng.random_range(0..6) {
             0 | 1 => {
@@ -184,6 +187,7 @@ impl World {
             if self.now >= look_at {
                 look_at = self.now + ALERT_TIME;
                 self.end_split();
+                self.rejoin_refused_site();
                 self.forget_lost_members();
                 self.replace_lost_cluster();
             }
@@ -251,7 +255,7 @@ impl World {
     pub(crate) fn reset_identity(&mut self, at: usize) {
         self.crash(at);
         let disk = self.machines[at].disk.clone();
-        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.replicated_up_to;
+        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.shared_up_to();
         start_over::schedule(&*disk, &StartOver::new(Cause::NewIdentity, replicated_up_to))
             .unwrap();
         self.start_within(at, Duration::from_millis(100));

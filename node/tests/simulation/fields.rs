@@ -27,7 +27,7 @@ use crate::seeds::each_seed;
 use crate::world::World;
 
 /// Short, so that many tombstones are purged during a trial.
-const TOMBSTONE_RETENTION: Duration = Duration::from_millis(500);
+pub(crate) const TOMBSTONE_RETENTION: Duration = Duration::from_millis(500);
 /// Few, so that writes meet.
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -238,6 +238,11 @@ fn trial(seed: u64, format: Format) -> Result<String, String> {
         world.start_within(at, Duration::from_millis(500));
     }
     world.heal(Duration::from_secs(20))?;
+    merge_by_field(world)
+}
+
+pub(crate) fn merge_by_field(mut world: World) -> Result<String, String> {
+    let count = world.machines.len();
     let mut model = Model::default();
     for _ in 0..6 {
         world.network.island = (0..count).filter(|_| world.rng.random()).collect();

@@ -83,6 +83,11 @@ impl Ledger {
             || self.acknowledged[row].iter().filter(replaced_by).any(is_purged)
     }
 
+    /// The last write of a record, unless it is excused.
+    pub(crate) fn last_kept(&self, row: &[u8]) -> Option<&Head> {
+        self.acknowledged[row].last().filter(|head| !self.excused.contains(&head.uuid))
+    }
+
     /// Every record that was ever written.
     pub(crate) fn records(&self) -> Vec<Vec<u8>> {
         self.acknowledged.keys().cloned().collect()

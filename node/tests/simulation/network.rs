@@ -13,6 +13,7 @@ use kvs_core::wire::{
 use kvs_node::storage::writer::LogPart;
 use rand::RngExt as _;
 
+use crate::links::pair;
 use crate::world::{Event, World};
 
 /// Interval at which the failure detector checks all nodes.
@@ -36,6 +37,8 @@ pub(crate) struct Network {
     pub(crate) only_island: bool,
     /// Pairs of machines, the lesser first, that cannot reach each other, though others may reach both.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
+    /// The same for pairs of sites.
+    pub(crate) site_cuts: BTreeSet<(usize, usize)>,
 }
 
 impl Default for Network {
@@ -47,6 +50,7 @@ impl Default for Network {
             island: BTreeSet::new(),
             only_island: false,
             cuts: BTreeSet::new(),
+            site_cuts: BTreeSet::new(),
         }
     }
 }
@@ -64,15 +68,26 @@ pub(crate) struct LogStream {
 
 impl World {
     pub(crate) fn connected(&self, one: usize, other: usize) -> bool {
+        self.has_route(one, other) && (self.is_same_site(one, other) || self.has_link(one, other))
+    }
+
+    /// Whether the failure detector of one machine gets an answer from the other.
+    fn is_neighbour(&self, one: usize, other: usize) -> bool {
+        self.is_same_site(one, other) && self.has_route(one, other)
+    }
+
+    pub(crate) fn has_route(&self, one: usize, other: usize) -> bool {
         let island = &self.network.island;
         let (one_is_in, other_is_in) = (island.contains(&one), island.contains(&other));
         let together = one_is_in == other_is_in && (one_is_in || !self.network.only_island);
-        let is_cut = self.network.cuts.contains(&(one.min(other), one.max(other)));
+        let sites = self.machines[one].site.zip(self.machines[other].site);
+        let is_cut = self.network.cuts.contains(&pair(one, other))
+            || sites.is_some_and(|(one, other)| self.network.site_cuts.contains(&pair(one, other)));
         self.is_up(one) && self.is_up(other) && together && !is_cut
     }
 
     /// The machine of a node that can be reached; with a copied disk, any of the two.
-    fn find(&mut self, from: usize, id: NodeId) -> Option<usize> {
+    pub(crate) fn find(&mut self, from: usize, id: NodeId) -> Option<usize> {
         let machines = 0..self.machines.len();
         let found: Vec<usize> = machines
             .filter(|at| *at != from && self.id(*at) == Some(id) && self.connected(from, *at))
@@ -88,7 +103,11 @@ impl World {
         Duration::from_micros(self.rng.random_range(1..max))
     }
 
-    fn is_lost(&mut self) -> bool {
+    fn delay_between(&mut self, one: usize, other: usize) -> Duration {
+        self.delay() + if self.is_same_site(one, other) { Duration::ZERO } else { self.links.delay }
+    }
+
+    pub(crate) fn is_lost(&mut self) -> bool {
         let loss = self.network.loss;
         self.rng.random_bool(loss)
     }
@@ -101,18 +120,19 @@ impl World {
         request: &PeerRequest,
     ) {
         let boot = self.machines[from].node.as_ref().map_or(0, |node| node.boot);
-        if self.find(from, to).is_none() || self.is_lost() {
+        let Some(at) = self.find(from, to).filter(|_| !self.is_lost()) else {
             return self.time_out(from, boot, request_id);
-        }
+        };
         let (route, bytes) = (request.route(), request.encode());
-        *self.bytes.entry(route.name()).or_default() += bytes.len();
+        let versions = if let PeerRequest::Push(.., batch) = request { Some(batch) } else { None };
+        self.count_sent((from, at), route.name(), bytes.len(), versions);
         if self.rng.random_bool(self.network.duplicates) {
             let (delay, bytes) = (self.delay() * 3, bytes.clone());
             // No request waits for the second response.
             let request_id = RequestId(u64::MAX);
             self.schedule(delay, Event::Request { from, to, boot, request_id, route, bytes });
         }
-        let delay = self.delay();
+        let delay = self.delay_between(from, at);
         self.schedule(delay, Event::Request { from, to, boot, request_id, route, bytes });
     }
 
@@ -144,9 +164,9 @@ impl World {
                     withhold_scans(hello);
                 }
                 let bytes = response.encode();
-                *self.bytes.entry(route.name()).or_default() += bytes.len();
+                self.count_sent((to, from), route.name(), bytes.len(), versions_in(&response));
                 let response = Ok(PeerResponse::decode(&bytes).unwrap());
-                let delay = self.delay();
+                let delay = self.delay_between(to, from);
                 let input = Input::Response { request_id, response };
                 self.schedule(delay, Event::Input { machine: from, boot, input });
             }
@@ -242,20 +262,23 @@ impl World {
             interval,
         };
         let (peer, bytes) = (node.id, frame.encode_with_interval());
-        *self.bytes.entry("stream").or_default() += bytes.len();
+        self.count_sent((server, client), "stream", bytes.len(), Some(&frame.versions));
         let frame = Box::new(Frame::decode_with_interval(&bytes).unwrap());
-        let delay = self.delay();
-        let now = self.now;
         let stream = self.streams.get_mut(&key).unwrap();
         stream.position = reached;
-        stream.arrives_at = stream.arrives_at.max(now + delay);
-        stream.heartbeat_at = now + HEARTBEAT;
-        let delay = stream.arrives_at.saturating_sub(now);
+        stream.heartbeat_at = self.now + HEARTBEAT;
+        self.send_in_stream(client, server, Input::Frame { peer, frame });
+        true
+    }
+
+    pub(crate) fn send_in_stream(&mut self, client: usize, server: usize, input: Input) {
+        let earliest = self.now + self.delay_between(server, client);
+        let stream = self.streams.get_mut(&(client, server)).unwrap();
+        stream.arrives_at = stream.arrives_at.max(earliest);
+        let delay = stream.arrives_at.saturating_sub(self.now);
         if let Some(boot) = self.machines[client].node.as_ref().map(|node| node.boot) {
-            let input = Input::Frame { peer, frame };
             self.schedule(delay, Event::Input { machine: client, boot, input });
         }
-        true
     }
 
     /// The failure detector: reports changes to every node.
@@ -271,13 +294,14 @@ impl World {
             self.report_search(at);
             self.find_duplicate(at);
         }
+        self.probe_links();
         self.schedule(PROBE_INTERVAL, Event::Probe);
     }
 
     /// Whether one machine reaches the other, directly or, as in SWIM, through a third one.
     fn is_reachable(&self, one: usize, other: usize) -> bool {
-        let through = |at| self.connected(one, at) && self.connected(at, other);
-        self.connected(one, other) || (0..self.machines.len()).any(through)
+        let through = |at| self.is_neighbour(one, at) && self.is_neighbour(at, other);
+        self.is_neighbour(one, other) || (0..self.machines.len()).any(through)
     }
 
     fn probe(&mut self, at: usize, other: usize) {
@@ -321,7 +345,7 @@ impl World {
         }
         let machine = &self.machines[at];
         let waited_for = machine.silent_seeds.as_ref().unwrap_or(&machine.seeds).iter().copied();
-        let silent: Vec<usize> = waited_for.filter(|seed| !self.connected(at, *seed)).collect();
+        let silent: Vec<usize> = waited_for.filter(|seed| !self.is_neighbour(at, *seed)).collect();
         let names = silent.iter().map(ToString::to_string).collect();
         self.machines[at].silent_seeds = Some(silent);
         self.step(at, Input::SilentSeeds(names));
@@ -330,7 +354,7 @@ impl World {
     /// A real node searches only once, after a restart.
     fn report_search(&mut self, at: usize) {
         if self.phase(at) == Some(Phase::Syncing) {
-            let others = (0..self.machines.len()).filter(|other| self.connected(at, *other));
+            let others = (0..self.machines.len()).filter(|other| self.is_neighbour(at, *other));
             let found = others.filter_map(|other| self.id(other));
             let found = found.filter(|id| Some(*id) != self.id(at)).collect();
             self.step(at, Input::Searched { found });
@@ -342,7 +366,7 @@ impl World {
             other != at
                 && self.is_up(at)
                 && self.id(other) == self.id(at)
-                && self.connected(at, other)
+                && self.is_neighbour(at, other)
         });
         if has_duplicate && !self.machines[at].has_duplicate {
             self.note(at, "finds another process with its id");
@@ -355,5 +379,14 @@ impl World {
 fn withhold_scans(hello: &mut Hello) {
     if hello.newest_format < Format::NEWEST.number() {
         hello.header.newest_protocol = SCAN_PROTOCOL - 1;
+    }
+}
+
+const fn versions_in(response: &PeerResponse) -> Option<&VersionBatch> {
+    match response {
+        PeerResponse::Fetched(_, batch, _)
+        | PeerResponse::FetchedAll(_, batch, _)
+        | PeerResponse::Scanned(_, batch, _) => Some(batch),
+        _ => None,
     }
 }

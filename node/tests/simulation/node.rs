@@ -26,6 +26,8 @@ use kvs_node::storage::writer::{
 use uuid::Uuid;
 
 use crate::disk::Disk;
+use crate::links::site_name;
+use crate::world::Machine;
 
 const CLUSTER: Uuid = Uuid::from_u128(0xc1);
 const DEPTH: u32 = 2;
@@ -160,7 +162,8 @@ pub(crate) fn format_of(disk: &Disk) -> Format {
 
 impl Running {
     /// Starts a node with the data on the disk.
-    pub(crate) fn start(disk: &Arc<Disk>, start: Start, has_seeds: bool) -> Self {
+    pub(crate) fn start(machine: &Machine, start: Start) -> Self {
+        let (disk, has_seeds) = (&machine.disk, !machine.seeds.is_empty());
         let Start { boot, at, wall, tombstone_retention, newest_format } = start;
         let state = local::open_up_to(&**disk, Path::new("memory"), wall, newest_format).unwrap();
         let resumed = cluster::read(&**disk).unwrap();
@@ -186,7 +189,7 @@ impl Running {
             first_started: state.identity.first_started,
             has_seeds,
             founding_delay: Some(if has_seeds { SEED_TIMEOUT } else { SEARCH_TIME }),
-            join_only: false,
+            join_only: machine.join_only,
             sync_interval: SYNC_INTERVAL,
             catchup_interval: Duration::from_millis(300),
             max_clock_drift: MAX_CLOCK_DRIFT,
@@ -194,8 +197,8 @@ impl Running {
             bootstrap_revision_age: Duration::from_hours(1),
             bootstrap_rate: None,
             newest_format,
-            site: None,
-            links: Vec::new(),
+            site: machine.site.map(site_name),
+            links: machine.links.clone(),
         };
         let host = NodeHost {
             store: disk.clone(),
@@ -233,6 +236,9 @@ impl Running {
 
     /// The position that a follower continues from.
     pub(crate) fn resume(&self, position: LogPosition) -> u64 {
+        if position == LogPosition::END {
+            return self.log_end();
+        }
         let known = self.log_epochs.resume(position.log_epoch, position.position).unwrap_or(0);
         known.min(self.log_end())
     }

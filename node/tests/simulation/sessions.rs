@@ -21,7 +21,7 @@ const CLIENTS: usize = 4;
 /// Keys that the clients share; few, so that they see each other's writes.
 const KEYS: u32 = 6;
 /// The default of the setting.
-const SESSION_WAIT: Duration = Duration::from_secs(5);
+pub(crate) const SESSION_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Client {
@@ -188,7 +188,7 @@ impl World {
         Ok(())
     }
 
-    fn are_all_serving(&self) -> bool {
+    pub(crate) fn are_all_serving(&self) -> bool {
         (0..self.machines.len()).all(|at| self.phase(at) == Some(Phase::Serving))
     }
 
@@ -217,30 +217,34 @@ fn clients_who_change_nodes_never_go_back() {
             world.start_within(at, Duration::from_millis(500));
         }
         world.heal(Duration::from_secs(20))?;
-        let mut clients = clients();
-        for _ in 0..4 {
-            world.run_with_sessions(&mut clients, Duration::from_secs(10), true)?;
-            // A cluster that lost all of its disks is another one.
-            if world.rng.random_bool(0.5) && world.are_all_serving() {
-                let at = world.rng.random_range(0..count);
-                world.lose_disk(at);
-                world.start_within(at, Duration::from_secs(3));
-                world.run_with_sessions(&mut clients, Duration::from_secs(4), false)?;
-                world.forget_lost_members();
-            }
-        }
-        check(&mut world, Duration::from_mins(2))?;
-        // What was only on a lost disk is waited for until the administrator gives up its node.
-        world.forget_lost_members();
-        world.run(Duration::from_secs(20));
-        if let Some(missing) = world.unseen(&clients) {
-            return Err(format!("{missing} is still waited for\n{}", world.log.join("\n")));
-        }
-        let [answered, delayed] =
-            [|client: &Client| client.answered, |client: &Client| client.delayed]
-                .map(|count| clients.iter().map(count).sum::<u32>());
-        Ok(format!("{answered} reads answered at once, {delayed} not"))
+        never_go_back(world)
     });
+}
+
+pub(crate) fn never_go_back(mut world: World) -> Result<String, String> {
+    let count = world.machines.len();
+    let mut clients = clients();
+    for _ in 0..4 {
+        world.run_with_sessions(&mut clients, Duration::from_secs(10), true)?;
+        // A cluster that lost all of its disks is another one.
+        if world.rng.random_bool(0.5) && world.are_all_serving() {
+            let at = world.rng.random_range(0..count);
+            world.lose_disk(at);
+            world.start_within(at, Duration::from_secs(3));
+            world.run_with_sessions(&mut clients, Duration::from_secs(4), false)?;
+            world.forget_lost_members();
+        }
+    }
+    check(&mut world, Duration::from_mins(2))?;
+    // What was only on a lost disk is waited for until the administrator gives up its node.
+    world.forget_lost_members();
+    world.run(Duration::from_secs(20));
+    if let Some(missing) = world.unseen(&clients) {
+        return Err(format!("{missing} is still waited for\n{}", world.log.join("\n")));
+    }
+    let [answered, delayed] = [|client: &Client| client.answered, |client: &Client| client.delayed]
+        .map(|count| clients.iter().map(count).sum::<u32>());
+    Ok(format!("{answered} reads answered at once, {delayed} not"))
 }
 
 #[test]
@@ -298,7 +302,7 @@ fn record(key: &str) -> RecordId {
 
 impl World {
     /// Tries a read every millisecond, until it is answered.
-    fn read_within(
+    pub(crate) fn read_within(
         &mut self,
         client: &mut Client,
         at: usize,
@@ -353,7 +357,7 @@ impl World {
         Ok(remaining)
     }
 
-    fn run_until(
+    pub(crate) fn run_until(
         &mut self,
         what: &str,
         step: Duration,

@@ -32,10 +32,6 @@ impl World {
     }
 }
 
-fn expect(world: &World, holds: bool, claim: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(format!("not true: {claim}\n{}", world.log.join("\n"))) }
-}
-
 #[test]
 fn a_forgotten_node_returns_with_another_id_and_brings_no_delete_back() {
     each_seed("given-up", 20, |seed| {
@@ -53,9 +49,8 @@ fn a_forgotten_node_returns_with_another_id_and_brings_no_delete_back() {
         world.forget(other, id);
         world.run_with_clients(Duration::from_secs(20), false);
         check(&mut world, CONVERGENCE_LIMIT)?;
-        expect(&world, world.machines[away].disk_id() != id, "it is another node")?;
-        expect(
-            &world,
+        world.expect(world.machines[away].disk_id() != id, "it is another node")?;
+        world.expect(
             world.member_state(other, id) == Some(MemberState::Forgotten),
             "it is forgotten",
         )?;
@@ -102,7 +97,7 @@ fn a_copied_disk_stops_writes_on_both_nodes_and_brings_no_delete_back() {
                 break;
             }
         }
-        expect(&world, world.both_know_their_duplicate(at, copy), "both know of their duplicate")?;
+        world.expect(world.both_know_their_duplicate(at, copy), "both know of their duplicate")?;
         world.run_with_clients(Duration::from_secs(20), false);
         let reset = if world.rng.random_bool(0.5) { at } else { copy };
         world.reset_identity(reset);
@@ -132,11 +127,11 @@ fn two_halves_that_forgot_each_other_both_remain_until_a_person_decides() {
         world.run_with_clients(Duration::from_secs(10), false);
         let both_remain = (0..5).all(|at| world.machines[at].disk_id() == ids[at])
             && small.iter().all(|at| world.founded_apart_from(*at) == large);
-        expect(&world, both_remain, "both halves remain, and report each other")?;
+        world.expect(both_remain, "both halves remain, and report each other")?;
         check(&mut world, CONVERGENCE_LIMIT)?;
         let remained = large.iter().all(|at| world.machines[*at].disk_id() == ids[*at]);
         let gone = small.iter().all(|at| world.machines[*at].disk_id() != ids[*at]);
-        expect(&world, remained && gone, "only the half that was asked to starts over")?;
+        world.expect(remained && gone, "only the half that was asked to starts over")?;
         Ok(format!("{} writes", world.ledger.len()))
     });
 }
@@ -163,18 +158,15 @@ fn a_node_that_leaves_hands_over_its_data_and_stays_out_until_it_is_asked_to_joi
         world.crash(at);
         world.start_within(at, Duration::from_secs(1));
         world.run_with_clients(Duration::from_secs(40), false);
-        expect(&world, world.has_left(at), "it left, also after a restart")?;
+        world.expect(world.has_left(at), "it left, also after a restart")?;
         check(&mut world, CONVERGENCE_LIMIT)?;
         let other = (at + 1) % 3;
-        expect(
-            &world,
-            world.member_state(other, id) == Some(MemberState::Left),
-            "the others know",
-        )?;
+        world
+            .expect(world.member_state(other, id) == Some(MemberState::Left), "the others know")?;
         world.step(at, Input::Rejoin);
         world.run(Duration::from_secs(3));
         check(&mut world, CONVERGENCE_LIMIT)?;
-        expect(&world, world.machines[at].disk_id() != id, "it is another node")?;
+        world.expect(world.machines[at].disk_id() != id, "it is another node")?;
         Ok(format!("{} writes", world.ledger.len()))
     });
 }
@@ -183,43 +175,47 @@ fn a_node_that_leaves_hands_over_its_data_and_stays_out_until_it_is_asked_to_joi
 fn lost_and_restored_disks_bring_no_delete_back() {
     each_seed("disasters", 40, |seed| {
         let count = 3 + usize::try_from(seed % 3).unwrap();
-        let mut world = cluster(seed, count);
-        let mut images = Vec::new();
-        for _ in 0..6 {
-            let time = Duration::from_secs(world.rng.random_range(1..12));
-            world.run_with_clients(time, true);
-            let at = world.rng.random_range(0..count);
-            match world.rng.random_range(0..4) {
-                0 => {
-                    world.lose_disk(at);
+        disasters(cluster(seed, count))
+    });
+}
+
+pub(crate) fn disasters(mut world: World) -> Result<String, String> {
+    let count = world.machines.len();
+    let mut images = Vec::new();
+    for _ in 0..6 {
+        let time = Duration::from_secs(world.rng.random_range(1..12));
+        world.run_with_clients(time, true);
+        let at = world.rng.random_range(0..count);
+        match world.rng.random_range(0..4) {
+            0 => {
+                world.lose_disk(at);
+                world.start_within(at, Duration::from_secs(3));
+            }
+            1 => images.push((at, world.machines[at].disk.image())),
+            2 => {
+                if let Some((at, image)) = images.pop() {
+                    world.restore_disk(at, &image);
                     world.start_within(at, Duration::from_secs(3));
                 }
-                1 => images.push((at, world.machines[at].disk.image())),
-                2 => {
-                    if let Some((at, image)) = images.pop() {
-                        world.restore_disk(at, &image);
-                        world.start_within(at, Duration::from_secs(3));
-                    }
-                }
-                _ => {
-                    let other = (at + 1) % count;
-                    let id = world.machines[other].disk_id();
-                    if world.phase(at) == Some(Phase::Serving) {
-                        world.forget(at, id);
-                    }
+            }
+            _ => {
+                let other = (at + 1) % count;
+                let id = world.machines[other].disk_id();
+                if world.phase(at) == Some(Phase::Serving) {
+                    world.forget(at, id);
                 }
             }
-            world.forget_lost_members();
         }
-        for at in 0..count {
-            world.set_clock_skew(at, 0);
-        }
-        for _ in 0..6 {
-            world.reset_empty_cluster();
-            world.forget_lost_members();
-            world.run_with_clients(Duration::from_secs(5), false);
-        }
-        check(&mut world, CONVERGENCE_LIMIT)?;
-        Ok(format!("{} writes", world.ledger.len()))
-    });
+        world.forget_lost_members();
+    }
+    for at in 0..count {
+        world.set_clock_skew(at, 0);
+    }
+    for _ in 0..6 {
+        world.reset_empty_cluster();
+        world.forget_lost_members();
+        world.run_with_clients(Duration::from_secs(5), false);
+    }
+    check(&mut world, CONVERGENCE_LIMIT)?;
+    Ok(format!("{} writes", world.ledger.len()))
 }

@@ -122,6 +122,12 @@ impl World {
                 format!("{at} gave up writes of clients for a store that was founded apart");
             self.stores.violations.push(violation);
         }
+        let mut remote = (0..self.machines.len()).filter(|other| !self.is_same_site(at, *other));
+        if matches!(occasion, Occasion::Hello(boot) if remote.any(|other| self.runs(other, boot)))
+            && decision.cause != Cause::Rejoin
+        {
+            self.stores.violations.push(format!("a hello over a link made {at} start over"));
+        }
         start_over::schedule(&*disk, decision).unwrap();
         let boot = self.machines[at].node.as_ref().unwrap().boot;
         self.schedule(Duration::from_millis(30), Event::Restart { machine: at, boot });

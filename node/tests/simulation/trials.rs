@@ -14,10 +14,9 @@ pub(crate) const TOMBSTONE_RETENTION: Duration = Duration::from_secs(3);
 
 /// Ends all faults. Fails if the nodes do not converge, or have lost a write or brought a delete back.
 pub(crate) fn check(world: &mut World, limit: Duration) -> Result<(), String> {
-    let with_log = |world: &World, error: String| format!("{error}\n{}", world.log.join("\n"));
-    world.heal(limit).map_err(|error| with_log(world, error))?;
+    world.heal(limit).map_err(|error| world.with_log(&error))?;
     let lost = world.lost_writes();
-    if lost.is_empty() { Ok(()) } else { Err(with_log(world, lost.join("\n"))) }
+    if lost.is_empty() { Ok(()) } else { Err(world.with_log(&lost.join("\n"))) }
 }
 
 #[test]

@@ -247,8 +247,11 @@ fn cluster(seed: u64, count: usize) -> Result<(World, [Watcher; 3]), String> {
     }
     world.heal(Duration::from_secs(20))?;
     // The other bits of the seed decide about the number of nodes.
-    let streams = seed & 4 == 0;
-    Ok((world, std::array::from_fn(|_| Watcher { streams, ..Watcher::default() })))
+    Ok((world, watchers(seed & 4 == 0)))
+}
+
+pub(crate) fn watchers(streams: bool) -> [Watcher; 3] {
+    std::array::from_fn(|_| Watcher { streams, ..Watcher::default() })
 }
 
 fn summary(watchers: &[Watcher]) -> String {
@@ -261,27 +264,31 @@ fn summary(watchers: &[Watcher]) -> String {
 #[test]
 fn watchers_who_change_nodes_miss_nothing() {
     each_seed("watchers", 60, |seed| {
-        let (mut world, mut watchers) = cluster(seed, 2 + usize::try_from(seed % 3).unwrap())?;
-        for _ in 0..300 {
-            let faults = world.rng.random_bool(0.7);
-            world.run_with_clients(Duration::from_millis(100), faults);
-            world.watch_anywhere(&mut watchers);
-        }
-        check(&mut world, Duration::from_mins(2))?;
-        for watcher in &mut watchers {
-            while !world.watch(watcher, 0) {}
-        }
-        let mut latecomer = Watcher::default();
-        while !world.watch(&mut latecomer, 0) {}
-        if let Some(missed) =
-            watchers.iter().find_map(|one| latecomer.lost.difference(&one.lost).next())
-        {
-            return Err(format!("a watcher missed that {missed} lost a conflict"));
-        }
-        world.run_with_watchers(&mut watchers, SETTLING_TIME);
-        world.check_watchers(&mut watchers)?;
-        Ok(summary(&watchers))
+        let (world, watchers) = cluster(seed, 2 + usize::try_from(seed % 3).unwrap())?;
+        miss_nothing(world, watchers)
     });
+}
+
+pub(crate) fn miss_nothing(mut world: World, mut watchers: [Watcher; 3]) -> Result<String, String> {
+    for _ in 0..300 {
+        let faults = world.rng.random_bool(0.7);
+        world.run_with_clients(Duration::from_millis(100), faults);
+        world.watch_anywhere(&mut watchers);
+    }
+    check(&mut world, Duration::from_mins(2))?;
+    for watcher in &mut watchers {
+        while !world.watch(watcher, 0) {}
+    }
+    let mut latecomer = Watcher::default();
+    while !world.watch(&mut latecomer, 0) {}
+    if let Some(missed) =
+        watchers.iter().find_map(|one| latecomer.lost.difference(&one.lost).next())
+    {
+        return Err(format!("a watcher missed that {missed} lost a conflict"));
+    }
+    world.run_with_watchers(&mut watchers, SETTLING_TIME);
+    world.check_watchers(&mut watchers)?;
+    Ok(summary(&watchers))
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::engine::{Effect, Input, Now, Phase, Report, RequestId};
+use kvs_core::engine::{Effect, Input, Now, Phase, ReplicationStatus, Report, RequestId};
 use kvs_core::wire::{PeerResponse, PeerRoute};
 use kvs_core::{Format, Key, NodeId, RecordId, UnixMillis};
 use kvs_node::storage::store::Store as _;
@@ -14,6 +14,7 @@ use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
 use crate::disk::Disk;
 use crate::ledger::{self, Ledger};
+use crate::links::{End, Links};
 use crate::network::{LogStream, Network};
 use crate::node::{self, Running, Start};
 use crate::stores::{Occasion, Stores};
@@ -30,6 +31,7 @@ pub(crate) struct World {
     /// The setting of this name, for all nodes.
     pub(crate) serves_while_syncing: bool,
     pub(crate) network: Network,
+    pub(crate) links: Links,
     /// By time, then in the order in which they were scheduled.
     events: BTreeMap<(Duration, u64), Event>,
     pub(crate) next_event: u64,
@@ -51,6 +53,7 @@ struct Trace {
 }
 
 /// A disk, a clock, and the node that runs on them.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a machine")]
 pub(crate) struct Machine {
     pub(crate) disk: Arc<Disk>,
     pub(crate) node: Option<Running>,
@@ -64,6 +67,10 @@ pub(crate) struct Machine {
     pub(crate) is_retired: bool,
     /// The machines that its configuration names.
     pub(crate) seeds: Vec<usize>,
+    pub(crate) site: Option<usize>,
+    /// The setting of this name, as is the next field.
+    pub(crate) links: Vec<String>,
+    pub(crate) join_only: bool,
     /// As the node was last told.
     pub(crate) silent_seeds: Option<Vec<usize>>,
     /// The newest format of versions that the installed release knows.
@@ -96,6 +103,15 @@ pub(crate) enum Event {
         server: usize,
         stream: u64,
     },
+    Dial {
+        machine: usize,
+        boot: u64,
+        address: String,
+    },
+    LinkEnded {
+        near: End,
+        far: End,
+    },
     Probe,
     Start {
         machine: usize,
@@ -116,6 +132,9 @@ impl Machine {
             is_leaving: false,
             is_retired: false,
             seeds: Vec::new(),
+            site: None,
+            links: Vec::new(),
+            join_only: false,
             silent_seeds: None,
             newest_format: Format::NEWEST,
             reachable: BTreeSet::new(),
@@ -146,6 +165,7 @@ impl World {
             stores: Stores::default(),
             serves_while_syncing: false,
             network: Network::default(),
+            links: Links::default(),
             events: BTreeMap::new(),
             next_event: 0,
             streams: BTreeMap::new(),
@@ -208,8 +228,7 @@ impl World {
             tombstone_retention: self.tombstone_retention,
             newest_format: machine.newest_format,
         };
-        let has_seeds = !machine.seeds.is_empty();
-        let node = Running::start(&self.machines[at].disk, start, has_seeds);
+        let node = Running::start(machine, start);
         // A leave that was not recorded ends with its process.
         self.machines[at].is_leaving = node.engine.has_left();
         self.machines[at].is_retired = node.engine.has_left();
@@ -233,6 +252,18 @@ impl World {
     pub(crate) fn note(&mut self, at: usize, what: impl std::fmt::Display) {
         let line = format!("{:>9.3} {at} {what}", self.now.as_secs_f64());
         self.log.push(line);
+    }
+
+    pub(crate) fn with_log(&self, error: &str) -> String {
+        format!("{error}\n{}", self.log.join("\n"))
+    }
+
+    pub(crate) fn expect(&self, holds: bool, claim: &str) -> Result<(), String> {
+        if holds { Ok(()) } else { Err(self.with_log(&format!("expected: {claim}"))) }
+    }
+
+    pub(crate) fn status(&self, at: usize) -> Option<ReplicationStatus> {
+        Some(self.machines[at].node.as_ref()?.engine.status(self.clock(at)))
     }
 
     pub(crate) fn is_up(&self, at: usize) -> bool {
@@ -302,6 +333,12 @@ impl World {
             Event::SendFrames { client, server, stream } => {
                 self.send_frames(client, server, stream);
             }
+            Event::Dial { machine, boot, address } => {
+                if self.runs(machine, boot) {
+                    self.dial(machine, address);
+                }
+            }
+            Event::LinkEnded { near, far } => self.report_link_end(near, far),
             Event::Probe => self.probe_all(),
             Event::Start { machine } => self.start(machine),
             Event::Restart { machine, boot } => {
@@ -376,7 +413,12 @@ impl World {
             }
             Effect::ForgetResult(result) => self.note(at, format_args!("forget: {result:?}")),
             Effect::UpgradeResult(result) => self.note(at, format_args!("upgrade: {result:?}")),
-            Effect::Forward { .. } | Effect::Dial(_) | Effect::CloseLink(_) => unreachable!(),
+            Effect::Forward { peer, message } => self.forward(at, peer, &message),
+            Effect::Dial(address) => {
+                let boot = self.machines[at].node.as_ref().unwrap().boot;
+                self.schedule(4 * self.links.delay, Event::Dial { machine: at, boot, address });
+            }
+            Effect::CloseLink(peer) => self.close_link(at, peer),
             Effect::Left => {
                 self.note(at, "left");
                 self.machines[at].is_retired = true;

@@ -165,13 +165,12 @@ fn a_refused_node_leaves_its_peer_time_to_start_a_sync() {
 
 #[test]
 fn a_sync_ends_with_the_run_and_the_horizon_that_it_began_with() {
-    let (engine, mut host) = founder();
+    let (engine, host) = founder();
     let check = engine.peer_check(&host);
-    let wall = at(1).wall;
-    let mut ask = |run, purge_horizon| {
+    let ask = |run, purge_horizon| {
         let (_, request) = Reconciler::start(Timestamp::MIN, &host);
         let request = PeerRequest::Compare(run, HorizonId::of(purge_horizon), request);
-        serve(request, &check, wall, &mut host).unwrap().response
+        serve(request, &check, &host).unwrap().response
     };
     let purge_horizon = check.watermarks.purge_horizon;
     assert!(matches!(ask(RunId::of(7), purge_horizon), PeerResponse::Compared(_)));
