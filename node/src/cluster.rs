@@ -9,6 +9,7 @@ mod error;
 mod peer_api;
 pub mod replication;
 mod search;
+mod site_leave;
 mod start;
 mod status;
 mod waiting;
@@ -22,6 +23,7 @@ use kvs_client::ClusterFile;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::Liveness;
 use kvs_core::seal::KeyRing;
+use kvs_core::site::SiteName;
 use kvs_core::{Format, NodeId};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -29,15 +31,16 @@ use uuid::Uuid;
 pub use address::advertised as advertised_address;
 pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
 pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
+pub use site_leave::LeaveSiteError;
 pub use start::{Plan, plan, start};
-pub use status::{convergence, phase_name};
+pub use status::{convergence, has_recent_proof, phase_name};
 
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{Credentials, PeerHandler, PeerMetrics, Trust};
 use kvs_system::config;
 
 use crate::cluster::replication::{
-    Acks, EngineHandle, PeerConnections, ReplicationMetrics, Spread,
+    Acks, Copies, EngineHandle, PeerConnections, ReplicationMetrics, Spread,
 };
 use crate::database::Database;
 
@@ -57,6 +60,8 @@ pub struct Cluster {
     credentials: Arc<Credentials>,
     /// The cluster file in use.
     file: watch::Sender<ClusterFile>,
+    /// Once this node makes its site leave: the members that have yet to.
+    site_leave: OnceLock<watch::Receiver<Vec<NodeId>>>,
     engine_thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -156,7 +161,13 @@ impl Cluster {
 
     /// Removes a member that does not come back.
     pub async fn forget_member(&self, node: NodeId) -> Result<(), ForgetMemberError> {
-        let result = self.engine.forget(node).await;
+        let result = self.engine.forget(Input::Forget(node)).await;
+        Ok(result.ok_or(ForgetMemberError::NoResponse)??)
+    }
+
+    /// Removes all members of a site that does not come back.
+    pub async fn forget_site(&self, site: SiteName) -> Result<(), ForgetMemberError> {
+        let result = self.engine.forget(Input::ForgetSite(site)).await;
         Ok(result.ok_or(ForgetMemberError::NoResponse)??)
     }
 
@@ -169,6 +180,7 @@ impl Cluster {
     /// Whether no other node can be reached.
     pub fn is_isolated(&self) -> bool {
         self.failure_detector.view().reachable().next().is_none()
+            && self.engine.latest().coverage.links.is_empty()
     }
 
     /// Waits until another member has everything that this node has accepted so far, also before its start. Returns that
@@ -186,7 +198,12 @@ impl Cluster {
             let sent = self.replication.wait_until_sent(position, &coverage.predating_seen);
             return tokio::time::timeout(timeout, sent).await.ok().flatten();
         }
-        self.acks.wait(database, database.recent_writes().last_accepted(), 1, timeout).await.pop()
+        // The gateway of another site counts only if no member of this one can confirm.
+        let local = if coverage.confirming.is_empty() { 1 } else { 2 };
+        let needed = Copies { nodes: 2, local, sites: 1 };
+        let last = database.recent_writes().last_accepted();
+        let confirmed = self.acks.wait(database, last, needed, timeout).await;
+        confirmed.local.into_iter().chain(confirmed.remote).next()
     }
 
     /// Announces to other nodes that this one stops. They would find out by themselves, but later.

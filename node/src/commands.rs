@@ -22,7 +22,7 @@ use clap_complete::Shell;
 use kvs_cli::{
     CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, edit,
     env, export, failure, get, history, import, list, member, metadata, output, put, render,
-    session, status, systemd, token, ui, watch,
+    session, site, status, systemd, token, ui, watch,
 };
 use kvs_system::config::Environment;
 
@@ -102,6 +102,7 @@ enum Command {
     Bench(bench::Bench),
     Cluster(cluster::Cluster),
     Member(member::Members),
+    Site(site::Sites),
     Clock(offline::Clock),
     ResetIdentity(offline::ResetIdentity),
     // It is for demonstrations, and its name is one letter away from `conflicts`.
@@ -185,6 +186,7 @@ impl Command {
             Self::Bench(bench) => bench.run(&environment),
             Self::Cluster(cluster) => cluster.run(environment),
             Self::Member(member) => block_on(member.run(&environment)),
+            Self::Site(site) => block_on(site.run(&environment)),
             Self::Clock(clock) => clock.run(environment),
             Self::ResetIdentity(reset) => reset.run(environment),
             Self::Conflict(conflict) => conflict.run(),

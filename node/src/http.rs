@@ -53,7 +53,7 @@ mod unread_body;
 mod value;
 mod watchers;
 
-pub(crate) use acks::ACKS;
+pub(crate) use acks::{ACKS, SITES};
 pub use app::App;
 pub use call::{Call, Handler, HandlerResult};
 pub(crate) use cut_off::CUT_OFF;

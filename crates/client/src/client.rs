@@ -72,6 +72,8 @@ pub struct Client {
     cut_off: Arc<Mutex<Option<Duration>>>,
     /// On how many nodes writes must be: see [`Client::with_acks`].
     acks: Option<Arc<str>>,
+    /// See [`Client::with_sites`].
+    sites: Option<u8>,
 }
 
 impl Client {
@@ -115,6 +117,7 @@ impl Client {
             is_behind: None,
             cut_off: Arc::default(),
             acks: None,
+            sites: None,
         })
     }
 
@@ -124,6 +127,13 @@ impl Client {
     #[must_use]
     pub fn with_acks(&self, acks: &str) -> Self {
         Self { acks: Some(acks.into()), ..self.clone() }
+    }
+
+    /// As [`Client::with_acks`], for a disk at each of so many sites. The site of the node and those with a direct link
+    /// to it count.
+    #[must_use]
+    pub fn with_sites(&self, sites: u8) -> Self {
+        Self { sites: Some(sites), ..self.clone() }
     }
 
     /// For how long the node had reached no other member, if it was cut off at its last response to this client or a clone. Such
@@ -175,7 +185,10 @@ impl Client {
             && let Some(count) = response.headers().get("kvs-acks")
         {
             let count = count.to_str().unwrap_or("some");
-            let detail = format!("the write stands, but only {count} of the nodes had it in time");
+            let sites = response.headers().get("kvs-sites").and_then(|sites| sites.to_str().ok());
+            let sites = sites.map(|sites| format!(" at {sites} of the sites")).unwrap_or_default();
+            let detail =
+                format!("the write stands, but only {count} of the nodes{sites} had it in time");
             return Err(ClientError::unexpected(response.url().clone(), 202, detail));
         }
         Ok(response)
@@ -187,6 +200,7 @@ impl Client {
         let takes_acks = routes.iter().any(|route| request.url().path().contains(route));
         if !request.method().is_safe() && takes_acks {
             add_parameter(request.url_mut(), "acks", self.acks.as_deref());
+            add_parameter(request.url_mut(), "sites", self.sites);
         }
     }
 

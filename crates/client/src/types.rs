@@ -59,5 +59,5 @@ pub use self::{
 pub mod full {
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
-    pub use super::site::{LinkStatus, SiteStatus};
+    pub use super::site::{ForgetSiteRequest, LinkStatus, SiteDeparture, SiteStatus};
 }

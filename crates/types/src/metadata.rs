@@ -2,6 +2,7 @@
 //! value.
 
 use std::fmt;
+use std::num::NonZeroU8;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub struct Meta {
     /// On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. From format 3
     /// on.
     pub acks: Option<RequiredAcks>,
+    /// The same for the number of sites. From format 4 on.
+    pub sites: Option<NonZeroU8>,
 }
 
 impl Meta {

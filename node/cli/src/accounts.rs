@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use kvs_client::{Client, Group, GroupPatch, NewAccount, User, UserPatch};
 use kvs_system::config::Environment;
 
+use crate::acks::AckOptions;
 use crate::output::{self, Table};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, format};
@@ -129,9 +130,8 @@ struct Membership {
 /// The node that receives a change of accounts, and how many nodes must have it.
 #[derive(Debug, Args)]
 pub(crate) struct ChangeTarget {
-    /// Succeed only once so many nodes have the change on disk: a number, majority or all
-    #[arg(long, value_name = "NODES")]
-    acks: Option<String>,
+    #[command(flatten)]
+    acks: AckOptions,
 
     #[command(flatten)]
     pub(crate) remote: Remote,
@@ -139,8 +139,7 @@ pub(crate) struct ChangeTarget {
 
 impl ChangeTarget {
     pub(crate) fn client(&self, environment: &Environment) -> Result<Client, Failure> {
-        let client = self.remote.client(environment)?;
-        Ok(self.acks.as_ref().map_or_else(|| client.clone(), |acks| client.with_acks(acks)))
+        Ok(self.acks.apply(self.remote.client(environment)?))
     }
 }
 

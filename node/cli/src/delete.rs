@@ -5,6 +5,7 @@ use futures_util::TryStreamExt as _;
 use kvs_client::{BatchItem, BatchOutcome, Client, Condition, TreeItem, TreeOptions};
 use kvs_system::config::Environment;
 
+use crate::acks::AckOptions;
 use crate::format::counted;
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
@@ -39,9 +40,8 @@ pub struct Delete {
     #[arg(long, value_name = "VERSION")]
     if_match: Option<IdPrefix>,
 
-    /// Succeed only once so many nodes have the delete on disk: a number, majority or all
-    #[arg(long, value_name = "NODES")]
-    acks: Option<String>,
+    #[command(flatten)]
+    acks: AckOptions,
 
     #[command(flatten)]
     remote: Remote,
@@ -52,9 +52,7 @@ impl Delete {
         if self.if_match.is_some() && self.keys.len() > 1 {
             return Err(Failure::usage("--if-match needs a single key"));
         }
-        let client = self.remote.client(environment)?;
-        let client =
-            self.acks.as_ref().map_or_else(|| client.clone(), |acks| client.with_acks(acks));
+        let client = self.acks.apply(self.remote.client(environment)?);
         if self.recursive {
             return self.delete_subtrees(&client).await;
         }

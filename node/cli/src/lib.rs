@@ -2,6 +2,7 @@
 //!
 //! `node/src/commands.rs` lists all commands, and has those that run a node or open its files.
 
+mod acks;
 pub mod failure;
 pub mod format;
 mod id_prefix;
@@ -42,6 +43,7 @@ pub mod bench;
 pub mod cluster;
 pub mod conflicts;
 pub mod member;
+pub mod site;
 
 pub use self::failure::Failure;
 

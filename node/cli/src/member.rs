@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use kvs_client::{Client, Member};
 use kvs_system::config::Environment;
 
+use crate::cluster::status::is_joined;
 use crate::id_prefix::IdPrefix;
 use crate::output::{self, Table};
 use crate::remote::Remote;
@@ -62,13 +63,14 @@ impl Members {
 
 impl List {
     async fn run(self, environment: &Environment) -> CommandResult {
-        let members = self.remote.member_client(environment).await?.members().await?.members;
+        let members = all_members(&self.remote.member_client(environment).await?).await?;
         if self.remote.json {
             return members.iter().try_for_each(output::json);
         }
         let mut table = Table::new(["NAME", "STATE", "ADDRESS", "FIRST STARTED", "VERSION", "ID"]);
         for Member { id, name, state, address, joined, version, .. } in members {
-            table.row([name, state, address, format::time(joined), version, format::id(id)]);
+            let joined = if joined == 0 { String::new() } else { format::time(joined) };
+            table.row([name, state, address, joined, version, format::id(id)]);
         }
         table.print()
     }
@@ -89,10 +91,29 @@ impl Forget {
     }
 }
 
+/// The nodes of this site, and what the caller may know of the members at other sites: their names, ids and states.
+async fn all_members(client: &Client) -> Result<Vec<Member>, Failure> {
+    let mut members = client.members().await?.members;
+    let peers = client.full().cluster().await.map(|status| status.peers).unwrap_or_default();
+    let remote = peers.into_iter().filter(|peer| peer.remote && is_joined(peer));
+    members.extend(remote.map(|peer| Member {
+        id: peer.id,
+        name: peer.name.unwrap_or_default(),
+        state: if peer.reachable { "alive" } else { "down" }.to_owned(),
+        address: String::new(),
+        joined: 0,
+        last_seen: 0,
+        zone: None,
+        version: String::new(),
+        versions_behind: None,
+    }));
+    Ok(members)
+}
+
 /// Completes the first characters of an id. The node itself looks up names.
 async fn complete_id(client: &Client, node: String) -> Result<String, Failure> {
     let Ok(prefix) = node.parse::<IdPrefix>() else { return Ok(node) };
-    let members = client.members().await?.members;
+    let members = all_members(client).await?;
     if prefix.uuid().is_some() || members.iter().any(|member| member.name == node) {
         return Ok(node);
     }

@@ -115,7 +115,7 @@ impl Stat {
             Some(id) => names.get(&id).cloned().unwrap_or_else(|| id.to_string()),
         };
         let time = |millis| format!("{} ({})", format::relative_time(millis), format::utc(millis));
-        let acks = metadata.acks;
+        let (acks, sites) = (metadata.acks, metadata.sites);
         let Metadata { owner, group, mode, ttl, created, updated, expires, uuid, governed_by } =
             metadata.metadata;
         let inherited = governed_by
@@ -127,6 +127,7 @@ impl Stat {
             ("mode", Some(format!("{}{}", mode.text, inherited.unwrap_or_default()))),
             ("lifetime", ttl.map(|ttl| format!("{ttl} for new values"))),
             ("acks", acks.map(|acks| format!("{acks} for new writes"))),
+            ("sites", sites.map(|sites| format!("{sites} for new writes"))),
             ("created", created.map(time)),
             ("written", updated.map(time)),
             ("expires", expires.map(time)),

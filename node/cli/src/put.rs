@@ -9,6 +9,7 @@ use kvs_system::config::Environment;
 use kvs_system::text::{self, escaped};
 use serde_json::value::RawValue;
 
+use crate::acks::AckOptions;
 use crate::format::{self, shell_word};
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
@@ -58,9 +59,8 @@ pub struct Put {
     #[arg(long)]
     if_absent: bool,
 
-    /// Succeed only once so many nodes have the write on disk: a number, majority or all
-    #[arg(long, value_name = "NODES")]
-    acks: Option<String>,
+    #[command(flatten)]
+    acks: AckOptions,
 
     #[command(flatten)]
     remote: Remote,
@@ -70,9 +70,7 @@ impl Put {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         self.check_arguments()?;
         let value = self.value()?;
-        let client = self.remote.client(environment)?;
-        let client =
-            self.acks.as_ref().map_or_else(|| client.clone(), |acks| client.with_acks(acks));
+        let client = self.acks.apply(self.remote.client(environment)?);
         let condition = match (&self.if_match, self.if_absent) {
             (Some(version), _) => Condition::Matches(version.version(&client, &self.key).await?),
             (None, true) => Condition::Absent,

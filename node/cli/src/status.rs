@@ -17,6 +17,7 @@ use crate::cluster::status::{is_joined, lag};
 use crate::failure::NOT_RUNNING;
 use crate::output::{self, Table};
 use crate::remote::{self, Certificates};
+use crate::site::report;
 use crate::{CommandResult, Failure, format, local_nodes};
 
 /// How long to wait for the response of each node.
@@ -183,10 +184,11 @@ impl ClusterSummary {
         let joined = || status.peers.iter().filter(|peer| is_joined(peer));
         let furthest_behind = joined()
             .max_by_key(|peer| (peer.versions_behind, peer.stream != "open", peer.complete_age));
+        let late_site = status.sites.iter().find_map(report::unusual_lag);
         Self {
             members: Some(joined().count() + 1),
             versions_behind: Some(joined().map(|peer| peer.versions_behind).sum()),
-            lag: Some(furthest_behind.map_or_else(|| "none".to_owned(), lag)),
+            lag: Some(late_site.or(furthest_behind.map(lag)).unwrap_or_else(|| "none".to_owned())),
         }
     }
 }

@@ -26,6 +26,7 @@
 
 mod fields;
 
+use std::num::NonZeroU8;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,6 +97,8 @@ mod field {
     pub(super) const TTL: u8 = 1 << 3;
     /// From format 3 on.
     pub(super) const ACKS: u8 = 1 << 4;
+    /// From format 4 on.
+    pub(super) const SITES: u8 = 1 << 5;
 }
 
 /// Bytes of the checksum.
@@ -280,12 +283,14 @@ fn encode_value(value: &Value, out: &mut Vec<u8>) {
 
 fn encode_meta(meta: &Meta, format: Format, out: &mut Vec<u8>) {
     let acks = meta.acks.filter(|_| format >= Format::Three);
+    let sites = meta.sites.filter(|_| format >= Format::Four);
     let fields = [
         (meta.owner.is_some(), field::OWNER),
         (meta.group.is_some(), field::GROUP),
         (meta.mode.is_some(), field::MODE),
         (meta.ttl.is_some(), field::TTL),
         (acks.is_some(), field::ACKS),
+        (sites.is_some(), field::SITES),
     ];
     out.push(fields.into_iter().filter(|(present, _)| *present).map(|(_, bit)| bit).sum());
     out.extend(meta.owner.iter().flat_map(UserId::as_bytes));
@@ -293,6 +298,7 @@ fn encode_meta(meta: &Meta, format: Format, out: &mut Vec<u8>) {
     out.extend(meta.mode.iter().flat_map(|mode| mode.bits().to_le_bytes()));
     out.extend(meta.ttl.iter().flat_map(|ttl| whole_millis(*ttl).to_le_bytes()));
     out.extend(acks.iter().flat_map(|acks| acks.bits().to_le_bytes()));
+    out.extend(sites.map(NonZeroU8::get));
 }
 
 fn whole_millis(duration: Duration) -> u64 {
@@ -403,7 +409,11 @@ fn decode_content_type(reader: &mut Reader<'_>) -> Result<ContentType, DecodeErr
 fn decode_meta(reader: &mut Reader<'_>) -> Result<Meta, DecodeError> {
     let fields = reader.u8()?;
     let present = |bit| fields & bit != 0;
-    let last = if reader.format < Format::Three { field::TTL } else { field::ACKS };
+    let last = match reader.format {
+        Format::One | Format::Two => field::TTL,
+        Format::Three => field::ACKS,
+        Format::Four => field::SITES,
+    };
     if fields >= last << 1 {
         return Err(DecodeError::Field("the metadata's fields"));
     }
@@ -414,7 +424,8 @@ fn decode_meta(reader: &mut Reader<'_>) -> Result<Meta, DecodeError> {
     let mode = present(field::MODE).then(|| reader.mode()).transpose()?;
     let ttl = present(field::TTL).then(|| reader.u64().map(Duration::from_millis)).transpose()?;
     let acks = present(field::ACKS).then(|| reader.acks()).transpose()?;
-    Ok(Meta { owner, group, mode, ttl, acks })
+    let sites = present(field::SITES).then(|| reader.sites()).transpose()?;
+    Ok(Meta { owner, group, mode, ttl, acks, sites })
 }
 
 struct Reader<'a> {
@@ -480,6 +491,10 @@ impl<'a> Reader<'a> {
     fn acks(&mut self) -> Result<RequiredAcks, DecodeError> {
         let bits = self.array().map(u16::from_le_bytes)?;
         RequiredAcks::from_bits(bits).ok_or(DecodeError::Field("the number of nodes"))
+    }
+
+    fn sites(&mut self) -> Result<NonZeroU8, DecodeError> {
+        NonZeroU8::new(self.u8()?).ok_or(DecodeError::Field("the number of sites"))
     }
 }
 

@@ -51,11 +51,12 @@ pub enum Field {
     Disabled = 8,
     /// Whether a user is in a group: the only field of a membership.
     Member = 9,
+    Sites = 10,
 }
 
 impl Field {
-    pub const OF_METADATA: [Self; 5] =
-        [Self::Owner, Self::Group, Self::Mode, Self::Ttl, Self::Acks];
+    pub const OF_METADATA: [Self; 6] =
+        [Self::Owner, Self::Group, Self::Mode, Self::Ttl, Self::Acks, Self::Sites];
 
     pub fn from_byte(byte: u8) -> Option<Self> {
         let of_accounts = [Self::Id, Self::Scopes, Self::Disabled, Self::Member];
@@ -70,6 +71,7 @@ impl Field {
             Self::Mode => "mode",
             Self::Ttl => "ttl",
             Self::Acks => "acks",
+            Self::Sites => "sites",
             Self::Id => "id",
             Self::Scopes => "scopes",
             Self::Disabled => "disabled",

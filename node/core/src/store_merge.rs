@@ -183,6 +183,7 @@ fn merge_fields(
                     .or(other.mode),
                 ttl: set.ttl.or(other.ttl),
                 acks: set.acks.or(other.acks),
+                sites: set.sites.or(other.sites),
             })
         }
         _ => fields::merged(record, ours, theirs).body,

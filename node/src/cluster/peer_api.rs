@@ -13,8 +13,8 @@ use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use tokio::sync::watch;
 
-use super::ClusterSlot;
-use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, acks, log_stream};
+use super::{ClusterSlot, site_leave};
+use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, log_stream};
 use crate::database::Database;
 use crate::storage::audit_log::{self, ProofError};
 
@@ -53,8 +53,10 @@ impl PeerHandler for PeerApi {
                 }
                 (PeerRoute::Stream, PeerRole::Node(node)) => self.stream_log(node, &body),
                 (PeerRoute::ConfirmWrites, PeerRole::Node(node)) => {
-                    let confirmed = acks::confirm(&self.database, &self.engine, node, &body);
-                    confirmed.await.map(PeerReply::Message)
+                    self.confirm_writes(node, body).await
+                }
+                (PeerRoute::Leave, PeerRole::Node(_)) => {
+                    Ok(json(&site_leave::leave_with_site(&self.database, &self.engine).await))
                 }
                 (route, PeerRole::Node(node)) => self.replicate(node, route, &body).await,
                 _ => Err(ErrorReply::new(403, "not-a-node", "this route is for nodes")),
@@ -79,6 +81,11 @@ impl PeerApi {
             serving.await.ok().flatten()
         };
         Ok(PeerReply::Message(response.ok_or_else(stopping)?.encode().into()))
+    }
+
+    async fn confirm_writes(&self, peer: NodeId, body: Bytes) -> Reply {
+        let cluster = self.slot.get().ok_or_else(stopping)?;
+        cluster.acks.answer(&self.database, peer, body).await.map(PeerReply::Message)
     }
 
     fn stream_log(&self, peer: NodeId, body: &[u8]) -> Reply {

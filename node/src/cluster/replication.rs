@@ -17,7 +17,7 @@ pub mod log_stream;
 pub mod metrics;
 pub mod spread;
 
-pub use acks::Acks;
+pub use acks::{Acks, Confirmed, Copies};
 pub use connections::PeerConnections;
 pub use driver::{EngineHandle, EngineSnapshot};
 pub use host::{Commit, NodeHost, stored_members};

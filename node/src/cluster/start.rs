@@ -183,6 +183,7 @@ fn start_with(
         id,
         engine,
         acks,
+        site_leave: std::sync::OnceLock::new(),
         spread,
         failure_detector,
         peer_metrics,

@@ -1,5 +1,7 @@
 //! The status of the cluster as the API shows it, with the field names of its first release.
 
+mod sites;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,8 @@ use crate::storage::store::{Column, Store, StoreError, rows};
 const MAX_COUNTED: u64 = 10_000;
 /// For the changes in flight that a sync leaves out, and for its duration.
 const GRACE: Duration = Duration::from_secs(4);
+/// The proof of a member at another site passes through several nodes, which takes up to this many times as long.
+const RELAY_FACTOR: u32 = 3;
 
 impl Cluster {
     /// The body of `GET /cluster`. Nothing if the node is stopping.
@@ -90,17 +94,17 @@ impl Cluster {
             cut_off: status.is_cut_off,
             audit_fills_disk: database.audit().metrics().is_some_and(|log| log.archives.fills_disk),
             kept_stores,
-            site: None,
-            sites: Vec::new(),
-            links: Vec::new(),
-            secrets: Vec::new(),
-            peers: met.chain(unmet).collect(),
+            site: status.site.as_ref().map(ToString::to_string),
+            sites: status.sites.iter().map(sites::site).collect(),
+            links: status.links.iter().map(sites::link).collect(),
+            secrets: if status.site.is_some() { self.secrets(database) } else { Vec::new() },
+            peers: met.chain(unmet).map(|peer| sites::with_record(peer, &status.members)).collect(),
         }
     }
 
     /// The worst thing that is wrong with the network between this node and a peer.
     fn note(&self, peer: &PeerReplication, known: &[KnownNode]) -> Option<String> {
-        if peer.state.is_some_and(|state| state != MemberState::Joined) {
+        if peer.is_remote || peer.state.is_some_and(|state| state != MemberState::Joined) {
             return None;
         }
         if !peer.reachable {
@@ -135,7 +139,7 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
     let me = database.identity().node;
     let is_in_sync = |id: NodeId| {
         let peer = status.peers.iter().find(|peer| peer.node == id);
-        peer.and_then(|peer| peer.sync_age).is_some_and(|age| age <= limit)
+        peer.is_some_and(|peer| has_recent_proof(peer, limit))
     };
     let mut others = status.members.joined().filter(|member| member.node != me);
     let is_split = status.peers.iter().any(|peer| peer.is_founded_apart);
@@ -143,6 +147,17 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
         Convergence::Converged
     } else {
         Convergence::Converging
+    }
+}
+
+/// Whether this node has synced with a member of its site within `limit`, or has a proof as recent as can be expected from
+/// another site.
+pub fn has_recent_proof(peer: &PeerReplication, limit: Duration) -> bool {
+    let is_within = |limit| peer.sync_age.is_some_and(|age| age <= limit);
+    if peer.is_remote {
+        peer.reachable && is_within(limit * RELAY_FACTOR)
+    } else {
+        is_within(limit)
     }
 }
 
@@ -177,7 +192,7 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, running: Durat
         clock_offset: peer.clock_offset,
         founded_apart: peer.is_founded_apart,
         site: None,
-        remote: false,
+        remote: peer.is_remote,
         secrets: Vec::new(),
     }
 }

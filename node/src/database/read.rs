@@ -8,9 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvs_core::access::Action;
 use kvs_core::session::Session;
-use kvs_core::{
-    Head, Key, Meta, RecordId, RequiredAcks, Timestamp, UnixMillis, Version, codec, engine,
-};
+use kvs_core::{Head, Key, Meta, RecordId, Timestamp, UnixMillis, Version, codec, engine};
 use thiserror::Error;
 use tokio::task::JoinError;
 
@@ -136,16 +134,8 @@ impl Database {
         Ok(self.defaults_for(key).await?.and_then(|meta| meta.ttl).or(fallback))
     }
 
-    /// On how many nodes writes of `key` must be on disk that do not say so themselves.
-    pub async fn default_acks(
-        self: &Arc<Self>,
-        key: &Key,
-    ) -> Result<Option<RequiredAcks>, ReadError> {
-        Ok(self.defaults_for(key).await?.and_then(|meta| meta.acks))
-    }
-
     /// The metadata that governs `key`, if it may set defaults for writes.
-    async fn defaults_for(self: &Arc<Self>, key: &Key) -> Result<Option<Meta>, ReadError> {
+    pub async fn defaults_for(self: &Arc<Self>, key: &Key) -> Result<Option<Meta>, ReadError> {
         if !self.metadata.may_have_defaults(key) {
             return Ok(None);
         }

@@ -12,7 +12,7 @@ use kvs_core::decide::Expiry;
 use kvs_core::{Command, Key, RecordId, Rejection};
 use utoipa::openapi::path::OperationBuilder;
 
-use super::acks::{self, Acks};
+use super::acks::{self, AckParameters, Acks};
 use super::key_access::{self, WriteNeeds};
 use super::openapi::describe::Describe as _;
 use super::{Call, HandlerResult, Problem, dispatch, json_body, kv, rate_limit, value};
@@ -22,8 +22,8 @@ use parse::{Change, Operation};
 
 /// `POST /kv/_batch`.
 pub(super) async fn execute(mut call: Call) -> HandlerResult {
-    let acks = acks::parameter(&mut call)?;
-    call.query.finish(&["acks"])?;
+    let acks = AckParameters::take(&mut call)?;
+    call.query.finish(&["acks", "sites"])?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
     let parse = move || parse::operations(&text, node.database().settings());
@@ -35,7 +35,8 @@ pub(super) async fn execute(mut call: Call) -> HandlerResult {
     let writes = items.iter().filter(|item| matches!(item, Item::Pending(..))).count();
     let rate_limit = rate_limit::take_batch(&call, items.len() - writes, writes)?;
     let keys = items.iter().filter_map(Item::pending_key);
-    let acks = Acks::check(&call, acks.filter(|_| writes > 0), keys).await?;
+    let acks = if writes > 0 { acks } else { AckParameters::default() };
+    let acks = Acks::check(&call, acks, keys).await?;
     write_all(&call, &mut items).await?;
     let finished = items.into_iter().map(Item::finish).collect();
     let mut response = results::response(&call, finished).await?;

@@ -2,6 +2,7 @@
 
 pub(super) mod admin;
 pub(super) mod merge;
+pub(super) mod site;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,7 +50,7 @@ pub(super) fn describe_sync(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[403, 404, 503])
 }
 
-/// `GET /members/`: this node and the nodes that it knows.
+/// `GET /members/`: this node and the nodes that it knows. Those of other sites have no address that is valid here.
 pub(super) async fn members(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let mut members = vec![this_node(&call)];
@@ -65,7 +66,7 @@ pub(super) async fn members(call: Call) -> HandlerResult {
 pub(super) fn describe_members(operation: OperationBuilder) -> OperationBuilder {
     operation
         .summary(Some("Lists the nodes that this node knows"))
-        .answers::<Members>(200, "The known nodes, including this one.")
+        .answers::<Members>(200, "The known nodes of this site, including this one.")
         .refuses(&[404])
 }
 

@@ -59,7 +59,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 /// `POST /kv/{key}/_restore`: writes the value of an older version as a new version.
 pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks"])?;
+    call.query.finish(&["acks", "sites"])?;
     let condition = condition::of_request(&call)?;
     json_body::expect_json(&call, &[], "application/json")?;
     let RestoreRequest { uuid } = json_body::read(&call)?;

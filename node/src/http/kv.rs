@@ -101,7 +101,7 @@ pub(super) async fn write(mut call: Call, key: Key) -> HandlerResult {
     let ttl = ttl::of_request(&mut call)?;
     let acks = Acks::of_request(&mut call, &key).await?;
     let flags = call.query.take_number("flags")?.unwrap_or_default();
-    call.query.finish(&["ttl", "acks", "flags"])?;
+    call.query.finish(&["ttl", "acks", "sites", "flags"])?;
     if call.headers.contains_key(CONTENT_RANGE) {
         let reason = "parts of a value cannot be written; send it whole, or PATCH".to_owned();
         return Err(Problem::Header { name: "content-range", reason });
@@ -139,7 +139,7 @@ pub(super) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
 /// Applies a merge patch (RFC 7396).
 pub(super) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks"])?;
+    call.query.finish(&["acks", "sites"])?;
     let condition = condition::of_request(&call)?;
     let allowed = "application/merge-patch+json or application/json";
     json_body::expect_json(&call, &[MERGE_PATCH], allowed)?;
@@ -212,7 +212,7 @@ pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
 
 pub(super) async fn delete(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks"])?;
+    call.query.finish(&["acks", "sites"])?;
     let condition = condition::of_request(&call)?;
     let needs = WriteNeeds::for_condition(&condition);
     let mut attempts = call.node.database().attempts();

@@ -1,6 +1,7 @@
 //! Owner, group, mode and default time to live of a key or prefix.
 
 use std::convert::Infallible;
+use std::num::NonZeroU8;
 
 use http::header::ETAG;
 use kvs_client::{
@@ -111,12 +112,13 @@ struct Change {
     mode: Option<Mode>,
     ttl: Field<std::time::Duration>,
     acks: Field<RequiredAcks>,
+    sites: Field<NonZeroU8>,
 }
 
 impl Change {
     /// Reads the body of a request.
     fn of(call: &Call) -> Result<Self, Problem> {
-        let FullMetadataPatch { patch, acks, .. } = json_body::read(call)?;
+        let FullMetadataPatch { patch, acks, sites, .. } = json_body::read(call)?;
         let MetadataPatch { owner, group, mode, ttl } = patch;
         let invalid = |field: &str, reason: String| Problem::Content(format!("{field}: {reason}"));
         let mode = mode.map(|mode| match mode {
@@ -127,10 +129,18 @@ impl Change {
         let acks = try_map(acks, |text| {
             text.parse().map_err(|error: RequiredAcksError| invalid("acks", error.to_string()))
         })?;
-        if matches!(acks, Field::Set(_)) && call.node.database().writer().format() < Format::Three {
-            let reason =
-                "nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
-            return Err(invalid("acks", reason.to_owned()));
+        let sites = try_map(sites, |text| {
+            acks::parse_sites(&text).map_err(|reason| invalid("sites", reason))
+        })?;
+        for (name, is_set, since) in [
+            ("acks", matches!(acks, Field::Set(_)), Format::Three),
+            ("sites", matches!(sites, Field::Set(_)), Format::Four),
+        ] {
+            if is_set && call.node.database().writer().format() < since {
+                let reason =
+                    "nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
+                return Err(invalid(name, reason.to_owned()));
+            }
         }
         Ok(Self {
             owner: map(owner, UserId::new),
@@ -138,6 +148,7 @@ impl Change {
             mode: mode.transpose().map_err(|error| invalid("mode", error.to_string()))?,
             ttl,
             acks,
+            sites,
         })
     }
 
@@ -172,6 +183,7 @@ impl Change {
             (MetaField::Mode, self.mode.is_some()),
             (MetaField::Ttl, self.ttl != Field::Keep),
             (MetaField::Acks, self.acks != Field::Keep),
+            (MetaField::Sites, self.sites != Field::Keep),
         ];
         fields.into_iter().filter_map(|(field, is_given)| is_given.then_some(field))
     }
@@ -183,6 +195,7 @@ impl Change {
             mode: self.mode.or(meta.mode),
             ttl: changed(meta.ttl, &self.ttl),
             acks: changed(meta.acks, &self.acks),
+            sites: changed(meta.sites, &self.sites),
         }
     }
 }
@@ -376,5 +389,6 @@ fn view(call: &Call, metadata: &KeyMetadata) -> FullMetadata {
         governed_by: governing.as_ref().map(|(key, _)| key.as_str().to_owned()),
     });
     full.acks = meta.acks.map(|acks| acks.to_string());
+    full.sites = meta.sites.map(|sites| sites.to_string());
     full
 }

@@ -241,6 +241,8 @@ fn components() -> Components {
     schema::<api::AuditHead>(&mut schemas);
     schema::<api::ModeRequest>(&mut schemas);
     schema::<api::ForgetRequest>(&mut schemas);
+    schema::<api::full::ForgetSiteRequest>(&mut schemas);
+    schema::<api::full::SiteDeparture>(&mut schemas);
     schema::<api::Merged>(&mut schemas);
     schema::<api::Drained>(&mut schemas);
     schema::<api::Page<api::User>>(&mut schemas);

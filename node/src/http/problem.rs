@@ -7,7 +7,7 @@ use axum::body::Body;
 use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
 use kvs_client::{Absence as AbsenceView, Problem as ProblemView};
-use kvs_core::engine::UpgradeError;
+use kvs_core::engine::{ForgetError, UpgradeError};
 use kvs_core::json::{JsonError, PatchError};
 use kvs_core::session::InvalidSession;
 use kvs_core::value::BadContentType;
@@ -18,6 +18,7 @@ use super::consul::ConsulError;
 use super::denial::{Denial, DenialKind};
 use super::rate_limit::{self, TooManyRequests};
 use crate::backup::BeginError;
+use crate::cluster::LeaveSiteError;
 use crate::database::admin::{Departure, ReadOnlyByConfiguration};
 use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
@@ -160,6 +161,8 @@ pub enum Problem {
     NotInSync(String),
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
+    #[error("the site stays in its cluster: {0}")]
+    SiteStays(#[from] LeaveSiteError),
     #[error("the cluster keeps its current data format: {0}")]
     NotUpgraded(UpgradeError),
     #[error("this node has not caught up with its cluster yet; use another node")]
@@ -172,6 +175,11 @@ pub enum Problem {
         "{needed} nodes are to have this write on disk, and {reachable} can be reached; nothing was written"
     )]
     TooFewNodes { needed: usize, reachable: usize },
+    #[error(
+        "{needed} sites are to have this write on disk, and {reachable} can be reached directly, counting this \
+         one; nothing was written"
+    )]
+    TooFewSites { needed: usize, reachable: usize },
     /// The session has a write from a node whose clock is far ahead.
     #[error(
         "this session knows writes that are dated too far ahead of this node's clock; correct the clocks, or use \
@@ -219,6 +227,8 @@ pub enum NotForgotten {
     Reachable(String),
     #[error("this node is not a member of the cluster itself; use another node")]
     NotMember,
+    #[error(transparent)]
+    Site(ForgetError),
 }
 
 fn describe_departure(departure: Departure) -> &'static str {
@@ -368,7 +378,11 @@ impl Problem {
             Self::NotForgotten(NotForgotten::Unknown(_)) => {
                 info(S::NOT_FOUND, "member-unknown", "No such member")
             }
+            Self::NotForgotten(NotForgotten::Site(ForgetError::UnknownSite)) => {
+                info(S::NOT_FOUND, "site-unknown", "No such site")
+            }
             Self::NotForgotten(_) => info(S::CONFLICT, "member-kept", "Not forgotten"),
+            Self::SiteStays(_) => info(S::CONFLICT, "site-stays", "Site cannot leave"),
             Self::NotUpgraded(_) => info(S::CONFLICT, "not-upgraded", "Not upgraded"),
             Self::Syncing => info(S::SERVICE_UNAVAILABLE, "syncing", "Not caught up"),
             Self::Unwritable(Unwritable::Clock(_)) => {
@@ -383,6 +397,9 @@ impl Problem {
             }
             Self::TooFewNodes { .. } => {
                 info(S::SERVICE_UNAVAILABLE, "too-few-nodes", "Too few nodes")
+            }
+            Self::TooFewSites { .. } => {
+                info(S::SERVICE_UNAVAILABLE, "too-few-sites", "Too few sites")
             }
             Self::QueueFull => info(S::SERVICE_UNAVAILABLE, "queue-full", "Queue full"),
             Self::Stopping => info(S::SERVICE_UNAVAILABLE, "stopping", "Stopping"),

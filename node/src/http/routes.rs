@@ -3,7 +3,7 @@
 use kvs_core::Right;
 
 use super::accounts::{groups, permissions, tokens, users};
-use super::cluster::{admin, merge};
+use super::cluster::{admin, merge, site};
 use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
@@ -150,6 +150,13 @@ pub static ROUTES: &[Route] = &[
         .access(CLUSTER)
         .body(BodyRule::Value)
         .describe(admin::describe_forget),
+    Route::post("site_leave", "/cluster/site/leave", Endpoint::Plain(&site::leave))
+        .access(CLUSTER)
+        .describe(site::describe_leave),
+    Route::post("site_forget", "/cluster/site/forget", Endpoint::Plain(&site::forget))
+        .access(CLUSTER)
+        .body(BodyRule::Value)
+        .describe(site::describe_forget),
     Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&admin::upgrade))
         .access(CLUSTER)
         .describe(admin::describe_upgrade),

@@ -5,7 +5,7 @@ use axum::body::Body;
 use http::{HeaderMap, Response, StatusCode};
 use percent_encoding::percent_decode_str;
 
-use super::acks::ACKS;
+use super::acks::{ACKS, SITES};
 use super::export::{LEFT_OUT, REASONS};
 use super::session::preference;
 use super::{HandlerResult, Problem};
@@ -18,9 +18,14 @@ pub(super) fn is_preferred(headers: &HeaderMap) -> bool {
 pub(super) fn check(response: Response<Body>) -> HandlerResult {
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     if let Some(count) = header(ACKS).filter(|_| response.status() == StatusCode::ACCEPTED) {
-        return Err(Problem::Incomplete(format!(
-            "the write stands, but is on fewer nodes than `acks` asks for: {count}"
-        )));
+        return Err(Problem::Incomplete(match header(SITES) {
+            Some(sites) => format!(
+                "the write stands, but only {count} of the nodes at {sites} of the sites had it in time"
+            ),
+            None => {
+                format!("the write stands, but is on fewer nodes than `acks` asks for: {count}")
+            }
+        }));
     }
     if let Some(count) = header(LEFT_OUT).filter(|count| *count != "0") {
         let reasons = percent_decode_str(header(REASONS).unwrap_or_default()).decode_utf8_lossy();

@@ -12,13 +12,14 @@ mod values;
 
 use kvs_client::{TransferRequest, Transferred};
 use kvs_core::rate_limit::RateLimitStatus;
-use kvs_core::{Key, Kind, Prefix, RequiredAcks, Right};
+use kvs_core::{Key, Kind, Prefix, Right};
 use utoipa::openapi::path::OperationBuilder;
 
 use self::progress::{Progress, Stage};
+use super::acks::{self, AckParameters};
 use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, text};
-use super::{Call, HandlerResult, Problem, acks, auth, dispatch, json_body, rate_limit, response};
+use super::{Call, HandlerResult, Problem, auth, dispatch, json_body, rate_limit, response};
 use crate::storage::records::{BadCursor, Page, View};
 use crate::storage::store::StoreError;
 
@@ -45,21 +46,18 @@ fn describe(operation: OperationBuilder) -> OperationBuilder {
                  permissions. Checks all keys before it changes one: 412 means that a new key has \
                  another value, 409 that only a part was done. The request can be repeated after \
                  any error.";
-    let acks = "How many nodes must have each write on disk: a number, `majority` or `all`. \
-                Default: the most that the metadata of the keys asks for.";
-    operation
+    acks::describe_parameters(operation, "the most that the metadata of the keys asks for")
         .description(Some(about))
         .query("after", text(), "Continue at this cursor, the `next` of the previous response.")
-        .query("acks", acks::schema(), acks)
         .takes_json::<TransferRequest>()
         .answers::<Transferred>(200, "The progress. The work is complete once `next` is null.")
         .refuses(&[404, 409, 412, 422])
 }
 
 async fn respond(mut call: Call, kind: TransferKind) -> HandlerResult {
-    let acks = acks::parameter(&mut call)?;
+    let acks = AckParameters::take(&mut call)?;
     let after = call.query.take("after");
-    call.query.finish(&["after", "acks"])?;
+    call.query.finish(&["after", "acks", "sites"])?;
     let mut transfer = match Transfer::new(&call, kind, acks) {
         Ok(transfer) => transfer,
         Err(problem) => return rate_limit::take_one(&call).and(Err(problem)),
@@ -98,17 +96,13 @@ struct Transfer<'a> {
     is_recursive: bool,
     replaces: bool,
     kind: TransferKind,
-    acks: Option<RequiredAcks>,
+    acks: AckParameters,
     notes: Vec<String>,
     rate_limit: Option<RateLimitStatus>,
 }
 
 impl<'a> Transfer<'a> {
-    fn new(
-        call: &'a Call,
-        kind: TransferKind,
-        acks: Option<RequiredAcks>,
-    ) -> Result<Self, Problem> {
+    fn new(call: &'a Call, kind: TransferKind, acks: AckParameters) -> Result<Self, Problem> {
         json_body::expect_json(call, &[], "application/json")?;
         let TransferRequest { from, to, recursive, replace } = json_body::read(call)?;
         let (from, to) = (Key::client(&from)?, Key::client(&to)?);

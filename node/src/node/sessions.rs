@@ -14,7 +14,7 @@ use thiserror::Error;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
-use crate::cluster::replication::EngineSnapshot;
+use crate::cluster::replication::{Confirmed, Copies, EngineSnapshot};
 use crate::node::Node;
 use crate::storage::writer::SubmitError;
 
@@ -199,25 +199,24 @@ impl Node {
             > self.database.now().after(self.database.settings().max_clock_drift.into())
     }
 
-    /// Waits until `needed` nodes have everything that this node has accepted so far on disk. Returns how many have.
-    pub async fn wait_for_acks(&self, needed: usize, limit: Duration) -> usize {
-        let needed = needed.saturating_sub(1);
+    /// Waits for the `needed` copies of everything that this node has accepted so far. Returns how many there are.
+    pub async fn wait_for_acks(&self, needed: Copies, limit: Duration) -> Copies {
         let others = async {
-            let Some(cluster) = self.cluster() else { return 0 };
+            let Some(cluster) = self.cluster() else { return Confirmed::default() };
             // A request that changed nothing relies on earlier writes, which may be from before a restart.
             let last = self.database.recent_writes().last_accepted();
-            cluster.acks.wait(&self.database, last, needed, limit).await.len()
+            cluster.acks.wait(&self.database, last, needed, limit).await
         };
         let (is_here, others) = tokio::join!(self.database.writer().make_durable(), others);
-        usize::from(is_here) + others
+        Copies::on(usize::from(is_here) + others.local.len(), others.remote.len())
     }
 
-    /// Whether all members have what a client was shown, by their last reports.
+    /// Whether all members of this site have what a client was shown, by their last reports.
     pub fn is_everywhere(&self, shown: &Session) -> bool {
         self.cluster().is_none_or(|cluster| cluster.spread.is_everywhere(shown))
     }
 
-    /// Waits until all members have what a client was shown.
+    /// Waits until all members of this site have what a client was shown.
     pub async fn wait_until_everywhere(&self, shown: &Session) {
         if let Some(cluster) = self.cluster() {
             cluster.spread.everywhere(&self.database, shown).await;

@@ -184,3 +184,20 @@ async fn a_prefix_says_on_how_many_nodes_its_writes_must_be() {
     patch(&node, "a", json!({"acks": null})).await.expect(200);
     assert_eq!(node.put("/kv/a/b", "3").await.expect(200).header("kvs-acks"), "");
 }
+
+#[tokio::test]
+async fn the_default_for_sites_applies_until_a_write_overrides_it() {
+    let node = TestNode::start();
+    assert_eq!(patch(&node, "a", json!({"sites": 2})).await.expect(200).json()["sites"], "2");
+    for path in ["/kv/a/b", "/kv/a/b?acks=1", "/kv/other?sites=2"] {
+        node.put(path, "1").await.assert_problem(503, "too-few-sites", "nothing was written");
+    }
+    assert_eq!(node.put("/kv/a/b?sites=1", "1").await.expect(201).header("kvs-sites"), "1");
+    for wrong in ["0", "256", "all"] {
+        let refused = node.put(&format!("/kv/a/b?sites={wrong}"), "1").await;
+        refused.assert_problem(400, "query-malformed", "from 1 to 255");
+        patch(&node, "a", json!({"sites": wrong})).await.expect(422);
+    }
+    patch(&node, "a", json!({"sites": null})).await.expect(200);
+    assert_eq!(node.put("/kv/a/b", "2").await.expect(200).header("kvs-sites"), "");
+}

@@ -157,6 +157,7 @@ impl World {
             Field::Group => meta.group = number.map(|id| GroupId::from_bytes([id; 16])),
             Field::Mode => meta.mode = number.and_then(|bits| Mode::from_bits(bits.into()).ok()),
             Field::Ttl => meta.ttl = number.map(|seconds| Duration::from_secs(seconds.into())),
+            Field::Sites => meta.sites = number.and_then(|count| count.try_into().ok()),
             _ => meta.acks = number.and_then(|count| count.to_string().parse().ok()),
         }
         let body = if meta.is_empty() { Body::Tombstone } else { Body::Meta(meta) };

@@ -176,6 +176,24 @@ impl Client {
         with_json(request, &ForgetRequest { node: node.to_owned() })
     }
 
+    /// Makes all members of the node's site leave the cluster permanently. Returns once they have left, or after some
+    /// seconds. They go on leaving then, and another call returns the progress.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] if the site cannot hand its data over, or other sites depend on it.
+    pub async fn leave_site(&self) -> Result<full::SiteDeparture, ClientError> {
+        self.call(self.request(Method::POST, self.route("cluster/site/leave"))).await
+    }
+
+    /// Removes all members of another site. Writes that only they have are lost to the cluster.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] if there is no such site, or it is reachable.
+    pub async fn forget_site(&self, site: &str) -> Result<full::ClusterStatus, ClientError> {
+        let request = self.request(Method::POST, self.route("cluster/site/forget"));
+        self.call(with_json(request, &full::ForgetSiteRequest { site: site.to_owned() })?).await
+    }
+
     /// Upgrades the data format of the cluster, if there is a newer one.
     ///
     /// # Errors

@@ -81,11 +81,14 @@ pub struct FullMetadata {
     /// `majority` or `all`. `null` for one.
     #[serde(default)]
     pub acks: Option<String>,
+    /// The same for the number of sites. Missing for one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sites: Option<String>,
 }
 
 impl From<Metadata> for FullMetadata {
     fn from(metadata: Metadata) -> Self {
-        Self { metadata, acks: None }
+        Self { metadata, acks: None, sites: None }
     }
 }
 
@@ -99,6 +102,9 @@ pub struct FullMetadataPatch {
     /// On how many nodes a write must be on disk before it is acknowledged: a number, `majority` or `all`, or `null`.
     #[serde(skip_serializing_if = "Field::is_keep")]
     pub acks: Field<String>,
+    /// At how many sites a write must be on disk before it is acknowledged, or `null`.
+    #[serde(skip_serializing_if = "Field::is_keep")]
+    pub sites: Field<String>,
 }
 
 impl<'de> Deserialize<'de> for FullMetadataPatch {
@@ -106,15 +112,17 @@ impl<'de> Deserialize<'de> for FullMetadataPatch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut members = Map::deserialize(deserializer)?;
         // A number may be written as one.
-        let as_text = |acks| match acks {
+        let as_text = |count| match count {
             Json::Number(number) => Json::String(number.to_string()),
             other => other,
         };
-        let acks = members.remove("acks").map(as_text).map(Field::deserialize).transpose();
+        let [acks, sites] = ["acks", "sites"]
+            .map(|name| members.remove(name).map(as_text).map(Field::deserialize).transpose());
         let patch = MetadataPatch::deserialize(Json::Object(members));
         Ok(Self {
             patch: patch.map_err(D::Error::custom)?,
             acks: acks.map_err(D::Error::custom)?.unwrap_or_default(),
+            sites: sites.map_err(D::Error::custom)?.unwrap_or_default(),
         })
     }
 }

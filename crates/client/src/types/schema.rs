@@ -162,15 +162,18 @@ fn nullable_text(description: &str) -> ObjectBuilder {
         .description(Some(description))
 }
 
-/// The schema of `T` with `acks`, which is not required.
+/// The schema of `T` with `acks` and `sites`, which are not required.
 fn with_acks<T: PartialSchema>(types: &[Type], about: &str) -> RefOr<Schema> {
     let mut schema = T::schema();
     if let RefOr::T(Schema::Object(object)) = &mut schema {
-        let acks = ObjectBuilder::new()
-            .schema_type(types.iter().cloned().collect::<SchemaType>())
-            .pattern(Some("^([1-9][0-9]?|1[0-9]{2}|2[0-4][0-9]|25[0-5]|majority|all)$"))
-            .description(Some(about));
-        object.properties.insert("acks".to_owned(), acks.into());
+        let sites = "The same as `acks` for sites: at how many of them a write must be on disk.";
+        for (name, words, about) in [("acks", "|majority|all", about), ("sites", "", sites)] {
+            let count = ObjectBuilder::new()
+                .schema_type(types.iter().cloned().collect::<SchemaType>())
+                .pattern(Some(format!("^([1-9][0-9]?|1[0-9]{{2}}|2[0-4][0-9]|25[0-5]{words})$")))
+                .description(Some(about));
+            object.properties.insert(name.to_owned(), count.into());
+        }
     }
     schema
 }

@@ -25,6 +25,18 @@ pub struct SiteStatus {
     pub linked_to: Vec<String>,
 }
 
+impl SiteStatus {
+    /// Whether it is the site of this node.
+    pub fn is_local(&self) -> bool {
+        self.connection == "local"
+    }
+
+    /// Whether its writes can reach this node.
+    pub fn is_connected(&self) -> bool {
+        self.connection != "none"
+    }
+}
+
 /// A link of this node's site to another site, or an attempt to open one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -45,4 +57,21 @@ pub struct LinkStatus {
     /// Why the link does not work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+/// The body of `POST /cluster/site/forget`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ForgetSiteRequest {
+    /// The name of the site.
+    pub site: String,
+}
+
+/// The response of `POST /cluster/site/leave`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SiteDeparture {
+    /// The ids of the members that have yet to leave, in their order. The site has left once there are none.
+    pub remaining: Vec<Uuid>,
 }

@@ -7,6 +7,7 @@ use kvs_system::config::Environment;
 use crate::format::counted;
 use crate::output::{self, Table};
 use crate::remote::Remote;
+use crate::site::report;
 use crate::{CommandResult, format};
 
 /// Nodes count no more tombstones than this.
@@ -19,6 +20,7 @@ const MAX_CLOCK_DIFFERENCE: i64 = 1_000;
 /// STATE: whether the node is reachable. PHASE: uninitialized, bootstrapping (copying all data), syncing or serving. LAG:
 /// writes of the node that have not been replicated here. SYNCED: when both nodes last had the same data. CLOCK: how far
 /// its clock is ahead of this node's. NOTE: why the two nodes do not replicate, or what is wrong with the network.
+/// `kvs site list --help` explains the columns about sites.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -37,6 +39,10 @@ impl Status {
         }
         summary(&status).into_iter().try_for_each(output::line)?;
         output::line("")?;
+        if status.site.is_some() {
+            report::print_tables(&status)?;
+            output::line("")?;
+        }
         table(&status).print()
     }
 }
@@ -70,6 +76,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             status.format, status.newest_format
         ));
     }
+    lines.extend(report::summary(status));
     if let Some(waiting) = &status.waiting {
         lines.push(format!("! {name} waits for {waiting}"));
     }
@@ -168,7 +175,8 @@ fn row(name: String, peer: &PeerStatus) -> [String; 7] {
         name,
         state(peer),
         peer.life.as_deref().map_or_else(none, |life| phase(life).to_owned()),
-        if is_gone { none() } else { lag(peer) },
+        // The lag of remote members is known only for their whole site.
+        if is_gone || peer.remote { none() } else { lag(peer) },
         peer.agreed_age.map_or_else(none, ago),
         clock_offset.map_or_else(none, |millis| format!("{millis:+} ms")),
         peer.refusal.clone().or(peer.note.clone()).filter(|_| !is_gone).unwrap_or_default(),
@@ -178,7 +186,10 @@ fn row(name: String, peer: &PeerStatus) -> [String; 7] {
 fn state(peer: &PeerStatus) -> String {
     let state = if peer.reachable { "up" } else { "unreachable" };
     match peer.standing.as_deref() {
-        Some("joined") => state.to_owned(),
+        Some("joined") => match peer.site.as_ref().filter(|_| peer.remote) {
+            Some(site) => format!("{state}, at {site}"),
+            None => state.to_owned(),
+        },
         Some(standing) => standing.to_owned(),
         None => format!("{state}, not a member"),
     }

@@ -27,6 +27,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Nodes do this by themselves within three times `sync_interval`. Prints what differed for each member. With exit code 0, every member
 /// has what this node had when the command began, and this node has what they had. It is 1 if a member cannot be reached or
 /// compared, or a comparison takes more than a minute; with --wait, the command waits for all members instead.
+/// Members at other sites confirm through their gateways, which can take three minutes more.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -72,7 +73,7 @@ impl Sync {
         // A comparison leaves the newest writes to the streams. So only a later one proves that they have arrived.
         tokio::time::sleep(IN_FLIGHT).await;
         let times = Started { first: first.now, proof: client.full().sync().await?.now };
-        let (deadline, mut failed) = (monotonic() + TIMEOUT, Vec::new());
+        let (deadline, mut failed) = (monotonic() + TIMEOUT + relay_time(&first), Vec::new());
         while !pending.is_empty() {
             let status = client.full().cluster().await?;
             // Members that left meanwhile are not compared.
@@ -146,9 +147,15 @@ impl Comparison {
     }
 }
 
+/// How much longer it may take to be in sync with all members if some are at other sites, whose proofs are relayed.
+pub fn relay_time(status: &ClusterStatus) -> Duration {
+    let is_relayed = status.peers.iter().any(|peer| peer.remote && peer.reachable);
+    if is_relayed { Duration::from_mins(3) } else { Duration::ZERO }
+}
+
 fn timed_out(status: &ClusterStatus, pending: &BTreeSet<Uuid>) -> Failure {
     let names: Vec<String> = pending.iter().map(|id| status.called(*id)).collect();
-    let seconds = TIMEOUT.as_secs();
+    let seconds = (TIMEOUT + relay_time(status)).as_secs();
     Failure::new(format!(
         "the comparison with {} took more than {seconds}s; see `kvs cluster status`",
         names.join(", ")

@@ -34,13 +34,15 @@ fn meta() -> impl Strategy<Value = Meta> {
         option::of(0u64..0x1000),
         option::of(any::<u32>()),
         acks,
+        option::of(1..=u8::MAX),
     )
-        .prop_map(|(owner, group, mode, ttl, acks)| Meta {
+        .prop_map(|(owner, group, mode, ttl, acks, sites)| Meta {
             owner: owner.map(UserId::new),
             group: group.map(GroupId::new),
             mode: mode.map(|bits| Mode::from_bits(bits).unwrap()),
             ttl: ttl.map(|millis| Duration::from_millis(millis.into())),
             acks,
+            sites: sites.and_then(NonZeroU8::new),
         })
 }
 
@@ -58,14 +60,17 @@ fn vector(entries: Vec<([u8; 6], u64)>) -> VersionVector {
 
 /// What a format keeps of a version.
 fn kept(version: Version, format: Format) -> Version {
-    if format >= Format::Three {
-        return version;
-    }
     let body = match version.body {
-        Body::Meta(meta) => Body::Meta(Meta { acks: None, ..meta }),
+        Body::Meta(meta) => Body::Meta(Meta {
+            acks: meta.acks.filter(|_| format >= Format::Three),
+            sites: meta.sites.filter(|_| format >= Format::Four),
+            ..meta
+        }),
         body => body,
     };
-    Version { replaced: VersionVector::default(), body, ..version }
+    let replaced =
+        if format >= Format::Three { version.replaced } else { VersionVector::default() };
+    Version { replaced, body, ..version }
 }
 
 prop_compose! {

@@ -85,6 +85,7 @@ impl Replicas {
             Field::Group => meta.group = set.map(|id| GroupId::from_bytes([id; 16])),
             Field::Mode => meta.mode = set.map(|bits| Mode::from_bits(bits.into()).unwrap()),
             Field::Ttl => meta.ttl = set.map(|millis| Duration::from_millis(millis.into())),
+            Field::Sites => meta.sites = number.try_into().ok(),
             _ => meta.acks = set.map(|count| count.to_string().parse().unwrap()),
         }
         let body = if meta.is_empty() { Body::Tombstone } else { Body::Meta(meta) };

@@ -15,6 +15,7 @@ pub(super) fn of(body: &Body, field: Field) -> Json {
         Field::Mode => json!(meta.mode.map(|mode| mode.to_string())),
         Field::Ttl => json!(meta.ttl.and_then(|ttl| u64::try_from(ttl.as_millis()).ok())),
         Field::Acks => json!(meta.acks.map(|acks| acks.to_string())),
+        Field::Sites => json!(meta.sites),
         Field::Member => json!(*body != Body::Tombstone),
         Field::Id | Field::Scopes | Field::Disabled => account_of(body)
             .and_then(|mut account| account.remove(field.name()))
@@ -34,6 +35,7 @@ pub(super) fn metadata<'a>(writes: &FieldWrites, winner: impl Fn(Field) -> &'a B
             mode: source(Field::Mode).mode,
             ttl: source(Field::Ttl).ttl,
             acks: source(Field::Acks).acks,
+            sites: source(Field::Sites).sites,
         }
     };
     if combine(|_| Meta::default()).is_empty() {

@@ -6,7 +6,8 @@
 //! | --- | --- |
 //! | `Hello`, `Join`, `Begin`, `Seen`, `Proofs`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
 //! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame), [`Forwarded`](super::Forwarded) |
-//! | `ConfirmWrites` | timestamps: `node/src/cluster/replication/acks.rs` |
+//! | `ConfirmWrites` | `node/src/cluster/replication/acks/request.rs` |
+//! | `Leave` | no request; the response is JSON, `true` once the node has left |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
 //! | `Audit` | JSON: `node/src/storage/audit_log/heads.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
@@ -80,6 +81,8 @@ pub enum PeerRoute {
     Scan,
     /// Returns what `Seen` does, and what is proven of the members at all sites.
     Proofs,
+    /// Makes the node leave the cluster together with its site.
+    Leave,
 }
 
 struct Row {
@@ -126,11 +129,12 @@ static TABLE: [Row; PeerRoute::COUNT] = {
         row(Is::ConfirmWrites,   "confirm", Nodes,            (SMALL,  SMALL)),
         row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE)),
         row(Is::Proofs,          "proofs",  Nodes,            (SMALL,  MEDIUM)),
+        row(Is::Leave,           "leave",   Nodes,            (SMALL,  SMALL)),
     ]
 };
 
 impl PeerRoute {
-    pub const COUNT: usize = 19;
+    pub const COUNT: usize = 20;
 
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.route)

@@ -3,25 +3,82 @@
 //! Members apply what they are sent without a flush. One that is asked to confirm waits until it has this
 //! node's writes up to a timestamp, flushes, and returns how far it is. One request at a time goes to each
 //! member, so that many writes share a flush.
+//!
+//! For another site, its gateway confirms, and the gateway of this site passes the request on. Such requests overlap, so
+//! that a write waits for only one round trip.
+
+mod answer;
+mod request;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use kvs_core::id::NodeTag;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use kvs_core::engine::Coverage;
 use kvs_core::{NodeId, Timestamp};
-use kvs_network::peer::{ErrorReply, PeerRoute};
+use kvs_network::peer::PeerRoute;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::request::{ConfirmRequest, read_timestamp};
 use super::{EngineHandle, PeerConnections};
 use crate::database::Database;
 
-/// How long a member waits for a write that it is to confirm.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// When to ask a member again that did not answer.
 const RETRY: Duration = Duration::from_millis(100);
+/// The most requests that are on their way to another site, and the longest time between two of them.
+const MAX_OVERLAPPING: usize = 16;
+const OVERLAP_INTERVAL: Duration = Duration::from_millis(8);
+
+/// On how many disks a write is, or has to be. Each number counts this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Copies {
+    pub nodes: usize,
+    /// The nodes of this site.
+    pub local: usize,
+    pub sites: usize,
+}
+
+impl Copies {
+    pub const NONE: Self = Self { nodes: 0, local: 0, sites: 0 };
+
+    /// On so many nodes of this site, and on the gateways of so many others.
+    pub fn on(local: usize, gateways: usize) -> Self {
+        Self { nodes: local + gateways, local, sites: local.min(1) + gateways }
+    }
+
+    /// The fewest copies that meet both demands.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            nodes: self.nodes.max(other.nodes),
+            local: self.local.max(other.local),
+            sites: self.sites.max(other.sites),
+        }
+    }
+
+    pub fn are_at_least(self, needed: Self) -> bool {
+        self.and(needed) == self
+    }
+}
+
+/// The other members that have a write on disk.
+#[derive(Debug, Default)]
+pub struct Confirmed {
+    pub local: Vec<NodeId>,
+    /// At most one for each other site.
+    pub remote: Vec<NodeId>,
+}
+
+/// How a member is asked.
+#[derive(Clone, Copy, Debug)]
+struct Path {
+    target: NodeId,
+    /// For a member of another site: the node of this site that has the link to it.
+    gateway: Option<NodeId>,
+}
 
 #[derive(Debug)]
 pub struct Acks {
@@ -45,25 +102,39 @@ impl Acks {
         Self { engine, connections, peers: Mutex::default(), confirmed: watch::Sender::default() }
     }
 
-    /// Waits until `needed` other members have everything that this node accepted up to `up_to` on disk, for at most
-    /// `limit`. Returns those that have it then.
+    /// Waits for the `needed` copies of everything that this node accepted up to `up_to`, for at most `limit`. Returns the
+    /// other members that have it then.
     pub async fn wait(
         self: &Arc<Self>,
         database: &Database,
         up_to: Timestamp,
-        needed: usize,
+        needed: Copies,
         limit: Duration,
-    ) -> Vec<NodeId> {
-        let deadline = Instant::now() + limit;
+    ) -> Confirmed {
+        let started = Instant::now();
+        let deadline = started + limit;
         let mut confirmed = self.confirmed.subscribe();
         loop {
             confirmed.mark_unchanged();
-            let members = self.members_with(up_to);
-            if members.len() >= needed || Instant::now() >= deadline {
+            let coverage = self.engine.latest().coverage.clone();
+            let members = self.members_with(&coverage, up_to);
+            let copies = Copies::on(1 + members.local.len(), members.remote.len());
+            if copies.are_at_least(needed) || Instant::now() >= deadline {
                 return members;
             }
-            for peer in self.engine.latest().coverage.confirming.iter() {
-                self.ask(database, *peer, up_to);
+            if needed.nodes > 1 {
+                for target in coverage.confirming.iter().copied() {
+                    self.ask(database, Path { target, gateway: None }, up_to);
+                }
+            }
+            // Other sites stand in for members of this one only if these are too few or slow.
+            let is_short =
+                1 + coverage.confirming.len() < needed.nodes || started.elapsed() >= RETRY;
+            if needed.sites > 1 || needed.nodes > needed.local && is_short {
+                for link in coverage.links.iter() {
+                    let path = Path { target: link.remote_gateway, gateway: Some(link.gateway) };
+                    self.ask(database, path, up_to);
+                }
             }
             let retry_at = deadline.min(Instant::now() + RETRY);
             // Either way, the number is checked again.
@@ -71,37 +142,44 @@ impl Acks {
         }
     }
 
-    fn members_with(&self, up_to: Timestamp) -> Vec<NodeId> {
-        let members = self.engine.latest().coverage.others_with_data.clone();
+    fn members_with(&self, coverage: &Coverage, up_to: Timestamp) -> Confirmed {
         let peers = self.lock();
-        members
-            .iter()
-            .filter(|peer| peers.get(peer).is_some_and(|peer| peer.confirmed >= up_to))
-            .copied()
-            .collect()
+        let has_it = |peer: &NodeId| peers.get(peer).is_some_and(|peer| peer.confirmed >= up_to);
+        Confirmed {
+            local: coverage.site_members.iter().copied().filter(has_it).collect(),
+            remote: coverage.links.iter().map(|link| link.remote_gateway).filter(has_it).collect(),
+        }
     }
 
-    /// Asks a member to confirm, unless it is asked already: then it is asked again afterwards.
-    fn ask(self: &Arc<Self>, database: &Database, peer: NodeId, up_to: Timestamp) {
+    /// Asks a member to confirm, unless it is asked already: then it is asked again later.
+    fn ask(self: &Arc<Self>, database: &Database, path: Path, up_to: Timestamp) {
         let mut peers = self.lock();
-        let progress = peers.entry(peer).or_default();
+        let progress = peers.entry(path.target).or_default();
         progress.wanted = progress.wanted.max(up_to);
         if progress.is_asked || progress.confirmed >= progress.wanted {
             return;
         }
         progress.is_asked = true;
-        let (acks, shutdown) = (self.clone(), database.ending_tasks().clone());
-        database.spawn(shutdown.run_until_cancelled_owned(acks.ask_until_confirmed(peer)));
+        let asking = self.clone().ask_until_confirmed(database.identity().node, path);
+        database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(asking));
     }
 
-    async fn ask_until_confirmed(self: Arc<Self>, peer: NodeId) {
-        while let Some(wanted) = self.next_wanted(peer) {
-            let request = Bytes::copy_from_slice(&wanted.bits().to_be_bytes());
-            let reply = self.connections.request(peer, PeerRoute::ConfirmWrites, request).await;
-            let up_to = reply.ok().and_then(|reply| read_timestamp(&reply));
+    async fn ask_until_confirmed(self: Arc<Self>, me: NodeId, path: Path) {
+        let mut requests = FuturesUnordered::new();
+        let mut asked = Timestamp::MIN;
+        while let Some(wanted) = self.next_wanted(path.target) {
+            if asked < wanted && requests.len() < MAX_OVERLAPPING {
+                requests.push(self.request(me, path, wanted));
+                asked = wanted;
+            }
+            let reply = match path.gateway {
+                None => Ok(requests.next().await),
+                Some(_) => timeout(OVERLAP_INTERVAL, requests.next()).await,
+            };
+            let Ok(up_to) = reply else { continue };
             let mut peers = self.lock();
-            let progress = peers.entry(peer).or_default();
-            let Some(up_to) = up_to else {
+            let progress = peers.entry(path.target).or_default();
+            let Some(up_to) = up_to.flatten() else {
                 // A request that still waits asks again.
                 progress.is_asked = false;
                 return;
@@ -109,6 +187,16 @@ impl Acks {
             progress.confirmed = progress.confirmed.max(up_to);
             self.confirmed.send_replace(());
         }
+        // HTTP/2 closes a connection on which many requests are cancelled.
+        requests.count().await;
+    }
+
+    /// Returns up to where the member has this node's writes on disk.
+    async fn request(&self, me: NodeId, path: Path, up_to: Timestamp) -> Option<Timestamp> {
+        let receiver = path.gateway.filter(|gateway| *gateway != me).unwrap_or(path.target);
+        let body = ConfirmRequest { up_to, origin: me, target: path.target }.encode(receiver);
+        let reply = self.connections.request(receiver, PeerRoute::ConfirmWrites, body).await;
+        read_timestamp(&reply.ok()?)
     }
 
     /// What to ask a member for; nothing if it has confirmed everything.
@@ -122,33 +210,4 @@ impl Acks {
     fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Progress>> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Answers the request of `peer` to confirm: waits for its writes, and flushes them.
-pub async fn confirm(
-    database: &Arc<Database>,
-    engine: &EngineHandle,
-    peer: NodeId,
-    body: &[u8],
-) -> Result<Bytes, ErrorReply> {
-    let wanted = read_timestamp(body)
-        .ok_or_else(|| ErrorReply::new(400, "malformed", "the request is not a timestamp"))?;
-    let tag = NodeTag::of(peer);
-    let mut snapshot = engine.snapshot();
-    let arrived = snapshot.wait_for(|snapshot| snapshot.coverage.seen.covers(tag, wanted));
-    let up_to = match timeout(CONFIRM_TIMEOUT, arrived).await {
-        Ok(Ok(snapshot)) => snapshot.coverage.seen.interval_with(tag, wanted),
-        Ok(Err(_)) | Err(_) => return Err(ErrorReply::new(503, "behind", "it has not arrived")),
-    };
-    let store = database.shared_store();
-    let synced = tokio::task::spawn_blocking(move || store.sync()).await;
-    if !matches!(synced, Ok(Ok(()))) {
-        return Err(ErrorReply::new(500, "failed", "its store cannot be flushed"));
-    }
-    let up_to = up_to.map_or(wanted, |interval| interval.up_to);
-    Ok(Bytes::copy_from_slice(&up_to.bits().to_be_bytes()))
-}
-
-fn read_timestamp(bytes: &[u8]) -> Option<Timestamp> {
-    Some(Timestamp::from_bits(u64::from_be_bytes(bytes.try_into().ok()?)))
 }

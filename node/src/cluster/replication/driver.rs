@@ -35,7 +35,7 @@ enum Request {
     Frame { stream: StreamId, frame: Box<Frame> },
     LogStreamEnded { stream: StreamId, reason: Result<Refusal, String> },
     Peer { peer: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
-    Forget { node: NodeId, reply: oneshot::Sender<Result<(), ForgetError>> },
+    Forget { input: Input, reply: oneshot::Sender<Result<(), ForgetError>> },
     UpgradeFormat(oneshot::Sender<Result<Format, UpgradeError>>),
     Checkpoint { writes: Session, earlier: Timestamp, reply: oneshot::Sender<Option<Timestamp>> },
     Status(oneshot::Sender<ReplicationStatus>),
@@ -79,9 +79,9 @@ impl EngineHandle {
         self.call(|reply| Request::Peer { peer, request, reply }).await
     }
 
-    /// Nothing if the store failed: the member may be forgotten or not.
-    pub async fn forget(&self, node: NodeId) -> Option<Result<(), ForgetError>> {
-        self.call(|reply| Request::Forget { node, reply }).await
+    /// Takes [`Input::Forget`] or [`Input::ForgetSite`]. Nothing if the store failed: the members may be forgotten or not.
+    pub async fn forget(&self, input: Input) -> Option<Result<(), ForgetError>> {
+        self.call(|reply| Request::Forget { input, reply }).await
     }
 
     /// The format in force. Nothing if the store failed: the format may be raised or not.
@@ -207,8 +207,8 @@ impl Driver {
                     let response = self.step(Input::Request { peer, request }).response;
                     let _ = response.map(|response| reply.send(response));
                 }
-                Request::Forget { node, reply } => {
-                    let result = self.step(Input::Forget(node)).forget;
+                Request::Forget { input, reply } => {
+                    let result = self.step(input).forget;
                     let _ = result.map(|result| reply.send(result));
                 }
                 Request::UpgradeFormat(reply) => {

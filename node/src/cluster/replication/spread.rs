@@ -1,5 +1,5 @@
-//! Whether all members have what a client was shown. Some clients learn of a change from one node, and then read everything again
-//! from another.
+//! Whether all members of this site have what a client was shown. Some clients learn of a change from one node, and then read
+//! everything again from another.
 //!
 //! A member that may lack something is asked for what it has seen, with one request at a time, for as long as anyone waits for
 //! that.
@@ -59,12 +59,12 @@ impl Spread {
 
     /// Whether all members have everything in `content`, by their last reports.
     pub fn is_everywhere(&self, content: &Session) -> bool {
-        self.lacking(content, |coverage| &coverage.others_with_data).is_empty()
+        self.lacking(content, |coverage| &coverage.site_members).is_empty()
     }
 
     /// Waits until all members have everything in `content`.
     pub async fn everywhere(self: &Arc<Self>, database: &Database, content: &Session) {
-        self.wait(database, content, |coverage| &coverage.others_with_data).await;
+        self.wait(database, content, |coverage| &coverage.site_members).await;
     }
 
     /// Waits until all reachable members have everything in `content`.

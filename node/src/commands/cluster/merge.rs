@@ -7,6 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
+use kvs_cli::cluster::sync::relay_time;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, format, output};
 use kvs_client::{Client, MergeAction, Merged, MergedRecord};
@@ -138,6 +139,7 @@ struct Merging {
     empty_batch: MergeBatch,
     has_same_cluster_file: bool,
     account_names: BTreeMap<String, String>,
+    sync_timeout: Duration,
     prints_json: bool,
     summary: Summary,
 }
@@ -149,7 +151,7 @@ impl Merging {
         options: Options,
         prints_json: bool,
     ) -> Result<Self, Failure> {
-        let status = match client.cluster().await {
+        let status = match client.full().cluster().await {
             Err(standalone) if standalone.status() == Some(404) => None,
             status => Some(status?),
         };
@@ -164,11 +166,20 @@ impl Merging {
             may_open: options.allow_wider_access,
             offers: Vec::new(),
         };
+        let sync_timeout = SYNC_TIMEOUT + status.as_ref().map_or(Duration::ZERO, relay_time);
         let has_same_cluster_file =
             status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
         let account_names = source.account_names()?;
         let summary = Summary { dry_run: options.dry_run, ..Summary::default() };
-        Ok(Self { client, empty_batch, has_same_cluster_file, account_names, prints_json, summary })
+        Ok(Self {
+            client,
+            empty_batch,
+            has_same_cluster_file,
+            account_names,
+            sync_timeout,
+            prints_json,
+            summary,
+        })
     }
 
     async fn send_all(
@@ -203,7 +214,7 @@ impl Merging {
 
     async fn send(&mut self, offers: Vec<Offer>) -> CommandResult {
         let body = MergeBatch { offers, ..self.empty_batch.clone() }.encode();
-        let deadline = monotonic() + SYNC_TIMEOUT;
+        let deadline = monotonic() + self.sync_timeout;
         let Merged { unchanged, records } = loop {
             match self.client.merge(body.clone(), self.summary.dry_run).await {
                 Err(error) if error.status() == Some(503) && monotonic() < deadline => {

@@ -168,6 +168,10 @@ pub(in crate::http) async fn forget_member(
     if member == node.database().identity().node {
         return Err(NotForgotten::Itself.into());
     }
+    let peer = view(cluster).await?.peers.into_iter().find(|peer| peer.node == member);
+    if let Some(remote) = peer.filter(|peer| peer.is_remote && peer.reachable) {
+        return Err(NotForgotten::Reachable(remote.name.unwrap_or_default()).into());
+    }
     let view = cluster.failure_detector.view();
     let known = view.nodes.iter().find(|known| known.info.node == member);
     if let Some(known) = known.filter(|known| known.liveness != Liveness::Down) {

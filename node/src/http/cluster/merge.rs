@@ -11,6 +11,7 @@ use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
 use utoipa::openapi::path::OperationBuilder;
 
 use self::plan::{Offered, Planner};
+use crate::cluster::has_recent_proof;
 use crate::http::dispatch::check_writable;
 use crate::http::openapi::describe::{Describe as _, bytes, switch};
 use crate::http::response::json;
@@ -121,7 +122,7 @@ async fn check_lag(node: &Node, began: UnixMillis) -> Result<(), Problem> {
         let peer = status.peers.iter().find(|peer| peer.node == id);
         peer.is_some_and(|peer| {
             peer.reachable
-                && peer.sync_age.is_some_and(|age| age <= MAX_LAG)
+                && has_recent_proof(peer, MAX_LAG)
                 && peer.synced_up_to.is_some_and(|synced| synced.millis() > began)
         })
     };

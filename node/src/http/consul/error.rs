@@ -53,9 +53,7 @@ pub enum ConsulError {
     )]
     Outdated,
     /// The value is written here, and on fewer other nodes than its metadata asks for.
-    #[error(
-        "the write is on this node, but not yet on as many others as `acks` in its metadata asks for"
-    )]
+    #[error("the write is on this node, but not yet on as many others as its metadata asks for")]
     TooFewAcks,
 }
 

@@ -10,7 +10,7 @@ use kvs_core::{Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejectio
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
-use crate::http::acks::Acks;
+use crate::http::acks::{AckParameters, Acks};
 use crate::http::key_access::{self, WriteNeeds};
 use crate::http::query::Query;
 use crate::http::{Call, HandlerResult, Problem, kv, response, value};
@@ -42,7 +42,7 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
         },
     };
     // By default, as many nodes as the metadata of the key asks for.
-    let acks = Acks::check(&call, None, std::iter::once(&key)).await?;
+    let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
     let body = Body::Value(value_of(&call).await?);
     let ttl = call.node.database().default_ttl(&key).await?;
     let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
@@ -82,7 +82,7 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
             None => return response::json(&is_absent(&call, &key).await?),
         },
     };
-    let acks = Acks::check(&call, None, std::iter::once(&key)).await?;
+    let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
     if delete_key(&call, &key, condition).await? {
         acknowledge(&call, acks).await
     } else {
@@ -132,7 +132,7 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
         let write = tombstone(call, key, Condition::Always, guard);
         writes.push(call.session.add_context(&call.node, write));
     }
-    let acks = Acks::check(call, None, keys.iter()).await?;
+    let acks = Acks::check(call, AckParameters::default(), keys.iter()).await?;
     let group = call.node.database().settings().limits.batch_items;
     let mut writes = writes.into_iter();
     for keys in keys.chunks(group) {

@@ -81,8 +81,12 @@ impl From<ForgetMemberError> for Problem {
                 Unwritable::Clock(ahead).into()
             }
             ForgetMemberError::Refused(ForgetError::NotAMember) => NotForgotten::NotMember.into(),
+            ForgetMemberError::Refused(
+                why
+                @ (ForgetError::OwnSite | ForgetError::UnknownSite | ForgetError::ReachableSite),
+            ) => NotForgotten::Site(why).into(),
             // The member existed a moment before, so neither is expected.
-            ForgetMemberError::Refused(_) | ForgetMemberError::NoResponse => {
+            ForgetMemberError::Refused(ForgetError::Unknown) | ForgetMemberError::NoResponse => {
                 Self::Internal(error.to_string())
             }
         }

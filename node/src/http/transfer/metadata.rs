@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | mode | the permissions that both the old key and the new place grant |
 //! | owner, group | those of the old key; but a copy belongs to its maker, and to the group of the new place if that has one |
-//! | `ttl`, `acks` | those that are set at or below the transferred key, else those of the new place; of two `acks`, the greater |
+//! | `ttl`, `acks`, `sites` | those that are set at or below the transferred key, else those of the new place; of two `acks` or `sites`, the greater |
 //!
 //! It gets metadata of its own only if it would not inherit that, and never if that would change other keys. The metadata of
 //! old keys stays, since it protects their history.
@@ -147,6 +147,7 @@ impl Transfer<'_> {
             ),
             ttl: carried.ttl.or(place.ttl),
             acks: carried.acks.into_iter().chain(place.acks).max_by_key(|acks| acks.of(MOST_NODES)),
+            sites: carried.sites.max(place.sites),
         };
         // Without any metadata, a key without an owner has no mode at all.
         let has_mode = source.is_none() || current.is_some();
@@ -212,6 +213,7 @@ impl Transfer<'_> {
             mode: not_copied(&chain, Meta::effective_mode),
             ttl: not_copied(&chain, |meta| meta.ttl).flatten(),
             acks: not_copied(&chain, |meta| meta.acks).flatten(),
+            sites: not_copied(&chain, |meta| meta.sites).flatten(),
         })
     }
 

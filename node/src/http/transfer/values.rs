@@ -202,7 +202,7 @@ impl Transfer<'_> {
     /// Waits until other nodes have the writes so far.
     async fn wait_for(&self, acks: Acks) -> Result<(), Problem> {
         if !acks.are_enough(self.call).await {
-            let reason = "the last writes are on fewer nodes than `acks` asks for";
+            let reason = "the last writes are on fewer nodes than `acks` or `sites` asks for";
             return Err(Problem::Incomplete(reason.to_owned()));
         }
         Ok(())

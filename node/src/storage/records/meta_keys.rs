@@ -35,7 +35,7 @@ impl MetaKeys {
         Ok(Self(RwLock::new(known)))
     }
 
-    /// Whether metadata at or above the key may set `ttl` or `acks`. Most sets only a mode or an owner.
+    /// Whether metadata at or above the key may set `ttl`, `acks` or `sites`. Most sets only a mode or an owner.
     pub fn may_have_defaults(&self, key: &Key) -> bool {
         let known = self.known();
         !known.is_empty() && paths(key).any(|path| known.get(&hash(path)) == Some(&true))
@@ -113,7 +113,7 @@ impl CommitObserver for MetaKeys {
 }
 
 const fn sets_defaults(version: &Version) -> bool {
-    matches!(&version.body, Body::Meta(meta) if meta.ttl.is_some() || meta.acks.is_some())
+    matches!(&version.body, Body::Meta(meta) if meta.ttl.is_some() || meta.acks.is_some() || meta.sites.is_some())
 }
 
 /// The key and its ancestors, nearest first.

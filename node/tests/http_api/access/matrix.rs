@@ -55,9 +55,10 @@ fn example(route: &Route, token: &str) -> Example {
         | "revoke_token" => (nothing(), 204),
         // The node has no cluster.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin"
-        | "cluster_upgrade" | "delete_backup" => (nothing(), 404),
+        | "cluster_upgrade" | "site_leave" | "delete_backup" => (nothing(), 404),
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
+        "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),
         "cluster_forget" => (("", r#"{"node":"x"}"#.to_owned()), 404),
         "write_value" | "consul_write" => (("", "1".to_owned()), 200),
         "patch_value" => (("", "2".to_owned()), 200),

@@ -1,0 +1,146 @@
+//! `kvs site`.
+
+pub(crate) mod report;
+
+use clap::{Args, Subcommand};
+use kvs_system::config::Environment;
+use kvs_types::SiteName;
+
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output, terminal};
+
+/// List the sites of a cluster, or remove one.
+///
+/// A site is a Kubernetes cluster or a group of machines whose nodes reach each other directly. Links connect the sites.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs site list
+  kvs site leave           on a node of the site that leaves
+  kvs site forget iad      on a node of a site that stays")]
+pub struct Sites {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    List(List),
+    Leave(Leave),
+    Forget(Forget),
+}
+
+/// List all sites, and the links of the node's own site.
+///
+/// CONNECTION: how the writes of a site arrive here: over a direct link, relayed by another site, or not at all. LAG: the
+/// node has all writes of that site that are older than this. A few seconds are normal.
+#[derive(Debug, Args)]
+struct List {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Remove the site of a node from its cluster permanently, without losing data.
+///
+/// Its members leave one by one, as with `kvs cluster leave`, and the last one hands all data over to another site. Stop
+/// them afterwards. The command changes nothing if a member of the site is unreachable, if no link works, or if other sites
+/// are connected only through this one.
+///
+/// The site goes on leaving if this command is interrupted. If the node restarts meanwhile, run the command again on a
+/// member that has not left.
+#[derive(Debug, Args)]
+struct Leave {
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Remove all members of a lost site from the cluster.
+///
+/// Tombstones can then be purged without them. Writes that only this site had are lost to the cluster. If it comes back, it
+/// keeps its data, but its links are refused. A site that is reachable cannot be forgotten: run `kvs site leave` there.
+#[derive(Debug, Args)]
+struct Forget {
+    /// Name of the site
+    site: SiteName,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Sites {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            Action::List(list) => list.run(environment).await,
+            Action::Leave(leave) => leave.run(environment).await,
+            Action::Forget(forget) => forget.run(environment).await,
+        }
+    }
+}
+
+impl List {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let status = self.remote.member_client(environment).await?.full().cluster().await?;
+        if self.remote.json {
+            return status.sites.iter().try_for_each(output::json);
+        }
+        if status.site.is_none() {
+            output::notice("this node belongs to no site; the setting `site` names one");
+            return Ok(());
+        }
+        report::print_tables(&status)
+    }
+}
+
+impl Leave {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.node_client(environment)?;
+        let status = client.full().cluster().await?;
+        let site = status.site.as_ref().ok_or_else(|| {
+            Failure::new("this node belongs to no site; it leaves with `kvs cluster leave`")
+        })?;
+        let cluster = status.cluster;
+        let question = format!(
+            "All nodes of the site {site} will leave cluster {cluster} permanently. Continue?"
+        );
+        terminal::confirm(self.yes, &question)?;
+        let mut departure = client.leave_site().await?;
+        let mut reported = None;
+        while let Some(&member) = departure.remaining.first() {
+            if reported.replace(member) != Some(member) && !self.remote.json {
+                let name = status.called(member);
+                output::notice(format_args!("waiting for {name} to hand its data over"));
+            }
+            departure = client.leave_site().await?;
+        }
+        if self.remote.json {
+            return output::json(&departure);
+        }
+        output::line(format_args!(
+            "The site {site} has left, and another site has all of its data; stop its nodes now, and remove \
+             its address from `links` at other sites"
+        ))
+    }
+}
+
+impl Forget {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.member_client(environment).await?;
+        let site = self.site.as_str();
+        let question =
+            format!("Writes that only the site {site} has will be lost to the cluster. Continue?");
+        terminal::confirm(self.yes, &question)?;
+        let status = client.forget_site(site).await?;
+        if self.remote.json {
+            return output::json(&status);
+        }
+        output::line(format_args!("The nodes of the site {site} are no longer members"))
+    }
+}

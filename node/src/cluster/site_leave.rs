@@ -1,0 +1,99 @@
+//! A whole site leaves the cluster: one node makes its members leave, one at a time.
+//!
+//! Gateways leave last. Each member then hands its data to a node that still has a link, and no link has to be opened
+//! again, which fails if the other site dials only the address of a node that has left.
+
+mod check;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvs_client::full::ClusterStatus;
+use kvs_core::audit::{Event, Subject};
+use kvs_core::engine::Input;
+use kvs_core::{NodeId, Right};
+use kvs_network::peer::PeerRoute;
+use tokio::sync::watch;
+
+pub use self::check::LeaveSiteError;
+use super::Cluster;
+use crate::cluster::replication::{EngineHandle, PeerConnections};
+use crate::database::Database;
+use crate::storage::audit_log::AuditEvent;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Cluster {
+    /// Starts to make all members of this site leave, unless this node has done so before. Returns those that have yet to.
+    pub fn leave_site(
+        &self,
+        database: &Arc<Database>,
+        status: &ClusterStatus,
+    ) -> Result<watch::Receiver<Vec<NodeId>>, LeaveSiteError> {
+        if let Some(remaining) = self.site_leave.get() {
+            return Ok(remaining.clone());
+        }
+        let order = check::order_of_leaving(status)?;
+        let start = || {
+            tracing::warn!("this site is leaving the cluster permanently");
+            let (sender, remaining) = watch::channel(order);
+            let leave = SiteLeave {
+                database: database.clone(),
+                engine: self.engine.clone(),
+                connections: self.connections.clone(),
+            };
+            database.spawn(
+                database.ending_tasks().clone().run_until_cancelled_owned(leave.run(sender)),
+            );
+            remaining
+        };
+        Ok(self.site_leave.get_or_init(start).clone())
+    }
+}
+
+struct SiteLeave {
+    database: Arc<Database>,
+    engine: EngineHandle,
+    connections: Arc<PeerConnections>,
+}
+
+impl SiteLeave {
+    async fn run(self, remaining: watch::Sender<Vec<NodeId>>) {
+        let order = remaining.borrow().clone();
+        for member in order {
+            while !self.make_leave(member).await {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            remaining.send_modify(|remaining| remaining.retain(|other| *other != member));
+        }
+    }
+
+    /// Returns whether the member has left.
+    async fn make_leave(&self, member: NodeId) -> bool {
+        if member == self.database.identity().node {
+            return leave_with_site(&self.database, &self.engine).await;
+        }
+        match self.connections.request(member, PeerRoute::Leave, Bytes::new()).await {
+            Ok(has_left) => has_left == "true",
+            // This node drops the address of a member as soon as it learns of its departure.
+            Err(_) => {
+                self.engine.status().await.is_some_and(|status| status.members.has_departed(member))
+            }
+        }
+    }
+}
+
+/// Starts to leave, unless this node is leaving already. Returns whether it has left.
+pub(super) async fn leave_with_site(database: &Database, engine: &EngineHandle) -> bool {
+    if database.admin().departure().is_none() {
+        tracing::warn!("leaving the cluster with this site: client writes are refused from now on");
+        database
+            .audit()
+            .record(AuditEvent::done(Event::Admin(Right::UpdateCluster), Subject::Node));
+        database.start_leaving();
+    }
+    // Every time, since an earlier request may have been cancelled here.
+    engine.input(Input::Leave).await;
+    database.admin().has_left()
+}
