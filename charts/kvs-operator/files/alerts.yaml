@@ -30,6 +30,29 @@ groups:
     annotations:
       summary: A node rejects the writes of a peer.
       description: "{{ $labels.pod }} rejects {{ $labels.name }}: its clock is wrong, its cluster secret differs, or its version is too old."
+  - alert: KvsLinkDown
+    expr: >-
+      max by (namespace, peer_site, address) (kvs_link_up{address!=""}) == 0
+      unless on (namespace, peer_site) kvs_link_up == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A link to another site is down.
+      description: "No node can open a link to {{ $labels.address }}. `kvs site list` shows the last error."
+  - alert: KvsSiteUnreachable
+    expr: max by (namespace, peer_site) (kvs_site_connected) == 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Another site is not connected.
+      description: "This site keeps serving, but exchanges no writes with {{ $labels.peer_site }}. See `kvs site list` at both sites."
+  - alert: KvsSiteLagging
+    expr: max by (namespace, peer_site) (kvs_site_lag_seconds and kvs_site_connected == 1) > 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The writes of another site arrive late.
+      description: "Writes of {{ $labels.peer_site }} from the last {{ $value | humanizeDuration }} may be missing here. See `kvs cluster status`."
   - alert: KvsClockAhead
     expr: max by (namespace, pod) (abs(kvs_clock_ahead_seconds)) > 5
     for: 5m

@@ -240,3 +240,45 @@ tests:
       exp_annotations:
         summary: Reconciliations or steps of the KVS operator keep failing.
         description: Kind KvsCluster, reason api. The operator's log has the details.
+# After ten healthy minutes, iad is cut off and sin lags. One of the two addresses of sin never works.
+- interval: 1m
+  input_series:
+  - series: kvs_link_up{namespace="a", pod="db-0", peer_site="iad", address="iad:9081"}
+    values: 1x10 0x10
+  - series: kvs_link_up{namespace="a", pod="db-0", peer_site="sin", address="sin1:9081"}
+    values: 0x20
+  - series: kvs_link_up{namespace="a", pod="db-0", peer_site="sin", address="sin2:9081"}
+    values: 1x20
+  - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="iad"}
+    values: 1x10 0x10
+  - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="sin"}
+    values: 1x20
+  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
+    values: 2x10 62+60x10
+  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
+    values: 60x10 90x10
+  alert_rule_test:
+  - {eval_time: 10m, alertname: KvsLinkDown}
+  - {eval_time: 10m, alertname: KvsSiteUnreachable}
+  - {eval_time: 10m, alertname: KvsSiteLagging}
+  - eval_time: 18m
+    alertname: KvsLinkDown
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, peer_site: iad, address: "iad:9081"}
+      exp_annotations:
+        summary: A link to another site is down.
+        description: "No node can open a link to iad:9081. `kvs site list` shows the last error."
+  - eval_time: 18m
+    alertname: KvsSiteUnreachable
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: a, peer_site: iad}
+      exp_annotations:
+        summary: Another site is not connected.
+        description: "This site keeps serving, but exchanges no writes with iad. See `kvs site list` at both sites."
+  - eval_time: 18m
+    alertname: KvsSiteLagging
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, peer_site: sin}
+      exp_annotations:
+        summary: The writes of another site arrive late.
+        description: "Writes of sin from the last 1m 30s may be missing here. See `kvs cluster status`."

@@ -1,8 +1,9 @@
 //! Metrics of the cluster, as this node sees it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::full::{ClusterStatus, PeerStatus, SiteStatus};
 use kvs_core::engine::Phase;
 use kvs_network::failure_detector;
 use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
@@ -36,6 +37,7 @@ impl Scrape {
         if let Some(status) = &self.cluster {
             self.convergence(status, encoder)?;
             peers(status, encoder)?;
+            sites(status, encoder)?;
         }
         self.node.cluster().map_or(Ok(()), |cluster| traffic(cluster, encoder))
     }
@@ -85,10 +87,14 @@ impl Scrape {
     }
 }
 
-/// The reachability and replication lag of each peer.
+/// The reachability and replication lag of each peer of this site. Members of other sites would all seem to be down
+/// when a link is.
 fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
-    let shown =
-        status.peers.iter().filter(|peer| peer.reachable || is_member(peer)).take(MAX_PEERS);
+    let shown = status
+        .peers
+        .iter()
+        .filter(|peer| !peer.remote && (peer.reachable || is_member(peer)))
+        .take(MAX_PEERS);
     let all: Vec<(PeerLabels, &PeerStatus)> =
         shown.map(|peer| (PeerLabels::of(peer), peer)).collect();
     let reachable = all.iter().map(|(of, peer)| (of.set(), u64::from(peer.reachable)));
@@ -118,6 +124,40 @@ fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
         None,
         streams,
     )
+}
+
+/// The other sites, and the links to them.
+fn sites(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
+    if status.site.is_none() {
+        return Ok(());
+    }
+    // Not `site`, which Prometheus often adds for the place that it scrapes.
+    let others = status
+        .sites
+        .iter()
+        .filter(|site| !site.is_local())
+        .map(|site| ([("peer_site", site.name.as_str())], site));
+    let each = |value: fn(&SiteStatus) -> u64| {
+        others.clone().map(move |(labels, site)| (labels, value(site)))
+    };
+    let help = "1 while another site is linked to this one, directly or through a third";
+    encoder.gauges("site_connected", help, None, each(|site| site.is_connected().into()))?;
+    encoder.gauges("site_members", "Members of another site", None, each(|site| site.members))?;
+    let help = "Members of another site whose heartbeats arrive";
+    encoder.gauges("site_members_reachable", help, None, each(|site| site.reachable))?;
+    let lags = others.filter_map(|(labels, site)| Some((labels, seconds(site.lag?))));
+    let help = "Age of the point in time up to which this node has all writes of another site";
+    encoder.gauges("site_lag", help, SECONDS, lags)?;
+    // Several nodes can report the same link.
+    let mut links = BTreeMap::<_, u64>::new();
+    for link in &status.links {
+        let [site, address] =
+            [&link.site, &link.address].map(|text| text.as_deref().unwrap_or_default());
+        *links.entry([("peer_site", site), ("address", address)]).or_default() |=
+            u64::from(link.up);
+    }
+    let help = "1 for a working link of this site; without an address if the other site dials";
+    encoder.gauges("link_up", help, None, links)
 }
 
 fn traffic(cluster: &Cluster, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
