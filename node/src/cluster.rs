@@ -6,9 +6,11 @@ mod audit_heads;
 mod cluster_file;
 mod discovery;
 mod error;
+mod links;
 mod peer_api;
 pub mod replication;
 mod search;
+mod secrets;
 mod site_leave;
 mod start;
 mod status;
@@ -20,7 +22,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
-use kvs_core::engine::Input;
+use kvs_core::engine::{Input, LinkEvent};
 use kvs_core::failure_detector::Liveness;
 use kvs_core::seal::KeyRing;
 use kvs_core::site::SiteName;
@@ -28,7 +30,7 @@ use kvs_core::{Format, NodeId};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use address::advertised as advertised_address;
+pub use address::{advertised as advertised_address, link_port};
 pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
 pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
 pub use site_leave::LeaveSiteError;
@@ -135,6 +137,11 @@ impl Cluster {
     /// See the setting `join_only`.
     pub async fn set_join_only(&self, join_only: bool) {
         self.engine.input(Input::JoinOnly(join_only)).await;
+    }
+
+    /// See the setting `links`.
+    pub async fn set_links(&self, addresses: Vec<String>) {
+        self.engine.input(Input::Link(LinkEvent::Addresses(addresses))).await;
     }
 
     /// Starts a sync with every reachable peer.

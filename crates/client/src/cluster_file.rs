@@ -11,6 +11,7 @@ mod text;
 #[cfg(test)]
 mod tests;
 
+use kvs_types::SiteName;
 use uuid::{Builder, Uuid};
 
 pub use self::disk::{FileError, MAX_SIZE};
@@ -39,6 +40,10 @@ pub struct Invitation {
     pub file: ClusterFile,
     /// As in the setting of this name. A plain cluster file has none.
     pub seed_nodes: Vec<String>,
+    /// The site of the new node.
+    pub site: Option<SiteName>,
+    /// The addresses of other sites. An invitation for a new site has these instead of `seed_nodes`.
+    pub links: Vec<String>,
 }
 
 /// Why the secrets cannot be changed in this way. The file is unchanged.

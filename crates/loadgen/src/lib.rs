@@ -1,10 +1,11 @@
 //! The load generator.
 //!
 //! [`run`] takes the requests of a [`workload`] at the times of a [`schedule`], sends them to a [`Target`] over many
-//! connections, and measures their [`latency`].
+//! connections, and measures their [`latency`]. A [`proxy`] stands for the network between two sites.
 
 pub mod latency;
 pub mod number;
+pub mod proxy;
 mod run;
 pub mod schedule;
 mod target;

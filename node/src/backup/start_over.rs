@@ -96,7 +96,7 @@ pub fn before_start(
 fn is_to_join(settings: &Settings) -> bool {
     settings.clustering_enabled
         && config::cluster_file(settings).exists()
-        && (settings.join_only || !settings.seed_nodes.is_empty())
+        && (settings.join_only || !settings.seed_nodes.is_empty() || !settings.links.is_empty())
 }
 
 /// A standalone node with authentication has these from its first start on, but only an empty node can join.

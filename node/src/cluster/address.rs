@@ -1,4 +1,4 @@
-//! The peer port, and the address that other nodes use.
+//! The peer port, the link port, and the address that other nodes use.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
@@ -8,6 +8,7 @@ use std::time::Duration;
 use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Seed, Settings};
 use kvs_network::failure_detector::{self, FailureDetector};
 use kvs_network::peer::PeerServer;
+use kvs_network::peer::link::LinkPort;
 use kvs_system::listener;
 use tokio::net::lookup_host;
 
@@ -30,6 +31,8 @@ pub(super) struct PeerPort {
     pub(super) socket: UdpSocket,
     /// Where other nodes reach it.
     pub(super) advertised: SocketAddr,
+    /// The port for other sites, if this node has a `site`.
+    pub(super) link: Option<LinkPort>,
 }
 
 pub(super) fn bind(settings: &Settings, seeds: &[Seed]) -> Result<PeerPort, ClusterError> {
@@ -45,7 +48,9 @@ pub(super) fn bind(settings: &Settings, seeds: &[Seed]) -> Result<PeerPort, Clus
     let (server, socket) = bind_both(wanted)?;
     let published = settings.advertise_address.as_ref().and_then(AdvertiseAddress::port);
     let advertised = SocketAddr::new(ip, published.unwrap_or(server.local_addr().port()));
-    Ok(PeerPort { server, socket, advertised })
+    let link = settings.site.as_ref().map(|_| link_port(settings)).transpose()?;
+    let link = link.map(|port| LinkPort::bind(SocketAddr::new(wanted.ip(), port))).transpose()?;
+    Ok(PeerPort { server, socket, advertised, link })
 }
 
 fn bind_both(wanted: SocketAddr) -> Result<(PeerServer, UdpSocket), ClusterError> {
@@ -67,6 +72,15 @@ fn peer_port(settings: &Settings) -> Result<u16, ClusterError> {
         // If the system chooses the port for clients, it also chooses this one.
         (None, 0) => Ok(0),
         (None, port) => port.checked_add(PEER_PORT_OFFSET).ok_or(ClusterError::NoPeerPort { port }),
+    }
+}
+
+/// The number of the link port, which is 0 if the system chooses it.
+pub fn link_port(settings: &Settings) -> Result<u16, ClusterError> {
+    match (settings.link_port, peer_port(settings)?) {
+        (Some(port), _) => Ok(port),
+        (None, 0) => Ok(0),
+        (None, port) => port.checked_add(1).ok_or(ClusterError::NoLinkPort),
     }
 }
 
@@ -202,6 +216,16 @@ mod tests {
 
     fn settings(port: u16, peer_port: Option<u16>) -> Settings {
         Settings { port, peer_port, ..Settings::default() }
+    }
+
+    #[test]
+    fn the_link_port_follows_the_peer_port_unless_it_is_set() {
+        assert_eq!(link_port(&settings(8080, None)).unwrap(), 9081);
+        assert_eq!(link_port(&settings(0, None)).unwrap(), 0);
+        assert_eq!(link_port(&settings(8080, Some(65_534))).unwrap(), 65_535);
+        let last = settings(8080, Some(65_535));
+        assert!(link_port(&last).unwrap_err().to_string().contains("`link_port`"));
+        assert_eq!(link_port(&Settings { link_port: Some(443), ..last }).unwrap(), 443);
     }
 
     #[test]

@@ -59,6 +59,7 @@ pub(super) fn find_or_create(
         (true, true) if let Some(found) = identity.cluster => {
             Err(ClusterError::FileGone { data_dir: settings.data_dir.clone(), found, path })
         }
+        (_, true) if !settings.links.is_empty() => Err(ClusterError::NoFileForLinks { path }),
         (_, true) if settings.join_only && store.last(Column::Data)?.is_none() => {
             Err(ClusterError::NothingToJoin { path })
         }

@@ -39,12 +39,12 @@ pub enum ClusterError {
     FileGone { data_dir: PathBuf, found: Uuid, path: PathBuf },
     /// A standalone node with data is to join: its keys may contradict those of the cluster.
     #[error(
-        "{data_dir} has data of a standalone node, and `join_only` forbids founding a cluster with it: \
+        "{data_dir} has data of a standalone node, and `{setting}` forbids founding a cluster with it: \
          remove that setting, or join with `kvs cluster join` and an invitation, which keeps the data \
          as a backup",
         data_dir = .data_dir.display()
     )]
-    HasData { data_dir: PathBuf },
+    HasData { data_dir: PathBuf, setting: &'static str },
     #[error(
         "this node is empty and has `join_only`, but no cluster file {path}: run `kvs cluster invite` on \
          a member and `kvs cluster join` here, restore a backup, or remove `join_only` to begin with an \
@@ -54,6 +54,14 @@ pub enum ClusterError {
     NothingToJoin { path: PathBuf },
     #[error("the peer port would be {port} + 1000, and ports end at 65535; set `peer_port`")]
     NoPeerPort { port: u16 },
+    #[error("the link port would be the peer port + 1, and ports end at 65535; set `link_port`")]
+    NoLinkPort,
+    #[error(
+        "this node has `links`, but no cluster file {path}: run `kvs cluster invite --site NAME` on a \
+         member of the other site, and `kvs cluster join` here",
+        path = .path.display()
+    )]
+    NoFileForLinks { path: PathBuf },
     #[error(transparent)]
     Bind(#[from] BindError),
     #[error(transparent)]

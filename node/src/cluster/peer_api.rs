@@ -18,7 +18,7 @@ use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, lo
 use crate::database::Database;
 use crate::storage::audit_log::{self, ProofError};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PeerApi {
     pub(super) database: Arc<Database>,
     pub(super) slot: Arc<ClusterSlot>,
@@ -27,6 +27,8 @@ pub(super) struct PeerApi {
     pub(super) replication: Arc<ReplicationMetrics>,
     /// Set if other nodes on this machine may have the cluster file.
     pub(super) cluster_file: Option<watch::Receiver<ClusterFile>>,
+    /// Whether the requests come from other sites.
+    pub(super) is_link: bool,
 }
 
 impl PeerHandler for PeerApi {
@@ -77,7 +79,13 @@ impl PeerApi {
         } else {
             let (database, engine) = (self.database.clone(), self.engine.clone());
             // A task of its own: the engine must learn of the request even if the peer disconnects.
-            let serving = self.database.spawn(serve_from_store(database, engine, peer, request));
+            let serving = self.database.spawn(serve_from_store(
+                database,
+                engine,
+                peer,
+                request,
+                self.is_link,
+            ));
             serving.await.ok().flatten()
         };
         Ok(PeerReply::Message(response.ok_or_else(stopping)?.encode().into()))
@@ -89,9 +97,9 @@ impl PeerApi {
     }
 
     fn stream_log(&self, peer: NodeId, body: &[u8]) -> Reply {
-        let snapshot = self.engine.snapshot();
         let follower = self.replication.add_follower(peer);
-        log_stream::serve(self.database.clone(), snapshot, follower, body).map(PeerReply::Stream)
+        log_stream::serve(self.database.clone(), &self.engine, peer, follower, body)
+            .map(PeerReply::Stream)
     }
 
     /// Returns the cluster file to a node on this machine that has none.
@@ -154,11 +162,13 @@ async fn serve_from_store(
     engine: EngineHandle,
     peer: NodeId,
     request: PeerRequest,
+    is_link: bool,
 ) -> Option<PeerResponse> {
     let snapshot = engine.latest().clone();
     let serving = tokio::task::spawn_blocking(move || {
         let host = NodeHost::for_serving(&database, &snapshot);
-        engine::serve(request, &snapshot.peer_check, &host)
+        let check = if is_link { snapshot.peer_check.for_link() } else { snapshot.peer_check };
+        engine::serve(request, &check, &host)
     });
     match serving.await.ok()? {
         Ok(served) => {

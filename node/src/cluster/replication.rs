@@ -6,15 +6,18 @@
 //! - [`host`]: the store, as the engine uses it.
 //! - [`connections`]: sends requests to peers. Their requests arrive in `cluster/peer_api.rs`.
 //! - [`log_stream`]: follows the logs of peers, and streams this node's log to them.
+//! - [`forwarding`]: what a gateway adds to the streams of its log.
 //! - [`metrics`]: metrics, and what the status API shows of replication.
 //! - [`spread`]: whether all members have what a client was shown.
 
 pub mod acks;
 pub mod connections;
 pub mod driver;
+pub mod forwarding;
 pub mod host;
 pub mod log_stream;
 pub mod metrics;
+mod reports;
 pub mod spread;
 
 pub use acks::{Acks, Confirmed, Copies};

@@ -11,17 +11,18 @@ use kvs_core::engine::{Config, Engine, Now};
 use kvs_core::failure_detector::{BootId, Incarnation, NodeInfo};
 use kvs_core::wire::PROTOCOL;
 use kvs_network::failure_detector;
+use kvs_network::peer::link::LinkEndpoint;
 use kvs_network::peer::{
     Credentials, PeerClient, PeerLimits, PeerMetrics, PeerName, PeerServing, Trust,
 };
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::address::PeerPort;
 use super::cluster_file::{self, Source};
 use super::discovery::Discovery;
 use super::peer_api::PeerApi;
 use super::search::Search;
-use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring};
+use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring, links, secrets};
 use crate::cluster::replication::{
     Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
 };
@@ -57,8 +58,10 @@ pub fn plan(
     let cluster_file = cluster_file::find_or_create(settings, store, identity, &seeds)?;
     let Some(cluster_file) = cluster_file else { return Ok(None) };
     let has_standalone_data = identity.cluster.is_none() && store.last(Column::Data)?.is_some();
-    if has_standalone_data && settings.join_only && !seeds.is_empty() {
-        return Err(ClusterError::HasData { data_dir: settings.data_dir.clone() });
+    let has_links = !settings.links.is_empty();
+    if has_standalone_data && (has_links || settings.join_only && !seeds.is_empty()) {
+        let setting = if has_links { "links" } else { "join_only" };
+        return Err(ClusterError::HasData { data_dir: settings.data_dir.clone(), setting });
     }
     let port = address::bind(settings, &seeds)?;
     Ok(Some(Plan { cluster_file, seeds, port }))
@@ -99,7 +102,7 @@ fn start_with(
     port: PeerPort,
     client: SocketAddr,
 ) -> Result<(), ClusterError> {
-    let PeerPort { server, socket, advertised } = port;
+    let PeerPort { server, socket, advertised, link } = port;
     let settings = database.settings();
     database.authenticator().set_cluster_file(file);
     let boot = BootId(rand::random());
@@ -110,18 +113,26 @@ fn start_with(
     let limits = PeerLimits { shutdown: PEER_SHUTDOWN, ..PeerLimits::default() };
     let (tasks, shutdown) = (database.tasks().clone(), database.ending_tasks().clone());
 
-    let connections = Arc::new(PeerConnections::new(PeerClient::new(
+    let peer_client = PeerClient::new(
         credentials.clone(),
         peer_metrics.clone(),
         limits,
         tasks.clone(),
         shutdown.clone(),
-    )));
+    );
+    let connections = Arc::new(PeerConnections::new(peer_client.clone()));
+    let (dial, dials) = mpsc::unbounded_channel();
     let replication = Arc::new(ReplicationMetrics::default());
     let (engine, host) = engine(database, file, boot, !seeds.is_empty())?;
-    let (engine, thread) =
-        driver::start(engine, host, database.clone(), connections.clone(), replication.clone())
-            .map_err(ClusterError::Thread)?;
+    let (engine, thread) = driver::start(
+        engine,
+        host,
+        database.clone(),
+        connections.clone(),
+        replication.clone(),
+        dial,
+    )
+    .map_err(ClusterError::Thread)?;
 
     let failure_detector = failure_detector::start(failure_detector::Parts {
         socket,
@@ -146,7 +157,12 @@ fn start_with(
         failure_detector: failure_detector.clone(),
         replication: replication.clone(),
         cluster_file: may_share_file.then_some(file_in_use),
+        is_link: false,
     });
+    if let Some((site, port)) = settings.site.clone().zip(link) {
+        let endpoint = LinkEndpoint { site, credentials: credentials.clone(), client: peer_client };
+        links::start(endpoint, port, &handler, dials);
+    }
     let serving = PeerServing {
         credentials: credentials.clone(),
         handler,
@@ -195,6 +211,8 @@ fn start_with(
     };
     // This runs once for each node.
     let _already_set = slot.cluster.set(cluster);
+    let reporting = secrets::report(database.clone(), slot.clone());
+    database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(reporting));
     Ok(())
 }
 
@@ -225,8 +243,8 @@ fn engine(
         bootstrap_revision_age: settings.bootstrap_max_age.into(),
         bootstrap_rate: settings.bootstrap_rate.map(|rate| rate.as_len() as u64),
         newest_format: database.newest_format(),
-        site: None,
-        links: Vec::new(),
+        site: settings.site.clone(),
+        links: settings.links.clone(),
     };
     let host = NodeHost {
         store,

@@ -6,6 +6,7 @@ use std::sync::PoisonError;
 use kvs_config::{PEER_PORT_OFFSET, Seed, Settings};
 use kvs_core::engine::{Phase, ReplicationStatus};
 use kvs_core::failure_detector::{SeedFailure, SeedState};
+use kvs_core::wire::LinkState;
 
 use super::{Cluster, ClusterSlot};
 
@@ -45,6 +46,15 @@ impl Cluster {
             let name = peer.name.clone().unwrap_or_else(|| peer.node.to_string());
             Some(format!("it cannot join through {name}: {}", peer.refusal.as_ref()?))
         }));
+        for link in &status.links {
+            if let (Some(address), LinkState::Down(error)) = (&link.address, &link.state) {
+                let part = format!("no link to {address}: {error}");
+                // Each node of the site reports its own attempts.
+                if !parts.contains(&part) {
+                    parts.push(part);
+                }
+            }
+        }
         Some(parts.join("; "))
     }
 

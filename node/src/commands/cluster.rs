@@ -4,6 +4,7 @@ mod invite;
 mod join;
 mod kept;
 mod merge;
+mod new_site;
 mod own_node;
 mod plain_file;
 
@@ -26,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 Examples:
   kvs cluster invite > db.invite         let other machines join this node
   kvs cluster join db.invite             on each of them
+  kvs cluster invite --site iad          let the machines of another site join
   kvs cluster status                     show all nodes and their replication lag
   kvs cluster sync                       compare a node with all others now
   kvs cluster rotate cluster.kvs add     begin to replace the secret")]

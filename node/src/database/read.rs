@@ -189,6 +189,9 @@ impl Database {
     /// Where a peer continues to read this node's log. Like in [`Self::own_position`], a position after the last commit
     /// belongs to another copy of this store.
     pub fn log_position(&self, position: engine::LogPosition) -> u64 {
+        if position == engine::LogPosition::END {
+            return *self.writer.committed().borrow();
+        }
         let resumed = self.log_epochs.resume(position.log_epoch, position.position).unwrap_or(0);
         resumed.min(*self.writer.committed().borrow())
     }

@@ -1,6 +1,6 @@
 //! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
 
-use crate::support::{Machine, one_line, stderr, stdout, wait};
+use crate::support::{Machine, free_port, one_line, stderr, stdout, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
 pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
@@ -165,4 +165,41 @@ fn an_invitation_has_the_advertised_name_and_port() {
     start(&machine, "node1", "advertise_address: localhost:19080\n");
     let invitation = machine.run(["cluster", "invite", "node1"]);
     assert!(invitation.contains("peer://localhost:19080"), "it has another seed");
+}
+
+#[test]
+fn each_machine_of_a_new_site_joins_with_one_command() {
+    let machine = Machine::new();
+    let first =
+        start(&machine, "fra1", &format!("auth_enabled: false\nlink_port: {}\n", free_port()));
+    machine.put(&first, "a", "1");
+    let invite_site =
+        |name| machine.kvs(["cluster", "invite", "fra1", "--address", "127.0.0.1", "--site", name]);
+    one_line(&invite_site("iad").assert().code(1), ["--own-site"]);
+    let invitation = stdout(&invite_site("iad").args(["--own-site", "fra"]).assert().success());
+    one_line(&invite_site("fra").assert().code(1), ["the site of this node"]);
+    one_line(&join(&machine, &invitation, "fra1").assert().code(1), ["a member at site fra"]);
+
+    let join_site = |invitation: &str, name: &str, options: &[&str]| {
+        join(&machine, invitation, name).args(["--link-port", "0"]).args(options).assert()
+    };
+    let urls = ["iad1", "iad2", "iad3"].map(|name| start(&machine, name, "auth_enabled: false\n"));
+    let nowhere = format!("127.0.0.1:{}", free_port());
+    one_line(&join_site(&invitation, "iad1", &["--links", &nowhere]).code(1), ["cannot reach"]);
+    join_site(&invitation, "iad1", &[]).success();
+    let local = invite(&machine, "iad1");
+    one_line(&join_site(&local, "iad2", &["--site", "ams"]).code(1), ["for a new site"]);
+    join_site(&local, "iad2", &[]).success();
+    assert!(stderr(&join_site(&invitation, "iad3", &[]).code(1)).contains("--seed-nodes"));
+    let seed = urls[0].trim_start_matches("http://");
+    let joined = stdout(&join_site(&invitation, "iad3", &["--seed-nodes", seed]).success());
+    assert!(joined.ends_with("which has 4 members\n"), "{joined}");
+
+    // The second machine got the links with its invitation.
+    for name in ["iad1", "iad3"] {
+        machine.run(["stop", name]);
+    }
+    machine.wait_for(&urls[1], "a", "1");
+    machine.put(&urls[1], "b", "2");
+    machine.wait_for(&first, "b", "2");
 }

@@ -27,6 +27,7 @@ mod restarts;
 mod secrecy;
 mod seeds;
 mod sessions;
+mod sites;
 mod stale_nodes;
 mod stores;
 mod tampering;

@@ -342,7 +342,7 @@ fn shown(mut ours: File) -> String {
 
 /// Returns a free port whose peer port is free as well. It is below 32768, since the system may give any other port to
 /// another process before the node binds it, and no other test gets it.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static USED: AtomicU32 = AtomicU32::new(0);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     loop {

@@ -1,7 +1,7 @@
 //! What the tests share. The other test programs include `wait.rs` or `seed.rs` by their paths.
 //!
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
-//! runs commands as a user does, including `kvs start`.
+//! runs commands as a user does, including `kvs start`. [`TwoSites`] has the homes of a cluster with a link.
 
 mod home;
 mod ledger;
@@ -12,15 +12,17 @@ mod program;
 mod requests;
 pub(crate) mod seed;
 mod site;
+mod sites;
 pub(crate) mod wait;
 
 pub(crate) use home::{Home, SMALL_FILES, TestClock};
 pub(crate) use ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};
-pub(crate) use machine::{Foreground, Machine, OneNode, one_line, stderr, stdout, text};
+pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, text};
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
 pub(crate) use program::{KVS, import, kvs, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, json, problem};
 pub(crate) use seed::Seed;
 pub(crate) use site::{PEER_PORT, PORT, Site};
+pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, gateway};
 pub(crate) use wait::DEADLINE;

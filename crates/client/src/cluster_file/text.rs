@@ -53,18 +53,27 @@ impl Invitation {
         let cluster = cluster.parse().map_err(|_why| wrong("cluster", "is not a UUID"))?;
         let secrets = read_secrets(fields.take("secrets")?)?;
         let signing_key = read_signing_key(fields.take("signing_key")?)?;
-        let seed_nodes = fields.map.remove("seed_nodes").map(serde_json::from_value).transpose();
-        let seed_nodes =
-            seed_nodes.map_err(|_why| wrong("seed_nodes", "must be a list of addresses"))?;
+        let mut addresses = |name| {
+            let list = fields.map.remove(name).map_or(Ok(Vec::new()), serde_json::from_value);
+            list.map_err(|_why| wrong(name, "must be a list of addresses"))
+        };
+        let (seed_nodes, links) = (addresses("seed_nodes")?, addresses("links")?);
+        let site = fields.map.remove("site").map(serde_json::from_value).transpose();
+        let site = site.map_err(|_why| wrong("site", "must be the name of a site"))?;
         fields.end()?;
         let file = ClusterFile { cluster, secrets, signing_key };
-        Ok(Self { file, seed_nodes: seed_nodes.unwrap_or_default() })
+        Ok(Self { file, seed_nodes, site, links })
     }
 
     /// The text of the file, for [`Self::parse`].
     pub fn to_text(&self) -> String {
         let (file, seeds) = (self.file.to_text(), Value::from(self.seed_nodes.as_slice()));
-        format!("{file}# Members to join through, for `kvs cluster join`.\nseed_nodes: {seeds}\n")
+        let links = Value::from(self.links.as_slice());
+        let site = self.site.as_ref().map(|site| format!("site: \"{site}\"\nlinks: {links}\n"));
+        let site = site.unwrap_or_default();
+        format!(
+            "{file}# Members to join through, for `kvs cluster join`.\nseed_nodes: {seeds}\n{site}"
+        )
     }
 }
 

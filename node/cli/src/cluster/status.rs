@@ -196,7 +196,7 @@ fn state(peer: &PeerStatus) -> String {
 }
 
 /// Whether a peer is a member now: it has neither left nor been forgotten.
-pub(crate) fn is_joined(peer: &PeerStatus) -> bool {
+pub fn is_joined(peer: &PeerStatus) -> bool {
     peer.standing.as_deref() == Some("joined")
 }
 

@@ -183,6 +183,7 @@ impl PeerRoute {
                 | Self::Stream
                 | Self::Begin
                 | Self::Seen
+                | Self::Proofs
                 | Self::Compare
                 | Self::Push
                 | Self::Fetch

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod harness;
+mod links;
 mod messages;
 mod outsiders;
 mod slow_links;

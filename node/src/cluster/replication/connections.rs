@@ -26,6 +26,8 @@ pub struct PeerConnections {
     /// Knows the addresses of nodes. Set once it runs, since it pulls over these connections.
     failure_detector: OnceLock<FailureDetector>,
     shared: Mutex<HashMap<NodeId, Arc<Slot>>>,
+    /// The open links, by the gateway at their other end. Only the engine's thread changes them.
+    links: Mutex<HashMap<NodeId, PeerConnection>>,
     /// Addresses that were logged because no peer is there.
     not_peers: Mutex<HashSet<SocketAddr>>,
     /// The nodes that did not answer their last probe, with the reason.
@@ -41,6 +43,7 @@ impl PeerConnections {
             client,
             failure_detector: OnceLock::new(),
             shared: Mutex::default(),
+            links: Mutex::default(),
             not_peers: Mutex::default(),
             failed_probes: Mutex::default(),
         }
@@ -55,6 +58,19 @@ impl PeerConnections {
         if let Some(failure_detector) = self.failure_detector.get() {
             failure_detector.forget(node).await;
         }
+    }
+
+    /// Replaces the link with the gateway of another site, and closes the earlier one.
+    pub(super) fn set_link(&self, peer: NodeId, link: Option<PeerConnection>) {
+        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(earlier) = links.remove(&peer) {
+            earlier.close();
+        }
+        links.extend(link.map(|link| (peer, link)));
+    }
+
+    pub(super) fn link(&self, peer: NodeId) -> Option<PeerConnection> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).get(&peer).cloned()
     }
 
     /// Sends a request of replication.
@@ -76,8 +92,11 @@ impl PeerConnections {
         self.shared(peer).await?.request(route, body).await
     }
 
-    /// A connection for one stream, which then cannot slow down requests.
+    /// A connection for one stream, which then cannot slow down requests. Another site has only its link.
     pub async fn dedicated(&self, peer: NodeId) -> Result<PeerConnection, PeerError> {
+        if let Some(link) = self.link(peer) {
+            return Ok(link);
+        }
         self.client.connect(self.address(peer)?, Some(peer)).await
     }
 
@@ -109,6 +128,9 @@ impl PeerConnections {
     }
 
     async fn shared(&self, peer: NodeId) -> Result<PeerConnection, PeerError> {
+        if let Some(link) = self.link(peer) {
+            return Ok(link);
+        }
         let slot = {
             let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
             shared.entry(peer).or_default().clone()

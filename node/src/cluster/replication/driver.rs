@@ -8,19 +8,22 @@ use std::time::Duration;
 
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
-    Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LastContact, LogPosition,
-    Now, PeerCheck, Phase, RefusedBy, ReplicationStatus, Report, StartOver, UpgradeError,
+    Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent,
+    LogPosition, Now, PeerCheck, Phase, ReplicationStatus, StartOver, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::session::Session;
-use kvs_core::wire::{Frame, PeerRequest, PeerResponse, Refusal, StreamRequest};
-use kvs_core::{Format, NodeId, Timestamp};
+use kvs_core::wire::{PeerRequest, PeerResponse, Refusal, StreamRequest};
+use kvs_core::{Format, NodeId, SiteName, Timestamp};
+use kvs_network::peer::PeerConnection;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{NodeHost, PeerConnections, ReplicationMetrics, log_stream};
+use super::forwarding::ForwardQueues;
+use super::log_stream::{self, LogMessage};
+use super::{NodeHost, PeerConnections, ReplicationMetrics, reports};
 use crate::database::Database;
 use crate::storage::local;
 
@@ -32,7 +35,9 @@ const MIN_WAKE_INTERVAL: Duration = Duration::from_millis(2);
 #[derive(Debug)]
 enum Request {
     Input(Input),
-    Frame { stream: StreamId, frame: Box<Frame> },
+    LinkOpened { link: PeerConnection, site: SiteName, address: Option<String> },
+    LinkClosed { link: PeerConnection, error: String },
+    LogMessage { stream: StreamId, message: LogMessage },
     LogStreamEnded { stream: StreamId, reason: Result<Refusal, String> },
     Peer { peer: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
     Forget { input: Input, reply: oneshot::Sender<Result<(), ForgetError>> },
@@ -56,6 +61,7 @@ pub struct StreamId {
 pub struct EngineHandle {
     requests: mpsc::Sender<Request>,
     snapshot: watch::Receiver<EngineSnapshot>,
+    pub(super) forwarded: Arc<ForwardQueues>,
 }
 
 /// The engine's state after its last step, which is read without waiting for its thread.
@@ -67,6 +73,7 @@ pub struct EngineSnapshot {
     pub cut_off: Option<LastContact>,
     pub digest_key: DigestKey,
     pub coverage: Arc<Coverage>,
+    pub link_refusal: Option<&'static str>,
 }
 
 impl EngineHandle {
@@ -98,6 +105,16 @@ impl EngineHandle {
         self.call(Request::Status).await
     }
 
+    /// `address` is set if this node has dialled.
+    pub async fn link_opened(&self, link: PeerConnection, site: SiteName, address: Option<String>) {
+        let _ = self.requests.send(Request::LinkOpened { link, site, address }).await;
+    }
+
+    /// Has no effect if the engine has closed that link, or if another one has replaced it.
+    pub async fn link_closed(&self, link: PeerConnection, error: String) {
+        let _ = self.requests.send(Request::LinkClosed { link, error }).await;
+    }
+
     pub async fn stop(&self) {
         let _ = self.requests.send(Request::Stop).await;
     }
@@ -118,8 +135,8 @@ impl EngineHandle {
     }
 
     /// Returns whether the thread still runs.
-    pub(super) async fn frame(&self, stream: StreamId, frame: Box<Frame>) -> bool {
-        self.requests.send(Request::Frame { stream, frame }).await.is_ok()
+    pub(super) async fn log_message(&self, stream: StreamId, message: LogMessage) -> bool {
+        self.requests.send(Request::LogMessage { stream, message }).await.is_ok()
     }
 
     /// `reason` is the peer's refusal, or an error of the connection.
@@ -134,6 +151,8 @@ struct Driver {
     database: Arc<Database>,
     connections: Arc<PeerConnections>,
     metrics: Arc<ReplicationMetrics>,
+    /// Takes the addresses of other sites that are to be dialled.
+    dials: mpsc::UnboundedSender<String>,
     /// For the tasks that it starts.
     handle: EngineHandle,
     snapshot: watch::Sender<EngineSnapshot>,
@@ -160,11 +179,12 @@ pub fn start(
     database: Arc<Database>,
     connections: Arc<PeerConnections>,
     metrics: Arc<ReplicationMetrics>,
+    dials: mpsc::UnboundedSender<String>,
 ) -> io::Result<(EngineHandle, JoinHandle<()>)> {
     let (requests, waiting) = mpsc::channel(QUEUE);
     let (snapshot, latest) = watch::channel(take_snapshot(&engine, &host));
     let (wake_at, wake_times) = watch::channel(Duration::ZERO);
-    let handle = EngineHandle { requests, snapshot: latest };
+    let handle = EngineHandle { requests, snapshot: latest, forwarded: Arc::default() };
     database.spawn(send_ticks(database.clone(), wake_times, handle.clone()));
     let driver = Driver {
         engine,
@@ -172,6 +192,7 @@ pub fn start(
         database,
         connections,
         metrics,
+        dials,
         handle: handle.clone(),
         snapshot,
         wake_at,
@@ -193,10 +214,22 @@ impl Driver {
                 Request::Input(input) => {
                     self.step(input);
                 }
-                Request::Frame { stream, frame } => {
-                    let (frames, other) = take_frames(&mut waiting, stream, frame);
-                    for (stream, frame) in frames {
-                        self.step_for(stream, |peer| Input::Frame { peer, frame });
+                Request::LinkOpened { link, site, address } => {
+                    let peer = link.node();
+                    self.connections.set_link(peer, Some(link));
+                    self.step(Input::Link(LinkEvent::Opened { peer, site, address }));
+                }
+                Request::LinkClosed { link, error } => {
+                    let peer = link.node();
+                    if self.connections.link(peer).is_some_and(|open| open.is_same(&link)) {
+                        self.connections.set_link(peer, None);
+                        self.step(Input::Link(LinkEvent::Closed { peer, error }));
+                    }
+                }
+                Request::LogMessage { stream, message } => {
+                    let (messages, other) = take_messages(&mut waiting, stream, message);
+                    for (stream, message) in messages {
+                        self.step_for(stream, |peer| message.into_input(peer));
                     }
                     next = other;
                 }
@@ -272,6 +305,12 @@ impl Driver {
                     end.cancel();
                 }
             }
+            Effect::Forward { peer, message } => {
+                self.handle.forwarded.push(peer, &log_stream::encode_forwarded(&message));
+            }
+            // Sending fails only while the node stops.
+            Effect::Dial(address) => drop(self.dials.send(address)),
+            Effect::CloseLink(peer) => self.connections.set_link(peer, None),
             Effect::StartOver(start_over) => self.start_over(&start_over),
             Effect::MemberDeparted { node, state } => {
                 let how = if state == MemberState::Left { "left" } else { "was forgotten" };
@@ -285,14 +324,9 @@ impl Driver {
             }
             Effect::Report(report) => {
                 self.metrics.record(&report, self.database.now());
-                log(&report);
+                reports::log(&report);
             }
-            Effect::Respond(_)
-            | Effect::ForgetResult(_)
-            | Effect::UpgradeResult(_)
-            | Effect::Forward { .. }
-            | Effect::Dial(_)
-            | Effect::CloseLink(_) => {}
+            Effect::Respond(_) | Effect::ForgetResult(_) | Effect::UpgradeResult(_) => {}
         }
     }
 
@@ -349,31 +383,34 @@ fn take_snapshot(engine: &Engine, host: &NodeHost<Arc<Database>>) -> EngineSnaps
         cut_off: engine.cut_off(),
         digest_key: host.identity.digest_key.clone(),
         coverage: Arc::new(engine.coverage()),
+        link_refusal: engine.link_refusal(),
     }
 }
 
-/// Takes all frames at the front of the queue, and the first request that is not a frame. Small
-/// frames of the same stream are joined: each frame is a write of its own, which may wait for a
+/// Takes all messages of logs at the front of the queue, and the first other request. Small
+/// messages of the same stream and origin are joined: each is a write of its own, which may wait for a
 /// flush, so many small ones would fall behind.
-fn take_frames(
+fn take_messages(
     waiting: &mut mpsc::Receiver<Request>,
     stream: StreamId,
-    frame: Box<Frame>,
-) -> (Vec<(StreamId, Box<Frame>)>, Option<Request>) {
-    let mut frames = vec![(stream, frame)];
+    message: LogMessage,
+) -> (Vec<(StreamId, LogMessage)>, Option<Request>) {
+    let mut messages = vec![(stream, message)];
     for _ in 0..QUEUE {
         match waiting.try_recv() {
-            Ok(Request::Frame { stream, frame }) => {
-                let last = frames.iter_mut().rfind(|(other, _)| *other == stream);
-                if last.is_none_or(|(_, last)| !last.append(&frame)) {
-                    frames.push((stream, frame));
+            Ok(Request::LogMessage { stream, message }) => {
+                let last = messages
+                    .iter_mut()
+                    .rfind(|(other, earlier)| *other == stream && !message.may_overtake(earlier));
+                if last.is_none_or(|(_, last)| !last.append(&message)) {
+                    messages.push((stream, message));
                 }
             }
-            Ok(other) => return (frames, Some(other)),
+            Ok(other) => return (messages, Some(other)),
             Err(_empty) => break,
         }
     }
-    (frames, None)
+    (messages, None)
 }
 
 /// Sends a tick whenever the engine wants to be woken, until the node stops.
@@ -401,57 +438,5 @@ async fn send_ticks(
                 }
             }
         }
-    }
-}
-
-fn log(report: &Report) {
-    match report {
-        Report::Refused { peer, refusal: Refusal::FoundedApart, .. } => tracing::error!(
-            %peer,
-            "a peer has another store, which was founded apart: both keep their data, and do not \
-             replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
-             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
-        ),
-        Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
-        Report::Refused { peer, refusal, by: RefusedBy::ThisNode } => {
-            tracing::warn!(%peer, %refusal, "a peer was refused");
-        }
-        Report::Refused { peer, refusal, by: RefusedBy::Peer } => {
-            tracing::warn!(%peer, %refusal, "a peer refuses this node");
-        }
-        Report::Phase(phase) => tracing::info!("{}", describe(*phase)),
-        Report::BootstrapProgress { percent, versions } => {
-            tracing::info!(percent, versions, "initial sync");
-        }
-        Report::Link(link) => tracing::info!(?link, "a link has changed"),
-        Report::Stalled(stall) => tracing::warn!("this node waits for {stall}"),
-        Report::CutOff => tracing::warn!(
-            "this node reaches no other member, and serves the data that it has; `kvs cluster \
-             status` shows why"
-        ),
-        Report::Failing { peer, error } => {
-            tracing::warn!(%peer, error, "replication with a peer keeps failing");
-        }
-        Report::Synced { counts, .. } if counts.differing == 0 => {}
-        Report::Synced { peer, counts, .. } => tracing::info!(
-            %peer,
-            differing = counts.differing,
-            pushed = counts.pushed,
-            fetched = counts.fetched,
-            "differences repaired"
-        ),
-        Report::StoreFailed(error) => tracing::error!(error, "replication: the store failed"),
-        Report::ProtocolError { peer, error } => {
-            tracing::error!(%peer, error, "a peer violated the protocol");
-        }
-    }
-}
-
-const fn describe(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Uninitialized => "this node is empty and waits to be admitted to its cluster",
-        Phase::Bootstrapping => "this node is a member: initial sync has started",
-        Phase::Syncing => "this node has data: syncing recent changes with its peers",
-        Phase::Serving => "this node has synced with all reachable members: serving",
     }
 }

@@ -3,8 +3,9 @@
 //!
 //! Each message of the reply to a [`StreamRequest`] is a [`Frame`] after the byte [`FRAME`], or
 //! [`FRAME_WITH_INTERVAL`] if the request asks for intervals. If the follower is refused, the only message is the
-//! [`Refusal`] after the byte [`REFUSED`].
+//! [`Refusal`] after the byte [`REFUSED`]. A gateway adds [`Forwarded`] messages after the byte [`FORWARDED`].
 
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,9 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use kvs_core::engine::{Input, MESSAGE_BYTES};
-use kvs_core::wire::{EncodedVersion, Frame, PeerResponse, Refusal, StreamRequest, VersionBatch};
+use kvs_core::wire::{
+    EncodedVersion, Forwarded, Frame, PeerResponse, Refusal, StreamRequest, VersionBatch,
+};
 use kvs_core::{NodeId, UnixMillis, codec};
 use kvs_network::peer::{ErrorReply, PeerError, PeerRoute, PeerStream};
 use tokio::sync::watch;
@@ -28,6 +31,7 @@ use crate::storage::writer::{AcceptedVersion, LogPart, RecentWrites};
 const FRAME: u8 = 0;
 const REFUSED: u8 = 1;
 const FRAME_WITH_INTERVAL: u8 = 2;
+const FORWARDED: u8 = 3;
 
 /// Interval of frames while there is nothing new. They show that the stream works, and where the log
 /// ends.
@@ -39,6 +43,44 @@ const SLOW_FRAME: Duration = Duration::from_millis(500);
 /// Rows of `log` read for one frame, so that a follower of a log full of other nodes' versions still
 /// sees progress.
 const ROWS_PER_FRAME: usize = 10_000;
+
+/// What a follower passes on to the engine.
+#[derive(Debug)]
+pub(super) enum LogMessage {
+    Frame(Box<Frame>),
+    Forwarded(Forwarded),
+}
+
+impl LogMessage {
+    pub(super) fn into_input(self, peer: NodeId) -> Input {
+        match self {
+            Self::Frame(frame) => Input::Frame { peer, frame },
+            Self::Forwarded(message) => Input::Forwarded { peer, message },
+        }
+    }
+
+    /// Whether both have writes, but of different nodes. Those have no order, as in streams of their own.
+    pub(super) fn may_overtake(&self, earlier: &Self) -> bool {
+        use Forwarded::Writes;
+        match (self, earlier) {
+            (Self::Forwarded(Writes(one)), Self::Forwarded(Writes(other))) => {
+                one.origin != other.origin
+            }
+            (Self::Frame(_), Self::Forwarded(Writes(_)))
+            | (Self::Forwarded(Writes(_)), Self::Frame(_)) => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the two could be joined.
+    pub(super) fn append(&mut self, next: &Self) -> bool {
+        match (self, next) {
+            (Self::Frame(first), Self::Frame(next)) => first.append(next),
+            (Self::Forwarded(first), Self::Forwarded(next)) => first.append(next),
+            _ => false,
+        }
+    }
+}
 
 /// Passes the frames of a peer's log on to the engine until the stream ends.
 pub async fn follow(
@@ -65,20 +107,23 @@ async fn receive(
     while let Some(message) = next_message(&mut messages, stream.peer, engine).await {
         let message = message?;
         let malformed = || PeerError::Malformed("a message of a log stream".into());
-        match message.split_first() {
+        let message = match message.split_first() {
             Some((&kind @ (FRAME | FRAME_WITH_INTERVAL), content)) => {
                 let decode =
                     if kind == FRAME { Frame::decode } else { Frame::decode_with_interval };
-                let frame = decode(content).map_err(|_wire| malformed())?;
-                if !engine.frame(stream, Box::new(frame)).await {
-                    return Ok(None);
-                }
+                LogMessage::Frame(Box::new(decode(content).map_err(|_wire| malformed())?))
+            }
+            Some((&FORWARDED, content)) => {
+                LogMessage::Forwarded(Forwarded::decode(content).map_err(|_wire| malformed())?)
             }
             Some((&REFUSED, content)) => match PeerResponse::decode(content) {
                 Ok(PeerResponse::Refused(refusal)) => return Ok(Some(refusal)),
                 _ => return Err(malformed()),
             },
             _ => return Err(malformed()),
+        };
+        if !engine.log_message(stream, message).await {
+            return Ok(None);
         }
     }
     Ok(None)
@@ -105,13 +150,15 @@ async fn next_message(
 /// Streams this node's log to a follower, by its request.
 pub fn serve(
     database: Arc<Database>,
-    snapshot: watch::Receiver<EngineSnapshot>,
+    engine: &EngineHandle,
+    peer: NodeId,
     follower: Follower,
     request: &[u8],
 ) -> Result<BoxStream<'static, Result<Bytes, ErrorReply>>, ErrorReply> {
     let request = StreamRequest::decode(request).map_err(|_wire| {
         ErrorReply::new(400, "malformed", "the request is not watermarks and a log position")
     })?;
+    let snapshot = engine.snapshot();
     let check = snapshot.borrow().peer_check;
     if let Err(refusal) = check.check_staleness(&request.watermarks) {
         let message = message(REFUSED, PeerResponse::Refused(refusal).encode());
@@ -127,7 +174,14 @@ pub fn serve(
         // The first heartbeat is due at once: it shows that the stream works.
         heartbeat_at: Instant::now(),
     };
-    Ok(stream::try_unfold(sender, LogSender::next).boxed())
+    // The two take turns, and the stream ends with the frames.
+    let frames = stream::try_unfold(sender, LogSender::next).map(Some).chain(stream::iter([None]));
+    let forwarded = engine.forwarded.subscribe(peer).map(|message| Some(Ok(message)));
+    Ok(stream::select(frames, forwarded).scan((), |(), message| ready(message)).boxed())
+}
+
+pub(super) fn encode_forwarded(forwarded: &Forwarded) -> Bytes {
+    message(FORWARDED, forwarded.encode())
 }
 
 /// Heartbeats are due at full seconds. A node then sends and receives those of all members together, instead of waking its

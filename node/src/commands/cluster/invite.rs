@@ -9,9 +9,11 @@ use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Settings};
+use kvs_core::SiteName;
 use kvs_system::config::{Environment, cluster_file};
 use serde_json::json;
 
+use super::new_site::NewSite;
 use super::own_node::{Changes, OwnNode};
 use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address};
 
@@ -23,11 +25,15 @@ use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address};
 ///
 /// The invitation is the cluster file with the address of this node. Anyone who has it can join, and read and write all
 /// data. It serves any number of machines.
+///
+/// The machines join the site of this node, if it has one. With `--site`, they become a new site, which needs only one TCP
+/// connection to this one.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   sudo kvs cluster invite > db.invite       then, on each new machine: sudo kvs cluster join db.invite
-  sudo kvs cluster invite | ssh db2 sudo kvs cluster join -")]
+  sudo kvs cluster invite | ssh db2 sudo kvs cluster join -
+  sudo kvs cluster invite --site iad --link kvs.fra.example.org:9081 > iad.invite")]
 pub(super) struct Invite {
     /// Configuration file of the node [default: config.yaml, or that of the package]
     #[arg(value_name = "CONFIG")]
@@ -36,6 +42,9 @@ pub(super) struct Invite {
     /// Address at which the other machines reach this one [default: `advertise_address`, or that of its default route]
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
+
+    #[command(flatten)]
+    new_site: NewSite,
 
     /// Do not ask for confirmation
     #[arg(long, short)]
@@ -53,7 +62,8 @@ impl Invite {
         })?;
         let port = peer_port(&node.settings)?;
         let address = self.address(&node.settings, &client).await?;
-        let changes = self.changes(&node, address)?;
+        let (site, mut changes) = self.new_site.prepare(&node.settings, &client).await?;
+        changes.extend(self.changes(&node, address)?);
         let path = cluster_file(&node.settings);
         let is_standalone = !path.exists();
         node.set(&changes)?;
@@ -61,8 +71,9 @@ impl Invite {
             node.save(&standalone_file(&node.settings)?, &path)?;
         }
         // An earlier call may have changed the files, and ended before the restart.
-        if is_standalone || !changes.is_empty() || !serves_at(&client, address).await {
-            restart(&client, address).await?;
+        if is_standalone || !changes.is_empty() || !serves_at(&client, address, site.as_ref()).await
+        {
+            restart(&client, address, site.as_ref()).await?;
         }
         if !node.settings.join_only {
             node.set(&vec![("join_only", json!(true))])?;
@@ -71,14 +82,21 @@ impl Invite {
         let advertised = advertised.or_else(|| node.settings.advertise_address.clone());
         let advertised = advertised.filter(|at| at.ip().is_none_or(|ip| !ip.is_unspecified()));
         let seed = advertised.unwrap_or_else(|| address.into()).seed(port);
-        let (host, port) = (seed.host(), seed.port());
-        let seed_nodes = vec![seed.to_string()];
-        let invitation = Invitation { file: ClusterFile::load(&path)?, seed_nodes };
+        let file = ClusterFile::load(&path)?;
+        let (invitation, advice) = if self.new_site.is_wanted() {
+            self.new_site.invitation(file, seed.host(), &node.settings, &client).await?
+        } else {
+            let (host, port) = (seed.host(), seed.port());
+            let advice = format!(
+                "on each new machine, which must reach {host} on port {port} by TCP and UDP"
+            );
+            let (seed_nodes, links) = (vec![seed.to_string()], node.settings.links);
+            (Invitation { file, seed_nodes, site, links }, advice)
+        };
         protect_redirected_output()?;
         output::bytes(invitation.to_text().as_bytes())?;
         output::notice(format_args!(
-            "run `kvs cluster join` with this invitation on each new machine, which must reach \
-             {host} on port {port} by TCP and UDP; keep it secret"
+            "run `kvs cluster join` with this invitation {advice}; keep it secret"
         ));
         Ok(())
     }
@@ -139,12 +157,17 @@ async fn own_address(client: &Client) -> Result<Option<IpAddr>, Failure> {
 }
 
 /// Restarts the node, and waits until it serves as a member at this address.
-async fn restart(client: &Client, address: IpAddr) -> CommandResult {
+async fn restart(client: &Client, address: IpAddr, site: Option<&SiteName>) -> CommandResult {
     client.restart().await?;
-    super::until_restarted(async || serves_at(client, address).await).await
+    super::until_restarted(async || serves_at(client, address, site).await).await
 }
 
-async fn serves_at(client: &Client, address: IpAddr) -> bool {
-    client.cluster().await.is_ok_and(|status| status.life == "serving")
+async fn serves_at(client: &Client, address: IpAddr, site: Option<&SiteName>) -> bool {
+    let site = site.map(SiteName::as_str);
+    client
+        .full()
+        .cluster()
+        .await
+        .is_ok_and(|status| status.life == "serving" && status.site.as_deref() == site)
         && own_address(client).await.is_ok_and(|own| own == Some(address))
 }

@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use clap::Args;
 use kvs_cli::cluster::rejoin::{check_not_apart, print_joined, until_joined};
+use kvs_cli::cluster::status::is_joined;
 use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{Seed, Settings};
+use kvs_core::SiteName;
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use serde_json::json;
@@ -34,12 +36,17 @@ const READ_ATTEMPTS: usize = 10;
 /// node so far, `bind_address`. A running node restarts, and the command waits until it has copied the data. If clients
 /// have written to the node, its store is kept as a backup; `kvs cluster kept --merge` then adds its keys to the cluster.
 ///
+/// An invitation for a site also sets `site` and `links`. The options `--site`, `--links`, `--link-port` and `--seed-nodes`
+/// take precedence, and are saved too. The invitation for a new site has no seeds, so each machine after the first needs
+/// `--seed-nodes` with a machine of that site.
+///
 /// With a plain cluster file, the node must be stopped and without data, and you set `seed_nodes` yourself. For a node that
 /// is already in the cluster, this updates the file, for example after `kvs cluster rotate`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   sudo kvs cluster join db.invite
+  sudo kvs cluster join iad.invite --seed-nodes iad1:8080,iad2:8080,iad3:8080
   kvs cluster join cluster.kvs node2 && kvs start node2")]
 pub(super) struct Join {
     /// Invitation or cluster file, or - for an invitation on standard input
@@ -62,18 +69,27 @@ impl Join {
     pub(super) fn run(self, environment: Environment) -> CommandResult {
         let invitation = read(&self.file)?;
         let (config, flags) = (self.config.as_deref(), self.settings.0);
-        if invitation.seed_nodes.is_empty() {
+        if invitation.seed_nodes.is_empty() && invitation.links.is_empty() && !has(&flags, "links")
+        {
             let settings = sources(config, environment, flags)?.load()?.settings;
             return plain_file::join(&settings, &invitation.file, &self.file);
         }
-        let node = OwnNode::find(config, environment, flags)?;
+        // `--links` is only valid with a site.
+        let site = invitation.site.as_ref().filter(|_| !has(&flags, "site"));
+        let site = site.map(|site| ("site".to_owned(), site.to_string()));
+        let node = OwnNode::find(config, environment, flags.iter().cloned().chain(site).collect())?;
+        let invitation = with_options(invitation, &node.settings, &flags)?;
         let client = node.client()?;
+        let links = invitation.links.iter().map(|link| format!("peer://{link}").parse::<Seed>());
         let seeds = invitation.seed_nodes.iter().map(|seed| seed.parse::<Seed>());
-        let seeds = seeds.collect::<Result<Vec<_>, _>>()?;
+        let addresses = seeds.chain(links).collect::<Result<Vec<_>, _>>()?;
         if client.is_some() {
-            check_reachable(&seeds)?;
+            // Seeds that are given as an option may include this node, and machines that have not joined yet.
+            let (seeds, links) = addresses.split_at(invitation.seed_nodes.len());
+            let is_by_link = seeds.is_empty() || has(&flags, "seed_nodes") && !links.is_empty();
+            check_reachable(if is_by_link { links } else { seeds })?;
         }
-        accept(&node, &invitation, &seeds, self.yes)?;
+        accept(&node, &invitation, &addresses, self.yes)?;
         match client {
             Some(client) => {
                 block_on(restart_and_join(&client, &node.settings, invitation.file.cluster()))
@@ -85,6 +101,33 @@ impl Join {
             )),
         }
     }
+}
+
+fn has(flags: &[(String, String)], name: &str) -> bool {
+    flags.iter().any(|(given, _)| given == name)
+}
+
+/// Replaces the parts of an invitation for which options were given. `settings` has their values.
+fn with_options(
+    mut invitation: Invitation,
+    settings: &Settings,
+    flags: &[(String, String)],
+) -> Result<Invitation, Failure> {
+    let is_other_site = has(flags, "site") && settings.site != invitation.site;
+    if is_other_site && !invitation.seed_nodes.is_empty() {
+        return Err(Failure::new(
+            "this invitation adds a machine to the site that made it; for a new site, make one with \
+             `kvs cluster invite --site NAME`",
+        ));
+    }
+    invitation.site.clone_from(&settings.site);
+    if has(flags, "links") {
+        invitation.links.clone_from(&settings.links);
+    }
+    if has(flags, "seed_nodes") {
+        invitation.seed_nodes.clone_from(&settings.seed_nodes);
+    }
+    Ok(invitation)
 }
 
 fn read(path: &Path) -> Result<Invitation, Failure> {
@@ -103,6 +146,7 @@ fn check_reachable(seeds: &[Seed]) -> CommandResult {
     let mut reason = String::new();
     for seed in seeds {
         let addresses = (seed.host(), seed.port()).to_socket_addrs();
+        let seed = format!("{}, port {}", seed.host(), seed.port());
         let addresses = addresses.inspect_err(|error| reason = format!("{seed}: {error}"));
         for address in addresses.into_iter().flatten() {
             match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
@@ -137,6 +181,12 @@ fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) ->
         ("seed_nodes", json!(seed_nodes.collect::<Vec<_>>())),
         ("join_only", json!(true)),
     ]);
+    if let Some(site) = &invitation.site {
+        let is_kept = |link: &&String| is_member && !invitation.links.contains(link);
+        let links = invitation.links.iter().chain(settings.links.iter().filter(is_kept));
+        changes.extend([("site", json!(site)), ("links", json!(links.collect::<Vec<_>>()))]);
+        changes.extend(settings.link_port.map(|port| ("link_port", json!(port))));
+    }
     if !settings.clustering_enabled {
         changes.push(("clustering_enabled", json!(true)));
     }
@@ -157,7 +207,13 @@ fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Fa
     let found =
         (1..READ_ATTEMPTS).fold(first, |found, _| found.or_else(|_| FoundStore::read(settings)))?;
     if found.cluster == Some(cluster) {
-        return Ok(true);
+        return match found.site.zip(settings.site.as_ref()) {
+            Some((own, wanted)) if own != *wanted => Err(Failure::new(format!(
+                "this node is a member at site {own}: run this on a machine of site {wanted}, or first \
+                 run `kvs cluster leave`"
+            ))),
+            _ => Ok(true),
+        };
     }
     if found.has_other_members {
         return Err(Failure::new(
@@ -175,6 +231,8 @@ fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Fa
 
 struct FoundStore {
     cluster: Option<Uuid>,
+    /// The site at which the node is a member.
+    site: Option<SiteName>,
     has_other_members: bool,
     is_unused: bool,
 }
@@ -184,7 +242,9 @@ impl FoundStore {
         let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
         let (identity, members) = (local::identity(&store)?, stored_members(&store)?);
         let is_member = identity.as_ref().is_some_and(|identity| members.is_joined(identity.node));
+        let record = identity.as_ref().and_then(|identity| members.node(identity.node));
         Ok(Self {
+            site: record.filter(|_| is_member).map(|record| record.site.clone()),
             cluster: identity.and_then(|identity| identity.cluster),
             has_other_members: is_member && members.joined().count() > 1,
             is_unused: local::cluster::is_unused(&store)?,
@@ -208,5 +268,18 @@ async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -
         // The members that it serves with may all be of its own store.
         check_not_apart(&status)?;
     }
-    print_joined(&status)
+    print_joined(&status)?;
+    check_site_is_reached(&status)
+}
+
+/// Without seeds, the second machine of a site joins over a link of its own, and never meets the first.
+fn check_site_is_reached(status: &ClusterStatus) -> CommandResult {
+    let mut local = status.peers.iter().filter(|peer| is_joined(peer) && !peer.remote).peekable();
+    if status.links.is_empty() || local.peek().is_none() || local.any(|peer| peer.reachable) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "the node reaches no other member of its own site; repeat this command with `--seed-nodes \
+         HOST:PORT` of one of them, or run `kvs member forget` for those that are gone",
+    ))
 }

@@ -184,6 +184,7 @@ impl Reload {
             self.apply(&effective, node);
             if let Some(cluster) = node.cluster() {
                 cluster.set_join_only(self.settings().join_only).await;
+                cluster.set_links(self.settings().links.clone()).await;
             }
         }
     }
@@ -237,6 +238,10 @@ impl Reload {
         old.failed_login_limit = new.failed_login_limit;
         node.rate_limiter().update(new);
         old.join_only = new.join_only;
+        // Links that come with another `site` wait for the restart, as that setting does.
+        if old.site == new.site {
+            old.links.clone_from(&new.links);
+        }
         if let Some(tls) = self.tls.as_ref().filter(|_| old.tls != new.tls) {
             tls.update(&new.tls);
         }

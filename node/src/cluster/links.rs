@@ -1,0 +1,70 @@
+//! Opens the links to other sites that the engine asks for, accepts those of other sites, and serves both. The transport
+//! is `node/network/src/peer/link.rs`.
+
+use std::sync::Arc;
+
+use kvs_core::engine::{Input, LinkEvent};
+use kvs_network::peer::link::{Link, LinkAcceptor, LinkEndpoint, LinkPort};
+use tokio::sync::mpsc;
+
+use super::peer_api::PeerApi;
+
+#[derive(Clone)]
+struct Links {
+    endpoint: LinkEndpoint,
+    api: Arc<PeerApi>,
+}
+
+/// Serves the link port, and dials each address that arrives in `dials`, until the node stops.
+pub(super) fn start(
+    endpoint: LinkEndpoint,
+    port: LinkPort,
+    api: &PeerApi,
+    mut dials: mpsc::UnboundedReceiver<String>,
+) {
+    tracing::info!(site = %endpoint.site, address = %port.local_addr(), "the link port is open");
+    let links = Links { endpoint, api: Arc::new(PeerApi { is_link: true, ..api.clone() }) };
+    links.spawn(port.serve(links.endpoint.clone(), Arc::new(links.clone())));
+    links.clone().spawn(async move {
+        while let Some(address) = dials.recv().await {
+            links.spawn(links.clone().dial(address));
+        }
+    });
+}
+
+impl Links {
+    async fn dial(self, address: String) {
+        match self.endpoint.dial(&address).await {
+            Ok(link) => self.serve(link, Some(address)).await,
+            Err(error) => {
+                let failed = LinkEvent::DialFailed { address, error: error.to_string() };
+                self.api.engine.input(Input::Link(failed)).await;
+            }
+        }
+    }
+
+    /// The engine learns of a link before its first request. It would otherwise take the peer for a node of this site.
+    async fn serve(self, link: Link, address: Option<String>) {
+        let (engine, connection) = (&self.api.engine, link.connection.clone());
+        engine.link_opened(connection.clone(), link.site.clone(), address).await;
+        let error = link.serve(self.api.clone()).await;
+        if !self.api.database.ending_tasks().is_cancelled() {
+            engine.link_closed(connection, error).await;
+        }
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let database = &self.api.database;
+        database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(task));
+    }
+}
+
+impl LinkAcceptor for Links {
+    fn refusal(&self) -> Option<String> {
+        self.api.engine.latest().link_refusal.map(str::to_owned)
+    }
+
+    fn accept(&self, link: Link) {
+        self.spawn(self.clone().serve(link, None));
+    }
+}
