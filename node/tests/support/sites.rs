@@ -51,7 +51,9 @@ impl<const FRA: usize, const IAD: usize> TwoSites<FRA, IAD> {
 }
 
 fn homes<const N: usize>(site: &Site, name: &str, settings: &str) -> [Home; N] {
-    let homes = site.members::<N>(&format!("site: {name}\n{settings}"));
+    // A node whose only seed is itself would wait for others.
+    let seeds = if N == 1 { "seed_nodes: []\n" } else { "" };
+    let homes = site.members::<N>(&format!("site: {name}\n{seeds}{settings}"));
     std::array::from_fn(|at| homes[at].with_settings(&format!("node_id: {name}{}\n", at + 1)))
 }
 
