@@ -19,7 +19,7 @@ use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::{Client, ClientError};
 use kvs_operator_core::config_map::{self, Copied, Data, ObjectStep, Store, Values};
-use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind};
+use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind, Site};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::ready::ReadyCondition;
 use serde_json::{Value, json};
@@ -146,7 +146,9 @@ impl ConfigMapReconciler<'_> {
             // Writes are decided by what the node has now, with the last ones of the operator.
             let client = source.client.with_optional_session();
             let keys = Keys::new(self.map, &values::read(&client, self.map).await?)?;
-            return Ok((self.update_keys(&client, &keys.values, live).await?, REQUEUE_SETTLED));
+            let copied =
+                self.update_keys(&client, source.site.as_ref(), &keys.values, live).await?;
+            return Ok((copied, REQUEUE_SETTLED));
         }
         let Current { keys, newer_than_node: newer, valid_for } = source.current(self.map).await?;
         let store = Store { timestamps: keys.timestamps, ..source.store };
@@ -194,6 +196,7 @@ impl ConfigMapReconciler<'_> {
     async fn update_keys(
         &self,
         client: &Client,
+        site: Option<&Site>,
         values: &Values,
         live: Option<Value>,
     ) -> Result<Copied, SyncError> {
@@ -205,7 +208,7 @@ impl ConfigMapReconciler<'_> {
             ReadyCondition::not_ready("ObjectAbsent", text)
         })?;
         let data: Data = config_map::data_of(kind, &object);
-        let changes = config_map::key_changes(self.map, &data, values)?;
+        let changes = config_map::key_changes_at(site, self.map, &data, values)?;
         let changed = !(changes.put.is_empty() && changes.delete.is_empty());
         if changed {
             values::write(client, &self.ctx.guard, changes).await?;

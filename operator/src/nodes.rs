@@ -3,6 +3,7 @@
 
 mod api;
 mod problem;
+mod sites;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -69,7 +70,7 @@ impl NodeClient {
     ) -> (BTreeMap<Ordinal, ObservedMember>, BTreeMap<Ordinal, NodeProblem>) {
         let asking = at.iter().map(|(ordinal, ip)| async move {
             let others = at.values().filter(|other| *other != ip).map(|other| address(*other));
-            match self.status(&names.pod(*ordinal), *ip, others.collect()).await {
+            match self.status(&names.node(*ordinal), *ip, others.collect()).await {
                 Ok((member, problem)) => (*ordinal, Some(member), problem),
                 Err(error) => (*ordinal, None, Some(problem::no_answer(&error))),
             }
@@ -90,7 +91,7 @@ impl NodeClient {
             .map(drop)
     }
 
-    /// Requests the status of the node in the pod with this name.
+    /// Requests the status of the node with this name.
     pub async fn status(
         &self,
         name: &str,
@@ -123,6 +124,7 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
         return Err(NodeError::WrongNode(status.name));
     }
     Ok(ObservedMember {
+        sites: sites::of_node(&status),
         node: status.node,
         version: Some(duties.version),
         phase: match status.life.as_str() {
@@ -137,23 +139,23 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
             None => None,
         },
         now: UnixMillis(status.now),
-        peers: status.peers.into_iter().map(peer).collect(),
+        peers: status.peers.iter().map(|one| peer(one, sites::is_remote(&status, one))).collect(),
         secrets: duties.secrets,
         rescue: duties.rescue,
         supports_join: duties.supports_join,
     })
 }
 
-fn peer(status: PeerStatus) -> (Uuid, ObservedPeer) {
+fn peer(status: &PeerStatus, remote: bool) -> (Uuid, ObservedPeer) {
     let membership = match status.standing.as_deref() {
         Some("joined") => Membership::Joined,
         Some("left") => Membership::Left,
         Some("forgotten") => Membership::Forgotten,
         _ => Membership::NonMember,
     };
-    let PeerStatus { id, name, reachable, founded_apart, agreed, .. } = status;
-    let synced_until = agreed.map(UnixMillis);
-    (id, ObservedPeer { name, membership, reachable, synced_until, founded_apart })
+    let PeerStatus { id, reachable, founded_apart, agreed, .. } = *status;
+    let (name, synced_until) = (status.name.clone(), agreed.map(UnixMillis));
+    (id, ObservedPeer { name, membership, reachable, synced_until, founded_apart, remote })
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use kube::core::{GroupVersionKind, NamespaceResourceScope, TypeMeta};
 use kube::{Api, Client, Error, Resource, ResourceExt as _};
 use kvs_operator_core::build::{ResourceBuilder, with_hash};
 use kvs_operator_core::compare;
-use kvs_operator_core::names::{MANAGER, Names};
+use kvs_operator_core::names::{HOME, MANAGER, Names};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -60,15 +60,20 @@ pub async fn apply(client: &Client, object: Value, live: Option<&Value>) -> Resu
 }
 
 /// Applies labels and annotations to an object without an owner, such as a claim. Those that others added
-/// stay.
+/// stay. `home` is the uid of the namespace that a site belongs in.
 pub async fn apply_metadata(
     client: &Client,
     builder: &ResourceBuilder<'_>,
     kind: &str,
     there: &ObjectMeta,
+    home: Option<&str>,
 ) -> Result<(), Error> {
     let (name, uid) = (there.name.as_deref(), there.uid.as_deref());
-    let metadata = builder.metadata_patch(kind, name.unwrap_or_default(), uid.unwrap_or_default());
+    let mut metadata =
+        builder.metadata_patch(kind, name.unwrap_or_default(), uid.unwrap_or_default());
+    if let Some(home) = home {
+        metadata["metadata"]["annotations"][HOME] = json!(home);
+    }
     let live = json!({ "apiVersion": "v1", "kind": kind, "metadata": there });
     if compare::matches_without_hash(&metadata, &live) {
         return Ok(());

@@ -3,6 +3,7 @@
 mod endpoints;
 mod events;
 mod missing;
+mod namespace;
 pub mod pod;
 
 use std::collections::BTreeMap;
@@ -64,6 +65,7 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
     observed.cluster_file = cluster_file;
     observed.keyring = keyring.filter(|_| builder.cluster.spec.identity_secret.is_none());
     observed.lacks_monitor_kind = builder.cluster.spec.monitoring && !builder.environment.monitors;
+    observed.namespace = namespace::of_site(&ctx.client, builder, &config_maps, &claims).await?;
     missing::report(&ctx.client, builder, &mut observed, &pods).await?;
     events::find_reasons(&ctx.client, builder, &mut observed, &pods).await;
     let addresses: BTreeMap<Ordinal, IpAddr> = pods
@@ -172,10 +174,7 @@ impl ConfigMaps {
     fn store(&self, names: &Names, cluster: &KvsCluster) -> StoreState {
         match self.get(&names.live()) {
             Some(map) => LiveConfig::read(map, names).store,
-            None if cluster.status.as_ref().is_some_and(status::was_initialized) => {
-                StoreState::Initialized
-            }
-            None => StoreState::Unknown,
+            None => cluster.status.as_ref().map_or(StoreState::Unknown, status::recorded_store),
         }
     }
 

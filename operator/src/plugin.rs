@@ -4,6 +4,7 @@ mod annotate;
 mod backup;
 mod dry_run;
 mod gather;
+mod invite;
 mod logs;
 mod metrics;
 mod plan;
@@ -129,6 +130,8 @@ enum PluginCommand {
         #[arg(long, default_value_t = 3600)]
         timeout: u64,
     },
+    /// Prints what another site needs to join the store, including its secret
+    Invite(invite::Invite),
     /// Rolls a change out to all pods after its canaries
     Promote {
         /// Name of the cluster
@@ -212,6 +215,7 @@ impl Command {
             PluginCommand::Backup { name, timeout } => {
                 backup::backup(&connection, name, Duration::from_secs(timeout), out).await
             }
+            PluginCommand::Invite(invite) => invite.run(&connection, out).await,
             PluginCommand::Promote { name } => annotate::promote(&connection, &name, out).await,
             PluginCommand::Adopt { name } => annotate::adopt(&connection, &name, out).await,
             PluginCommand::Replace { name, ordinal } => {

@@ -35,6 +35,8 @@ const REQUEUE_OUT_OF_SYNC: Duration = Duration::from_secs(3);
 const REQUEUE_REFUSED: Duration = Duration::from_secs(15);
 /// While settled. Watches report most changes at once; this interval covers changes of nodes.
 const REQUEUE_SETTLED: Duration = Duration::from_secs(30);
+/// While a site is settled: no watch reports that a link has failed or is back.
+const REQUEUE_SITE: Duration = Duration::from_secs(10);
 /// While hibernated. The identity is checked more often by a trigger of its own.
 /// There may be hundreds of such clusters.
 const REQUEUE_HIBERNATED: Duration = Duration::from_mins(5);
@@ -107,6 +109,8 @@ impl<'a> Reconciler<'a> {
             REQUEUE_OUT_OF_SYNC
         } else if self.cluster.spec.mode == Mode::Hibernated {
             REQUEUE_HIBERNATED
+        } else if self.cluster.spec.site.is_some() {
+            REQUEUE_SITE
         } else {
             REQUEUE_SETTLED
         }

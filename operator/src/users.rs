@@ -138,7 +138,10 @@ impl UserReconciler<'_> {
         };
         let verification_problem = self.verification_problem(cluster_handle, &node).await?;
         let secret = token_secret.state.clone();
-        let observed = ObservedUser { node_now, account, secret, token, verification_problem };
+        let site = cluster_handle.cluster.spec.site.as_ref();
+        let is_owner_site = site.is_none_or(|site| site.owns(self.user.spec.owner_site.as_deref()));
+        let observed =
+            ObservedUser { node_now, account, secret, token, verification_problem, is_owner_site };
         Ok(Some(UserSnapshot { node, observed, token_secret, endpoint }))
     }
 

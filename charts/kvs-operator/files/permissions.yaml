@@ -45,6 +45,10 @@
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch, create, patch, delete]
+# For the uid of the namespace, which distinguishes a site from its copy.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
 # For the pods behind a Service.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]

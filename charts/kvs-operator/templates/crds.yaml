@@ -2359,6 +2359,107 @@ spec:
                   rule: >-
                     self.type == 'LoadBalancer' || !has(self.annotations) ||
                     !('service.beta.kubernetes.io/load-balancer-source-ranges' in self.annotations)
+              site:
+                description: |-
+                  Makes this cluster one site of a store that spans several Kubernetes clusters or regions. Adding it
+                  restarts the pods one by one.
+                nullable: true
+                properties:
+                  address:
+                    description: |-
+                      The `host:port` at which other sites reach this one, for `kubectl kvs invite` (default: the address of
+                      the load balancer).
+                    maxLength: 259
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write a host and a port, such as kvs.fra.example.org:9081 or [2001:db8::1]:9081
+                      rule: >-
+                        self.matches('^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|\\[[0-9A-Fa-f:.]+\\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$')
+                  allowedNetworks:
+                    description: |-
+                      Networks that may open links, such as `203.0.113.0/24` (default: all). They apply to the load balancer
+                      and to the NetworkPolicy. A link always requires the cluster's secret.
+                    items:
+                      maxLength: 64
+                      type: string
+                      x-kubernetes-validations:
+                      - message: write an address and the length of the network's prefix, such as 10.0.0.0/8
+                        rule: isCIDR(self)
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
+                  join:
+                    default: false
+                    description: >-
+                      Copies the data from another site, and never starts an empty store. All sites
+                      but the first one need it.
+                    type: boolean
+                  links:
+                    description: |-
+                      Addresses of other sites, as `host:port`. Only one of two sites needs the address of the other. Changing
+                      them restarts no pod.
+                    items:
+                      maxLength: 259
+                      type: string
+                      x-kubernetes-validations:
+                      - message: write a host and a port, such as kvs.fra.example.org:9081 or [2001:db8::1]:9081
+                        rule: >-
+                          self.matches('^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|\\[[0-9A-Fa-f:.]+\\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$')
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: set
+                  name:
+                    description: Name of this site, such as `fra`. Each site of a store needs its own.
+                    maxLength: 32
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        the name of a site has lower-case letters, digits and hyphens, and no hyphen at
+                        either end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                    - message: "spec.site.name cannot change: the other sites know the members by it"
+                      rule: self == oldSelf
+                  service:
+                    description: "Creates the Service `NAME-link`, which other sites dial (default: none, so this site only dials out)."
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          Annotations of the Service, such as options of the cloud provider's load
+                          balancer.
+                        maxProperties: 64
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            the name of an annotation has at most 63 letters, digits, hyphens, underscores
+                            and dots, begins and ends with a letter or digit, and may follow a domain and a
+                            slash, as example.org/team
+                          rule: >-
+                            self.all(k,
+                            k.matches('(?i)^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: >-
+                            kvs.kalzu.dev/… and the name, instance, component and managed-by of
+                            app.kubernetes.io/ are the operator's own; choose others
+                          rule: >-
+                            self.all(k, !k.startsWith('kvs.kalzu.dev/') &&
+                            !k.matches('^app[.]kubernetes[.]io/(name|instance|component|managed-by)$'))
+                      type:
+                        description: "`LoadBalancer`, `NodePort`, or `ClusterIP` behind a TCP proxy of your own."
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    required:
+                    - type
+                    type: object
+                required:
+                - name
+                type: object
               storage:
                 description: Disks of the nodes.
                 properties:
@@ -2666,6 +2767,12 @@ spec:
               rule: "!has(self.bootstrap) || has(self.identitySecret)"
             - message: "spec.rotation only applies to the Secret that the operator creates: omit it with spec.identitySecret, and rotate the secret in that with `kvs cluster rotate`"
               rule: "!has(self.identitySecret) || self.rotation == 0"
+            - message: "spec.site.join cannot change: only a new KvsCluster can join the store of other sites"
+              rule: (has(self.site) && self.site.join) == (has(oldSelf.site) && oldSelf.site.join)
+            - message: "spec.site.join needs spec.identitySecret with the cluster file of the other sites, and excludes spec.bootstrap: `kubectl kvs invite` prints such a manifest"
+              rule: "!has(self.site) || !self.site.join || has(self.identitySecret) && !has(self.bootstrap)"
+            - message: "spec.rotation would lock the other sites out: rotate the secret at all sites with `kvs cluster rotate`"
+              rule: "!has(self.site) || self.rotation <= oldSelf.rotation"
             - message: spec.fenced must contain ordinals from 0 to spec.replicas - 1
               rule: "!has(self.fenced) || self.fenced.all(ordinal, ordinal < self.replicas)"
             - message: spec.rollout.canary must not exceed spec.replicas
@@ -2685,7 +2792,7 @@ spec:
                 description: |-
                   `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
                   `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
-                  `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`.
+                  `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2739,6 +2846,35 @@ spec:
                 description: URL for clients within the Kubernetes cluster.
                 nullable: true
                 type: string
+              links:
+                description: The links between this site and others.
+                items:
+                  description: A link to another site, or an attempt to open one.
+                  properties:
+                    address:
+                      description: The address that this site dials. It is missing if the other site dials.
+                      nullable: true
+                      type: string
+                    error:
+                      description: Why the link does not work.
+                      nullable: true
+                      type: string
+                    gateway:
+                      description: The node of this site that has the link, while it works.
+                      nullable: true
+                      type: string
+                    site:
+                      description: The other site, once it has answered.
+                      nullable: true
+                      type: string
+                    up:
+                      description: Whether the link works.
+                      type: boolean
+                  required:
+                  - up
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               members:
                 description: Nodes by ordinal.
                 items:
@@ -2822,6 +2958,28 @@ spec:
                 - since
                 - step
                 type: object
+              otherSites:
+                description: The other sites of the store.
+                items:
+                  description: Another site of the store.
+                  properties:
+                    connected:
+                      description: Whether its writes arrive, over one link or through one other site.
+                      type: boolean
+                    members:
+                      description: Number of its members.
+                      format: int32
+                      type: integer
+                    name:
+                      description: Name of the site.
+                      type: string
+                  required:
+                  - connected
+                  - members
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               plan:
                 description: Next steps, in order.
                 items:
@@ -2880,6 +3038,10 @@ spec:
             metadata.name must begin with a letter and have only lower-case letters, digits
             and hyphens, since Services are named after it
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: "spec.site cannot be removed while the store has other sites: remove those first, with `kvs site leave` or `kvs site forget`"
+          rule: >-
+            has(self.spec.site) || !has(oldSelf.spec.site) || !has(oldSelf.status) ||
+            !has(oldSelf.status.otherSites)
         - fieldPath: .spec.storage.size
           message: "spec.storage.size cannot be less than the largest disk has, status.capacity: Kubernetes cannot shrink a volume"
           rule: >-
@@ -3291,6 +3453,19 @@ spec:
                 x-kubernetes-validations:
                 - message: "spec.groups are names of groups: visible ASCII characters and single spaces between them; after a colon also others"
                   rule: self.all(g, g.matches('^[!-~]+( [!-~]+)*(:\\S+( \\S+)*)?$'))
+              ownerSite:
+                description: |-
+                  In a store with several sites: the site that creates, changes and deletes the user (default: the site
+                  without `spec.site.join`). The others only issue their own tokens.
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    the name of a site has lower-case letters, digits and hyphens, and no hyphen at
+                    either end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               scopes:
                 description: |-
                   Permissions of the user: `read`, `write` or `delete`, for all keys or below one, such as
@@ -3639,6 +3814,19 @@ spec:
                 - message: "spec.name must be the name of a ConfigMap or Secret: lower-case letters, digits, hyphens and dots"
                   rule: >-
                     self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+              ownerSite:
+                description: |-
+                  In a store with several sites: the site that writes the keys with `source: configMap` (default: the site
+                  without `spec.site.join`).
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    the name of a site has lower-case letters, digits and hyphens, and no hyphen at
+                    either end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               prefix:
                 description: >-
                   Prefix of the keys, such as `shop/config`. A value of the prefix itself is not

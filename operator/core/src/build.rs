@@ -11,6 +11,7 @@ mod network;
 mod pod;
 mod restore;
 mod security_context;
+mod site;
 mod stateful_set;
 
 #[cfg(test)]
@@ -54,10 +55,7 @@ pub struct ResourceBuilder<'a> {
 
 impl<'a> ResourceBuilder<'a> {
     pub fn new(cluster: &'a KvsCluster, environment: &'a Environment) -> Self {
-        let metadata = &cluster.metadata;
-        let name = metadata.name.clone().unwrap_or_default();
-        let names = Names::new(name, metadata.namespace.clone().unwrap_or_default());
-        Self { cluster, names, environment }
+        Self { cluster, names: Names::of(cluster), environment }
     }
 
     /// All objects but the Secret with the cluster file, configuration, template and `StatefulSet`. `pods` is the current size of the
@@ -76,6 +74,7 @@ impl<'a> ResourceBuilder<'a> {
             network::clients(self),
             network::budget(self),
         ];
+        objects.extend(self.link_service());
         if self.cluster.spec.network_policy {
             objects.push(network::policy(self));
         }

@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use kvs_types::{Key, ScopeSet, UnixMillis};
 
-use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapStatus, ObjectKind};
-use crate::ready::ReadyCondition;
+use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapStatus, ObjectKind, Site};
+use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
 pub use self::timestamps::Timestamps;
 
-/// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else.
+/// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
 pub const USER: &str = "kvs-operator:config-maps";
 /// Kubernetes' limit for all values of an object together, in bytes.
 pub const MAX_SIZE: usize = 1 << 20;
@@ -193,6 +193,23 @@ pub fn key_changes(
         put: changed.into_iter().map(|(key, value)| (whole(key), value.clone())).collect(),
         delete: obsolete.into_iter().map(whole).collect(),
     })
+}
+
+/// The same at a site. Only the owner writes, since sites with different objects would overwrite each other forever.
+pub fn key_changes_at(
+    site: Option<&Site>,
+    map: &KvsConfigMap,
+    data: &Data,
+    values: &Values,
+) -> Result<KeyChanges, ReadyCondition> {
+    let owner = map.spec.owner_site.as_deref();
+    if site.is_none_or(|site| site.owns(owner)) {
+        key_changes(map, data, values)
+    } else if wanted_values(map, data)? == *values {
+        Ok(KeyChanges::default())
+    } else {
+        Err(awaiting_owner(owner, "write the keys, which differ from the object here"))
+    }
 }
 
 fn keys_taken(map: &KvsConfigMap, foreign: &[&String]) -> ReadyCondition {

@@ -8,6 +8,7 @@ mod kubernetes;
 mod pods;
 mod schedule;
 mod service;
+mod site;
 mod state;
 mod storage;
 mod user;
@@ -39,6 +40,7 @@ pub use self::pods::{
 };
 pub use self::schedule::{KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus};
 pub use self::service::{Service, ServiceType, Tls, TlsMode};
+pub use self::site::{Link, LinkService, OtherSite, Site};
 pub use self::state::{
     KvsClusterStatus, MemberState, MemberStatus, MemberWithoutPod, Operation, PlannedStep,
 };
@@ -56,6 +58,9 @@ pub const REPLACE: &str = "kvs.kalzu.dev/replace";
 pub const START_EMPTY: &str = "kvs.kalzu.dev/start-empty";
 /// Annotation that adopts the pod template of a newer operator. Its value is that template's hash.
 pub const ADOPT: &str = "kvs.kalzu.dev/adopt";
+/// Annotation that lets a copy of a site take the place of the original. Its value is the uid of the new namespace,
+/// so it has no effect on a later copy.
+pub const MOVED_TO: &str = "kvs.kalzu.dev/moved-to";
 
 /// The size of the largest cluster that is tested: `scripts/rounds members 50`.
 pub const MAX_SUPPORTED_REPLICAS: u32 = 50;
@@ -114,6 +119,19 @@ pub const MAX_SUPPORTED_REPLICAS: u32 = 50;
         "!has(self.identitySecret) || self.rotation == 0",
         "spec.rotation only applies to the Secret that the operator creates: omit it with spec.identitySecret, and \
          rotate the secret in that with `kvs cluster rotate`",
+    ),
+    (
+        "(has(self.site) && self.site.join) == (has(oldSelf.site) && oldSelf.site.join)",
+        "spec.site.join cannot change: only a new KvsCluster can join the store of other sites",
+    ),
+    (
+        "!has(self.site) || !self.site.join || has(self.identitySecret) && !has(self.bootstrap)",
+        "spec.site.join needs spec.identitySecret with the cluster file of the other sites, and excludes \
+         spec.bootstrap: `kubectl kvs invite` prints such a manifest",
+    ),
+    (
+        "!has(self.site) || self.rotation <= oldSelf.rotation",
+        "spec.rotation would lock the other sites out: rotate the secret at all sites with `kvs cluster rotate`",
     ),
     (
         "!has(self.fenced) || self.fenced.all(ordinal, ordinal < self.replicas)",
@@ -216,6 +234,11 @@ pub struct KvsClusterSpec {
     /// Backup that a new cluster starts from (default: none).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
+
+    /// Makes this cluster one site of a store that spans several Kubernetes clusters or regions. Adding it
+    /// restarts the pods one by one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<Site>,
 
     /// TLS for clients.
     #[serde(default)]

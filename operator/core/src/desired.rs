@@ -35,6 +35,8 @@ impl DiskReplacement {
 #[derive(Clone, Debug, PartialEq)]
 pub struct DesiredState {
     pub names: Names,
+    /// Whether `spec.site` is set.
+    pub is_site: bool,
     pub replicas: u32,
     pub mode: Mode,
     pub forget: BTreeSet<Uuid>,
@@ -66,14 +68,13 @@ impl DesiredState {
     /// With the hash of the active pod template.
     pub fn new(cluster: &KvsCluster, template_hash: &str) -> Self {
         let spec = &cluster.spec;
-        let metadata = &cluster.metadata;
-        let name = metadata.name.clone().unwrap_or_default();
         let check_override = spec.rollout.check_override.as_ref();
-        let names = Names::new(name, metadata.namespace.clone().unwrap_or_default());
+        let names = Names::of(cluster);
         Self {
             claim_template: claim_template_hash(&claim(&names, spec, 0)),
             class: spec.storage.storage_class_name.clone(),
             names,
+            is_site: spec.site.is_some(),
             replicas: count(spec.replicas),
             mode: spec.mode,
             forget: spec.forget.iter().filter_map(|id| id.parse().ok()).collect(),
@@ -107,7 +108,7 @@ fn millis(time: jiff::Timestamp) -> UnixMillis {
     UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or_default())
 }
 
-fn annotation<'a>(cluster: &'a KvsCluster, name: &str) -> Option<&'a str> {
+pub(crate) fn annotation<'a>(cluster: &'a KvsCluster, name: &str) -> Option<&'a str> {
     cluster.metadata.annotations.as_ref()?.get(name).map(String::as_str)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::crd::TlsMode;
+use crate::crd::{KvsCluster, TlsMode};
 
 /// Field manager of server-side apply.
 pub const MANAGER: &str = "kvs-operator";
@@ -35,25 +35,54 @@ pub const RESTORED_BY: &str = "kvs.kalzu.dev/restored-by";
 /// Annotation of the identity Secret: state of the last rotation.
 pub const ROTATION: &str = "kvs.kalzu.dev/rotation";
 
+/// Annotation of the claims and the live `ConfigMap` of a site: uid of the namespace in which it runs.
+pub const HOME: &str = "kvs.kalzu.dev/namespace-uid";
+
 /// Key of the cluster file in the identity Secret.
 pub const CLUSTER_FILE: &str = "cluster.kvs";
 pub const CLIENT_PORT: u16 = 8080;
 /// For nodes and the operator.
 pub const PEER_PORT: u16 = 9080;
+/// For other sites.
+pub const LINK_PORT: u16 = 9081;
 
 /// Derives the names of all objects of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Names {
     pub cluster: String,
     pub namespace: String,
+    /// The name of the site, if it has `spec.site.join`.
+    pub joined_site: Option<String>,
 }
 
 impl Names {
     pub fn new(cluster: impl Into<String>, namespace: impl Into<String>) -> Self {
-        Self { cluster: cluster.into(), namespace: namespace.into() }
+        Self { cluster: cluster.into(), namespace: namespace.into(), joined_site: None }
     }
 
-    /// The pod of an ordinal. Its node has the same name.
+    pub fn of(cluster: &KvsCluster) -> Self {
+        let joined = cluster.spec.site.as_ref().filter(|site| site.join);
+        Self {
+            cluster: cluster.metadata.name.clone().unwrap_or_default(),
+            namespace: cluster.metadata.namespace.clone().unwrap_or_default(),
+            joined_site: joined.map(|site| site.name.clone()),
+        }
+    }
+
+    /// Makes a name unique in the store. The first site keeps the names that it had before it became a site.
+    pub fn at_site(&self, name: &str) -> String {
+        self.joined_site.as_ref().map_or_else(|| name.to_owned(), |site| format!("{name}.{site}"))
+    }
+
+    /// The display name of the node in a pod.
+    pub fn node(&self, ordinal: u32) -> String {
+        self.at_site(&self.pod(ordinal))
+    }
+
+    pub fn node_ordinal(&self, node: &str) -> Option<u32> {
+        self.ordinal(node.split('.').next()?).filter(|ordinal| self.node(*ordinal) == node)
+    }
+
     pub fn pod(&self, ordinal: u32) -> String {
         format!("{}-{ordinal}", self.cluster)
     }
@@ -75,6 +104,11 @@ impl Names {
     /// The headless Service for node discovery.
     pub fn peers(&self) -> String {
         format!("{}-peers", self.cluster)
+    }
+
+    /// The Service that other sites dial.
+    pub fn link(&self) -> String {
+        format!("{}-link", self.cluster)
     }
 
     /// The Secret with the cluster file, without `spec.identitySecret`.

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::crd::MAX_SUPPORTED_REPLICAS;
 use crate::desired::DesiredState;
-use crate::observed::{ObservedClaim, ObservedMember, ObservedState, Ordinal};
+use crate::observed::{Membership, ObservedClaim, ObservedMember, ObservedState, Ordinal};
 use crate::status::time;
 
 /// Type of the condition for [`Notice::FoundedApart`].
@@ -26,6 +26,8 @@ pub enum Notice {
     ReplacementSkipped(Ordinal),
     /// The members that no pod runs, each with the name of its former pod where that is known.
     MemberWithoutPod(Vec<(Uuid, Option<String>)>),
+    /// A node in `spec.forget` that is a member at another site.
+    RemoteMember(Uuid),
     /// When `spec.rollout.override` expired.
     OverrideExpired(UnixMillis),
     /// The `ServiceMonitor` of `spec.monitoring` cannot be created.
@@ -42,6 +44,7 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
         restore_skipped,
         replacement_skipped,
         member_without_pod,
+        remote_member,
         override_expired,
         monitoring_skipped,
         unsupported_size,
@@ -93,6 +96,15 @@ fn member_without_pod(desired: &DesiredState, observed: &ObservedState) -> Optio
     (!members.is_empty()).then_some(Notice::MemberWithoutPod(members))
 }
 
+fn remote_member(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let serving = observed.members.values().filter(|member| member.is_serving());
+    let peers = serving.flat_map(|member| &member.peers);
+    let mut remote = peers.filter(|(_, peer)| peer.remote && peer.membership == Membership::Joined);
+    remote
+        .find(|(node, _)| desired.forget.contains(node))
+        .map(|(node, _)| Notice::RemoteMember(*node))
+}
+
 fn override_expired(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
     let (_, expires) = desired.check_override?;
     (expires <= observed.now).then_some(Notice::OverrideExpired(expires))
@@ -115,6 +127,7 @@ impl Notice {
             Self::RestoreSkipped(_) => "RestoreSkipped",
             Self::ReplacementSkipped(_) => "ReplacementSkipped",
             Self::MemberWithoutPod(_) => "MemberWithoutPod",
+            Self::RemoteMember(_) => "RemoteMember",
             Self::OverrideExpired(_) => "OverrideExpired",
             Self::MonitoringSkipped => "MonitoringSkipped",
             Self::UnsupportedSize => "UnsupportedSize",
@@ -165,6 +178,11 @@ impl fmt::Display for Notice {
                     members.iter().map(describe).collect::<Vec<_>>().join(" or ")
                 )
             }
+            Self::RemoteMember(node) => write!(
+                f,
+                "node {node} in spec.forget is not removed, because it belongs to another site: forget it there or, if \
+                 that whole site is lost, run `kvs site forget`"
+            ),
             Self::OverrideExpired(at) => write!(
                 f,
                 "spec.rollout.override expired at {}, so all safety checks apply again: remove it, or set a later time",

@@ -1,10 +1,14 @@
 //! State of a cluster as Kubernetes and its nodes reported it.
 
+mod site;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use kvs_types::UnixMillis;
 use uuid::Uuid;
+
+pub use self::site::{ObservedSites, SiteNamespace};
 
 /// Number of a pod, its claim and its node: 2 for `db-2`.
 pub type Ordinal = u32;
@@ -35,6 +39,8 @@ pub struct ObservedState {
     pub store: StoreState,
     /// The cluster's secrets, where the operator manages them: not with `spec.identitySecret`.
     pub keyring: Option<ObservedKeyring>,
+    /// Only for a cluster with `spec.site`.
+    pub namespace: Option<SiteNamespace>,
 }
 
 /// Whether the cluster has had data. Unless it is `New`, empty nodes only join, and never initialize a store.
@@ -47,6 +53,8 @@ pub enum StoreState {
     Unknown,
     /// A store was initialized. This stays so when all its disks are lost.
     Initialized,
+    /// Other sites have had the store, too. If all disks are lost, it is copied from them.
+    Shared,
 }
 
 /// State of the cluster file in its Secret.
@@ -262,6 +270,7 @@ pub struct ObservedMember {
     /// Whether it stays out after leaving until it is asked to join. A node of an earlier release starts over
     /// at its next start instead, and serves its old data if it reaches no member.
     pub supports_join: bool,
+    pub sites: ObservedSites,
 }
 
 /// The most serious problem of a node.
@@ -313,18 +322,32 @@ pub struct ObservedPeer {
     pub synced_until: Option<UnixMillis>,
     /// Whether it has another store, so that the two refuse each other.
     pub founded_apart: bool,
+    /// Whether it is at another site. No step waits for such a node, or removes it.
+    pub remote: bool,
 }
 
 impl ObservedPeer {
     /// A peer of the same store that has not synced yet. It is reachable if it is a member.
     pub fn new(name: String, membership: Membership) -> Self {
         let reachable = membership == Membership::Joined;
-        Self { name: Some(name), membership, reachable, synced_until: None, founded_apart: false }
+        Self {
+            name: Some(name),
+            membership,
+            reachable,
+            synced_until: None,
+            founded_apart: false,
+            remote: false,
+        }
     }
 
-    /// Whether it runs with a store that was founded apart.
+    /// Whether it is a member at the site of this operator.
+    pub fn is_local_member(&self) -> bool {
+        self.membership == Membership::Joined && !self.remote
+    }
+
+    /// Whether it runs at this site with a store that was founded apart.
     pub const fn has_other_store(&self) -> bool {
-        self.founded_apart && self.reachable
+        self.founded_apart && self.reachable && !self.remote
     }
 }
 
@@ -361,13 +384,13 @@ impl ObservedState {
         })
     }
 
-    /// Nodes that any member counts as members, with their pod names where known.
+    /// Nodes of this site that any member counts as members, with their pod names where known.
     pub fn known_members(&self) -> BTreeMap<Uuid, Option<&str>> {
         // A node that has left still lists the members of that time.
         let members = || self.members.values().filter(|member| member.is_member());
         let own = members().map(|member| (member.node, None));
         let others = members().flat_map(|member| member.peers.iter());
-        let others = others.filter(|(_, peer)| peer.membership == Membership::Joined);
+        let others = others.filter(|(_, peer)| peer.is_local_member());
         let left: BTreeSet<Uuid> = self.left().collect();
         let others = others.filter(|(id, _)| !left.contains(id));
         own.chain(others.map(|(id, peer)| (*id, peer.name.as_deref()))).collect()
@@ -458,9 +481,9 @@ impl ObservedMember {
         node == self.node || self.peers.get(&node).is_some_and(known)
     }
 
-    /// Whether this node counts a member with this pod name.
+    /// Whether this node counts a member of its site with this name.
     pub fn counts_pod_as_member(&self, name: &str) -> bool {
         let named = |peer: &&ObservedPeer| peer.name.as_deref() == Some(name);
-        self.peers.values().filter(named).any(|peer| peer.membership == Membership::Joined)
+        self.peers.values().filter(named).any(ObservedPeer::is_local_member)
     }
 }

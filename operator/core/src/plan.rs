@@ -5,7 +5,7 @@
 //!
 //! One node at a time may be out of service. Every step that takes one out first passes
 //! [`check_disruption`](ClusterView::check_disruption): all other nodes serve, and each has synced with all
-//! others since they became ready.
+//! others since they became ready. Nodes of other sites never count, so every step works during a partition.
 
 mod blocked;
 mod disks;
@@ -104,6 +104,7 @@ const STAGES: &[fn(&ClusterView<'_>) -> StageResult] = &[
     disks::set_claim_owners,
     restore::finish,
     store::await_data,
+    leave::report_departures,
     leave::cancel_leave,
     leave::undrain,
     leave::record_rejected_requests,
@@ -210,7 +211,7 @@ impl<'a> ClusterView<'a> {
 
     /// The member at an ordinal, as any node knows it.
     fn known_member_at(&self, ordinal: Ordinal) -> Option<Uuid> {
-        let name = self.desired.names.pod(ordinal);
+        let name = self.desired.names.node(ordinal);
         let node = self.node_at(ordinal).filter(|node| self.known_members.contains_key(node));
         let named = || self.known_members.iter().find(|(_, known)| **known == Some(name.as_str()));
         node.or_else(|| named().map(|(node, _)| *node))
@@ -267,7 +268,7 @@ impl<'a> ClusterView<'a> {
         ordinal: Ordinal,
         others: &(impl Iterator<Item = Ordinal> + Clone),
     ) -> bool {
-        let name = self.desired.names.pod(ordinal);
+        let name = self.desired.names.node(ordinal);
         let claim = self.observed.claims.get(&ordinal).and_then(|claim| claim.node);
         // A node that was never seen has no id; only its name can be checked.
         let nodes = [self.node_at(ordinal).unwrap_or_default(), claim.unwrap_or_default()];

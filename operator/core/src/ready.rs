@@ -50,3 +50,13 @@ impl ReadyCondition {
 }
 
 const READY: &str = "Ready";
+
+/// The condition at a site that leaves a change, such as "create the user", to `spec.ownerSite`.
+pub fn awaiting_owner(owner_site: Option<&str>, change: &str) -> ReadyCondition {
+    let owner =
+        owner_site.map_or_else(|| "the first site".to_owned(), |site| format!("site {site}"));
+    let message = format!(
+        "{owner} has to {change}: apply the same manifest there and check the links, or change spec.ownerSite"
+    );
+    ReadyCondition::not_ready("AwaitingOwner", message)
+}

@@ -1,6 +1,7 @@
 //! The status of a `KvsCluster`.
 
 mod conditions;
+mod links;
 mod problems;
 mod storage;
 
@@ -21,7 +22,8 @@ use crate::observed::{ObservedMember, ObservedState, Ordinal};
 use crate::plan::{BlockedReason, BlockedStep, Plan, failures};
 use crate::{forecast, quantity};
 
-pub use self::conditions::{is_out_of_sync, unobserved, warnings, was_initialized};
+pub use self::conditions::{is_out_of_sync, recorded_store, unobserved, warnings};
+pub use self::links::is_unlinked;
 pub use self::problems::keep_measurements;
 
 /// Maximum number of planned steps in the status.
@@ -46,8 +48,7 @@ pub struct StatusInput<'a> {
 pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
     let StatusInput { cluster, observed, plan, .. } = *input;
     let before = cluster.status.clone().unwrap_or_default();
-    let name = cluster.metadata.name.clone().unwrap_or_default();
-    let names = Names::new(name, cluster.metadata.namespace.clone().unwrap_or_default());
+    let names = Names::of(cluster);
     let members = members(input, &before);
     let ready = observed.pods.values().filter(|pod| pod.is_ready()).count();
     let desired = DesiredState::new(cluster, input.template_hash);
@@ -69,6 +70,8 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
         conditions,
         members,
         members_without_pod: members_without_pod(observed),
+        other_sites: links::other_sites(observed, &before),
+        links: links::links(observed).to_vec(),
     }
 }
 

@@ -17,7 +17,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::crd::{KvsCluster, KvsUser, KvsUserStatus};
-use crate::ready::ReadyCondition;
+use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
 #[cfg(test)]
@@ -44,6 +44,8 @@ pub struct ObservedUser {
     pub token: Option<Token>,
     /// For a ServiceAccount: why the cluster cannot verify its tokens.
     pub verification_problem: Option<String>,
+    /// Whether this site creates, changes and deletes the user. Other sites only have a token of their own.
+    pub is_owner_site: bool,
 }
 
 /// How a cluster is configured to verify the tokens of a `KvsUser`.
@@ -144,7 +146,10 @@ pub fn without_cluster(user: &KvsUser) -> UserDecision {
 
 pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
     let account = observed.account.as_ref();
-    let ours = account.and_then(|account| owner_of(user, account));
+    let ours = account.and_then(|account| {
+        let ownership = owner_of(user, account)?;
+        Some(if observed.is_owner_site { ownership } else { Ownership::Adopted(account.id) })
+    });
     if is_deleting(user) {
         return match (has_finalizer(user), ours, observed.token) {
             (false, ..) => {
@@ -165,6 +170,7 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
     };
     let is = ours.unwrap_or(Ownership::CreatedSince(observed.node_now));
     match (account, ours, ownership(user)) {
+        (_, None, _) if !observed.is_owner_site => leave_to_owner(user, "create the user"),
         (Some(_), None, _) => UserDecision::Report(name_taken(user)),
         (None, _, Some(Ownership::CreatedSince(_))) if has_finalizer(user) => {
             UserDecision::Run(UserStep::CreateUser(scopes))
@@ -200,16 +206,25 @@ fn update_account(
 ) -> UserDecision {
     let wanted: BTreeSet<&String> = user.spec.groups.iter().collect();
     let has: BTreeSet<&String> = account.groups.iter().collect();
-    if sorted(&scopes) != sorted(&account.scopes) {
+    let has_scopes = sorted(&scopes) == sorted(&account.scopes);
+    let needs_token = user.spec.token.is_some()
+        && observed.secret != SecretState::Foreign
+        && needs_new_token(observed, account);
+    if !observed.is_owner_site && (!has_scopes || has != wanted) {
+        // A token is renewed during a partition, but the first one waits for the right permissions.
+        return if needs_token && observed.secret != SecretState::Absent {
+            UserDecision::Run(UserStep::IssueToken)
+        } else {
+            leave_to_owner(user, "change the user's scopes or groups")
+        };
+    }
+    if !has_scopes {
         return UserDecision::Run(UserStep::SetScopes(scopes));
     }
     if let Some(group) = has.difference(&wanted).next() {
         return UserDecision::Run(UserStep::LeaveGroup((*group).clone()));
     }
-    if user.spec.token.is_some()
-        && observed.secret != SecretState::Foreign
-        && needs_new_token(observed, account)
-    {
+    if needs_token {
         return UserDecision::Run(UserStep::IssueToken);
     }
     if let Some(group) = wanted.difference(&has).next() {
@@ -219,6 +234,10 @@ fn update_account(
         return UserDecision::Run(UserStep::MarkUser(account.id));
     }
     UserDecision::Report(ready_condition(user, observed, account))
+}
+
+fn leave_to_owner(user: &KvsUser, change: &str) -> UserDecision {
+    UserDecision::Report(awaiting_owner(user.spec.owner_site.as_deref(), change))
 }
 
 /// Whether the Secret needs a new token.

@@ -13,7 +13,7 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, ResourceExt as _};
 use kvs_client::{ChangesQuery, Client, ClientError, Watch, WatchUpdate, http_client};
 use kvs_operator_core::config_map::{self, Timestamps, USER};
-use kvs_operator_core::crd::{KvsConfigMap, TlsMode};
+use kvs_operator_core::crd::{KvsConfigMap, Site, TlsMode};
 use kvs_operator_core::names::CLIENT_PORT;
 use kvs_operator_core::ready::ReadyCondition;
 use reqwest::redirect::Policy;
@@ -90,6 +90,7 @@ pub(super) struct Source {
     /// It has the rights that all of them need.
     pub(super) client: Client,
     pub(super) store: config_map::Store,
+    pub(super) site: Option<Site>,
     /// Changes wait while one of the copies is read.
     copies: Arc<AsyncMutex<Copies>>,
     /// Cancelled once the connection is no longer usable.
@@ -203,7 +204,8 @@ impl Connections {
         let (ordinal, node) = best.and_then(|at| Some((at, found.api(at)?))).ok_or_else(|| {
             ReadyCondition::not_ready("ClusterUnreachable", format!("no node of {name} answers"))
         })?;
-        let token = authenticate(&node, &scopes).await.map_err(|error| {
+        let (user, site) = (found.names.at_site(USER), found.cluster.spec.site.clone());
+        let token = authenticate(&node, &user, &scopes).await.map_err(|error| {
             let reason = if error.problem().is_some() { "Refused" } else { "ClusterUnreachable" };
             ReadyCondition::not_ready(reason, format!("{name}: {error}"))
         })?;
@@ -238,7 +240,11 @@ impl Connections {
             outdone.run_until_cancelled(until).await;
             outdone.cancel();
         });
-        Ok(Connection { source: Source { client, store, copies, end }, scopes, _tasks: tasks })
+        Ok(Connection {
+            source: Source { client, store, site, copies, end },
+            scopes,
+            _tasks: tasks,
+        })
     }
 }
 
@@ -257,19 +263,23 @@ fn store(cluster: &ClusterHandle, node: Uuid) -> config_map::Store {
 
 /// Gives the operator's user these scopes and no others, and returns a token for it. There is no token if
 /// authentication is disabled.
-async fn authenticate(node: &NodeApi<'_>, scopes: &[String]) -> Result<Option<String>, ApiError> {
-    let found = match account::get(node, USER).await {
+async fn authenticate(
+    node: &NodeApi<'_>,
+    name: &str,
+    scopes: &[String],
+) -> Result<Option<String>, ApiError> {
+    let found = match account::get(node, name).await {
         Err(error) if error.problem().is_some_and(|problem| problem.kind == AUTH_DISABLED) => {
             return Ok(None);
         }
         found => found?,
     };
     match found {
-        None => account::create(node, USER, scopes).await?,
-        Some(user) if user.scopes != scopes => account::set_scopes(node, USER, scopes).await?,
+        None => account::create(node, name, scopes).await?,
+        Some(user) if user.scopes != scopes => account::set_scopes(node, name, scopes).await?,
         Some(_) => {}
     }
-    Ok(Some(account::issue(node, USER, None).await?.token))
+    Ok(Some(account::issue(node, name, None).await?.token))
 }
 
 /// A client of one node. The host name is that of the Service.
@@ -510,6 +520,7 @@ mod tests {
                 members: [].into(),
                 timestamps: Timestamps::new(),
             },
+            site: None,
             copies: Arc::default(),
             end,
         };

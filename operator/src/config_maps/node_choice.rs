@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_operator_core::observed::{Membership, ObservedMember, Ordinal};
+use kvs_operator_core::observed::{ObservedMember, Ordinal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ pub(super) fn best(members: &BTreeMap<Ordinal, ObservedMember>) -> Option<Ordina
 }
 
 fn reached(member: &ObservedMember) -> usize {
-    let others = member.peers.values().filter(|peer| peer.membership == Membership::Joined);
+    let others = member.peers.values().filter(|peer| peer.is_local_member());
     others.filter(|peer| peer.reachable).count()
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn until_outdone(
 
 #[cfg(test)]
 mod tests {
-    use kvs_operator_core::observed::{NodePhase, ObservedPeer};
+    use kvs_operator_core::observed::{Membership, NodePhase, ObservedPeer, ObservedSites};
     use kvs_types::UnixMillis;
     use uuid::Uuid;
 
@@ -74,6 +74,7 @@ mod tests {
                 secrets: Vec::new(),
                 rescue: false,
                 supports_join: true,
+                sites: ObservedSites::default(),
             }
         };
         (0..).zip(reached.iter().map(member)).collect()

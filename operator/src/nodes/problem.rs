@@ -7,7 +7,7 @@ use kvs_operator_core::text::truncate;
 use super::NodeError;
 
 /// Maximum length in bytes. The status has the text of every node.
-const MAX_LENGTH: usize = 600;
+pub(super) const MAX_LENGTH: usize = 600;
 
 pub(super) fn no_answer(error: &NodeError) -> NodeProblem {
     problem(Effect::NotServing, &error.to_string())
@@ -45,7 +45,7 @@ fn not_replicating(status: &ClusterStatus) -> Option<String> {
         }
     };
     let members = status.peers.iter().filter(|peer| peer.standing.as_deref() == Some("joined"));
-    let all: Vec<String> = members.filter_map(describe).collect();
+    let all: Vec<String> = members.filter(|peer| !peer.remote).filter_map(describe).collect();
     (!all.is_empty()).then(|| all.join("; "))
 }
 

@@ -14,7 +14,7 @@ use kvs_operator_core::names::{CLIENT_PORT, Names};
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Metrics of one node. Unavailable ones are `None`.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodeMetrics {
     /// Seconds since the node was last in sync with the peer that is furthest behind.
     pub(super) agreed_age: Option<f64>,
@@ -22,13 +22,13 @@ pub(super) struct NodeMetrics {
     pub(super) behind: Option<f64>,
     /// Free bytes on its disk.
     pub(super) free: Option<f64>,
+    /// For each other site: the node has all of its writes that are older than so many seconds.
+    pub(super) site_lag: BTreeMap<String, f64>,
 }
 
 /// Requests the metrics of all members in parallel. Missing permissions are not an error.
 pub(super) async fn fetch(client: &Client, cluster: &KvsCluster) -> BTreeMap<i32, NodeMetrics> {
-    let metadata = &cluster.metadata;
-    let name = metadata.name.clone().unwrap_or_default();
-    let names = Names::new(name, metadata.namespace.clone().unwrap_or_default());
+    let names = Names::of(cluster);
     let scheme = if cluster.spec.tls.mode == TlsMode::Off { "" } else { "https:" };
     let members = cluster.status.iter().flat_map(|status| &status.members);
     let asking = members.map(|member| {
@@ -60,7 +60,13 @@ fn read(text: &str) -> NodeMetrics {
         agreed_age: all("kvs_peer_agreed_age_seconds"),
         behind: all("kvs_peer_behind_bytes"),
         free: all("kvs_disk_free_bytes"),
+        site_lag: text.lines().filter_map(site_lag).collect(),
     }
+}
+
+fn site_lag(line: &str) -> Option<(String, f64)> {
+    let (site, rest) = line.strip_prefix("kvs_site_lag_seconds{peer_site=\"")?.split_once('"')?;
+    Some((site.to_owned(), rest.rsplit(' ').next()?.parse().ok()?))
 }
 
 /// Formats a size for people.
@@ -89,11 +95,13 @@ kvs_peer_behind_bytes{peer=\"b\",name=\"db-2\"} 2048
 kvs_peer_agreed_age_seconds{peer=\"a\"} 1.5
 kvs_disk_free_bytes 1073741824
 kvs_disk_free_bytes_more 5
+kvs_site_lag_seconds{peer_site=\"iad\"} 2.5
 ";
         let found = NodeMetrics {
             agreed_age: Some(1.5),
             behind: Some(2048.0),
             free: Some(1_073_741_824.0),
+            site_lag: [("iad".to_owned(), 2.5)].into(),
         };
         assert_eq!(read(text), found);
         assert_eq!(read("404 page not found"), NodeMetrics::default());

@@ -13,7 +13,7 @@ use kvs_operator_core::names::Names;
 use kvs_operator_core::notice::FOUNDED_APART;
 use kvs_operator_core::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
-    ObservedMember, ObservedPeer, ObservedState, Ordinal, Rotation,
+    ObservedMember, ObservedPeer, ObservedSites, ObservedState, Ordinal, Rotation,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -64,8 +64,8 @@ async fn forecast_for(
     name: &str,
     requested: Value,
 ) -> Result<Forecast, PluginError> {
-    let names = Names::new(name, connection.namespace.as_str());
     let (cluster, live) = dry_run(&connection.clusters(), name, requested).await?;
+    let names = Names { namespace: connection.namespace.clone(), ..Names::of(&cluster) };
     let KubernetesObjects { mut observed, set, config_maps, .. } =
         observe::objects(&connection.client, &names, live.as_ref().unwrap_or(&cluster)).await?;
     let image = set.as_ref().and_then(image);
@@ -129,7 +129,7 @@ fn members(
         .collect();
     let peer = |ordinal: Ordinal, claim: &ObservedClaim| {
         let membership = if claim.decommissioned { Membership::Left } else { Membership::Joined };
-        let peer = ObservedPeer::new(names.pod(ordinal), membership);
+        let peer = ObservedPeer::new(names.node(ordinal), membership);
         let is_listed = claim.decommissioned || known.contains_key(&ordinal);
         let node = claim.node.filter(|_| is_listed)?;
         Some((node, ObservedPeer { synced_until: Some(observed.now), ..peer }))
@@ -150,6 +150,7 @@ fn members(
             secrets: vec![SECRET.to_owned()],
             rescue: claim.is_some_and(|claim| claim.rescue),
             supports_join: true,
+            sites: ObservedSites::default(),
         }
     };
     known.iter().map(|(ordinal, node)| (*ordinal, member(*ordinal, *node))).collect()

@@ -7,7 +7,8 @@ use std::io::Write;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
-use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, MemberStatus};
+use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Link, MemberStatus};
+use kvs_operator_core::status::is_unlinked;
 use kvs_types::UnixMillis;
 
 use super::metrics::{self, NodeMetrics};
@@ -60,6 +61,7 @@ fn state(status: &KvsClusterStatus) -> &'static str {
         () if holds("Degraded") => "Degraded",
         () if holds("Paused") => "Paused",
         () if holds("Progressing") => "Progressing",
+        () if holds("Available") && is_unlinked(status) => "Unlinked",
         () if holds("Available") => "Settled",
         () if is_hibernated => "Hibernated",
         () => "Down",
@@ -97,6 +99,11 @@ fn text(cluster: &KvsCluster, metrics: &BTreeMap<i32, NodeMetrics>, now: UnixMil
         text.push(format!("{message}\n"));
     }
     text.push(format!("\n{}", members_table(&status, metrics)));
+    let links = link_rows(&status, metrics);
+    if !links.is_empty() {
+        let head = ["SITE", "LINK", "ADDRESS", "GATEWAY", "LAG", "LAST ERROR"];
+        text.push(format!("\n{}", table(head, &links)));
+    }
     let steps: Vec<[String; 3]> = status
         .plan
         .iter()
@@ -116,6 +123,24 @@ fn text(cluster: &KvsCluster, metrics: &BTreeMap<i32, NodeMetrics>, now: UnixMil
         status.conditions.iter().map(|one| condition_row(one, now)).collect();
     text.push(format!("\n{}", table(["CONDITION", "", "FOR", "BECAUSE"], &rows)));
     text.concat()
+}
+
+/// Each link, and then the sites that have none. The lag is that of the node which is furthest behind.
+fn link_rows(status: &KvsClusterStatus, metrics: &BTreeMap<i32, NodeMetrics>) -> Vec<[String; 6]> {
+    let row = |link: Link, state: &str| {
+        let lags = metrics.values().filter_map(|node| node.site_lag.get(link.site.as_ref()?));
+        let lag = lags.copied().reduce(f64::max).map(|lag| format!("{lag:.0}s"));
+        [link.site, Some(state.to_owned()), link.address, link.gateway, lag, link.error]
+            .map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+    };
+    let links =
+        status.links.iter().map(|link| row(link.clone(), if link.up { "Up" } else { "Down" }));
+    let has_link = |name: &String| status.links.iter().any(|link| link.site.as_ref() == Some(name));
+    let others = status.other_sites.iter().filter(|site| !has_link(&site.name)).map(|site| {
+        let link = Link { site: Some(site.name.clone()), ..Link::default() };
+        row(link, if site.connected { "Relayed" } else { "Down" })
+    });
+    links.chain(others).collect()
 }
 
 fn condition_row(condition: &Condition, now: UnixMillis) -> [String; 4] {
@@ -147,7 +172,7 @@ pub(super) async fn members(
 fn members_table(status: &KvsClusterStatus, metrics: &BTreeMap<i32, NodeMetrics>) -> String {
     let row = |member: &MemberStatus| {
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
-        let known = metrics.get(&member.ordinal).copied().unwrap_or_default();
+        let known = metrics.get(&member.ordinal).cloned().unwrap_or_default();
         let or_none = |said: Option<String>| said.unwrap_or_else(|| "-".to_owned());
         [
             member.ordinal.to_string(),
@@ -260,7 +285,8 @@ restart pod 1   pod 2 is going   50s
 CONDITION            FOR   BECAUSE
 Progressing   True   60s   Rollout: restart pod 1
 ";
-        let known = NodeMetrics { agreed_age: Some(4.2), behind: Some(0.0), free: None };
+        let known =
+            NodeMetrics { agreed_age: Some(4.2), behind: Some(0.0), ..NodeMetrics::default() };
         assert_eq!(text(&cluster(), &[(0, known)].into(), UnixMillis(60_000)), expected);
     }
 
@@ -280,6 +306,31 @@ MEMBER   PROBLEM
 ";
         let status = serde_json::from_value(status).unwrap();
         assert_eq!(members_table(&status, &BTreeMap::new()), expected);
+    }
+
+    #[test]
+    fn each_link_is_listed_with_its_lag_and_its_error() {
+        let site = |name: &str, connected: bool| json!({ "name": name, "members": 3, "connected": connected });
+        let status = json!({
+            "otherSites": [site("iad", true), site("sin", true), site("syd", false)],
+            "links": [
+                { "site": "iad", "up": true, "gateway": "db-1" },
+                { "address": "syd:9081", "up": false, "error": "refused" },
+            ],
+        });
+        let lag =
+            |lag| NodeMetrics { site_lag: [("iad".into(), lag)].into(), ..NodeMetrics::default() };
+        let metrics = [(0, lag(3.2)), (1, lag(1.0))].into();
+        let rows = link_rows(&serde_json::from_value(status).unwrap(), &metrics);
+        assert_eq!(
+            rows.iter().map(|row| row.join(" ")).collect::<Vec<_>>(),
+            [
+                "iad Up - db-1 3s -",
+                "- Down syd:9081 - - refused",
+                "sin Relayed - - - -",
+                "syd Down - - - -"
+            ]
+        );
     }
 
     #[test]

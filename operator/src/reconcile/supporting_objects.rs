@@ -158,10 +158,12 @@ impl Reconciler<'_> {
     ) -> Result<(), StepError> {
         let secret = snapshot.identity_secret.iter().filter(|one| is_managed(one));
         let claims = snapshot.claims.iter().filter(|claim| claim.deletion_timestamp.is_none());
-        let all = secret.map(|one| ("Secret", one));
-        for (kind, there) in all.chain(claims.map(|one| ("PersistentVolumeClaim", one))) {
+        let home = snapshot.observed.namespace.as_ref().map(|namespace| namespace.home.as_str());
+        let all = secret.map(|one| ("Secret", one, None));
+        for (kind, there, home) in all.chain(claims.map(|one| ("PersistentVolumeClaim", one, home)))
+        {
             let marked =
-                objects::apply_metadata(&self.ctx.client, &self.builder, kind, there).await;
+                objects::apply_metadata(&self.ctx.client, &self.builder, kind, there, home).await;
             if let Err(error) = marked {
                 let which = (kind.to_owned(), there.name.clone().unwrap_or_default());
                 outcome.record_failure(&which, error.into())?;
@@ -173,6 +175,9 @@ impl Reconciler<'_> {
     fn wanted(&self, snapshot: &Snapshot, active: &ActiveTemplate, plan: &Plan) -> Vec<Value> {
         let pods = snapshot.observed.set.as_ref().map_or(0, |set| set.replicas);
         let mut wanted = self.builder.supporting_objects(pods);
+        if snapshot.observed.copied_to().is_some() {
+            self.builder.close_link_service(&mut wanted);
+        }
         wanted.push(self.builder.config_map(&active.template.config));
         wanted.push(self.builder.template_map(&active.template));
         wanted.push(self.live_config_map(snapshot, plan));
@@ -185,8 +190,8 @@ impl Reconciler<'_> {
         let names = &self.builder.names;
         let (kind, name) = identify(object);
         let input = |map: &Value| {
-            let LiveConfig { fenced, store, .. } = LiveConfig::read(map, names);
-            (fenced, store)
+            let LiveConfig { fenced, store, links, home, .. } = LiveConfig::read(map, names);
+            (fenced, store, links, home)
         };
         match kind.as_str() {
             "ConfigMap" if name == names.live() => {
@@ -246,15 +251,18 @@ impl Reconciler<'_> {
 
     /// The live `ConfigMap`. While `spec.config` is invalid, nodes keep their previous settings.
     pub(super) fn live_config_map(&self, snapshot: &Snapshot, plan: &Plan) -> Value {
+        let current = snapshot.config_maps.live(&self.builder.names);
         let settings = if self.builder.config().is_ok() {
             self.builder.live_settings()
         } else {
-            snapshot.config_maps.live(&self.builder.names).settings
+            current.settings
         };
         self.builder.live_config_map(&LiveConfig {
             settings,
             fenced: plan.fenced.clone(),
             store: plan.store,
+            links: self.builder.links(&snapshot.observed, current.links),
+            home: snapshot.observed.namespace.as_ref().map(|namespace| namespace.home.clone()),
         })
     }
 }

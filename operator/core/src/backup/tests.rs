@@ -1,6 +1,6 @@
 use super::*;
-use crate::observed::Departure;
 use crate::observed::NodePhase;
+use crate::observed::{Departure, ObservedSites};
 
 const NODE: Uuid = Uuid::from_u128(0x0123_4567_89ab_cdef << 64);
 /// The time in `NAME`.
@@ -21,6 +21,7 @@ fn member(node: Uuid, phase: NodePhase) -> ObservedMember {
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        sites: ObservedSites::default(),
     }
 }
 

@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::{ResourceBuilder, hash};
 use crate::crd::{NodeConfig, TlsMode};
-use crate::names::{CLIENT_PORT, CLUSTER_FILE, Names, PEER_PORT};
+use crate::names::{CLIENT_PORT, CLUSTER_FILE, HOME, Names, PEER_PORT};
 use crate::observed::{Ordinal, StoreState};
 
 /// Seconds that a node needs at most to close its store.
@@ -115,6 +115,11 @@ impl ResourceBuilder<'_> {
             settings["tls"] =
                 json!({ "cert_file": "/etc/kvs/tls/tls.crt", "key_file": "/etc/kvs/tls/tls.key" });
         }
+        if let Some(site) = &self.cluster.spec.site {
+            settings["site"] = json!(site.name);
+            // They are validated with this file, but written to the live one.
+            settings[LINKS] = json!(site.links);
+        }
         settings.as_object().cloned().unwrap_or_default()
     }
 }
@@ -128,6 +133,16 @@ const JOIN_ONLY: &str = "join_only";
 /// Key in the `ConfigMap` for [`StoreState::Unknown`]. Without it, `join_only` means that there was a store, as
 /// it did for earlier operators.
 const UNKNOWN: &str = "store-unknown";
+/// Key in the `ConfigMap` for [`StoreState::Shared`].
+const SHARED: &str = "store-shared";
+/// Setting with the addresses of other sites.
+const LINKS: &str = "links";
+
+/// Key of the file that the pods of a site read instead, which also has the links. Pods from before `spec.site` would
+/// not start with links. And pods that were copied to another namespace must not dial, even before the operator acts.
+pub(super) fn site_file(namespace: &str) -> String {
+    format!("site.{namespace}.yaml")
+}
 
 /// Content of the live `ConfigMap`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -137,22 +152,30 @@ pub struct LiveConfig {
     /// Nodes that open neither disk nor port when they start.
     pub fenced: BTreeSet<Ordinal>,
     pub store: StoreState,
+    /// The addresses that nodes dial.
+    pub links: Vec<String>,
+    /// For a site: the uid of the namespace that it belongs in.
+    pub home: Option<String>,
 }
 
 impl LiveConfig {
     /// Parses the `ConfigMap`. An absent or invalid one counts as empty.
     pub fn read(map: &Value, names: &Names) -> Self {
-        let text = map["data"][LIVE_FILE].as_str().unwrap_or_default();
+        let of_site = map["data"][site_file(&names.namespace)].as_str();
+        let text = of_site.or(map["data"][LIVE_FILE].as_str()).unwrap_or_default();
         let mut settings: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
         let fenced = settings.remove(FENCED).unwrap_or_default();
         let fenced = fenced.as_array().into_iter().flatten().filter_map(Value::as_str);
-        let fenced = fenced.filter_map(|name| names.ordinal(name)).collect();
+        let fenced = fenced.filter_map(|name| names.node_ordinal(name)).collect();
         let store = match settings.remove(JOIN_ONLY) {
+            _ if !map["data"][SHARED].is_null() => StoreState::Shared,
             Some(Value::Bool(true)) if map["data"][UNKNOWN].is_null() => StoreState::Initialized,
             Some(Value::Bool(true)) => StoreState::Unknown,
             _ => StoreState::New,
         };
-        Self { settings, fenced, store }
+        let links = settings.remove(LINKS).and_then(|links| serde_json::from_value(links).ok());
+        let home = map["metadata"]["annotations"][HOME].as_str().map(str::to_owned);
+        Self { settings, fenced, store, links: links.unwrap_or_default(), home }
     }
 }
 
@@ -166,14 +189,23 @@ impl ResourceBuilder<'_> {
 
     pub fn live_config_map(&self, live: &LiveConfig) -> Value {
         let mut settings = live.settings.clone();
-        let fenced: Vec<_> = live.fenced.iter().map(|ordinal| self.names.pod(*ordinal)).collect();
+        let fenced: Vec<_> = live.fenced.iter().map(|ordinal| self.names.node(*ordinal)).collect();
         settings.insert(FENCED.into(), json!(fenced));
         if live.store != StoreState::New {
             settings.insert(JOIN_ONLY.into(), json!(true));
         }
         let mut fields = json!({ "data": { LIVE_FILE: file(&settings) } });
-        if live.store == StoreState::Unknown {
-            fields["data"][UNKNOWN] = json!("true");
+        if self.cluster.spec.site.is_some() {
+            settings.insert(LINKS.into(), json!(live.links));
+            fields["data"][site_file(&self.names.namespace)] = json!(file(&settings));
+        }
+        match live.store {
+            StoreState::Unknown => fields["data"][UNKNOWN] = json!("true"),
+            StoreState::Shared => fields["data"][SHARED] = json!("true"),
+            StoreState::New | StoreState::Initialized => {}
+        }
+        if let Some(home) = &live.home {
+            fields["metadata"] = json!({ "annotations": { HOME: home } });
         }
         self.object("v1", "ConfigMap", &self.names.live(), fields)
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{ResourceBuilder, merge, to_json};
+use super::{ResourceBuilder, merge, site, to_json};
 use crate::crd::TlsMode;
 use crate::names::{CLIENT_PORT, MANAGER, PEER_PORT};
 
@@ -21,7 +21,7 @@ pub(super) fn budget(builder: &ResourceBuilder<'_>) -> Value {
 /// Ingress: the client port from `allowedClients` and, for `KvsConfigMap`s, the operator; the peer port from
 /// nodes and the operator. Egress: nodes
 /// and DNS; any TCP port where backups go to S3 or OIDC issuers are configured; the API server where nodes
-/// review tokens.
+/// review tokens. A site also has the rules for its links.
 pub(super) fn policy(builder: &ResourceBuilder<'_>) -> Value {
     let nodes = json!({ "podSelector": { "matchLabels": builder.names.selector() } });
     let operator = operator(&builder.environment.namespace);
@@ -49,14 +49,19 @@ pub(super) fn policy(builder: &ResourceBuilder<'_>) -> Value {
         clients["from"] = to_json(allowed);
         of_operator.push(port(CLIENT_PORT, "TCP"));
     }
+    let mut ingress = vec![
+        clients,
+        json!({ "from": [nodes], "ports": between }),
+        json!({ "from": [operator], "ports": of_operator }),
+    ];
+    if let Some(site) = &builder.cluster.spec.site {
+        ingress.push(site::ingress(site));
+        egress.extend(site::egress(site));
+    }
     let fields = json!({ "spec": {
         "podSelector": { "matchLabels": builder.names.selector() },
         "policyTypes": ["Ingress", "Egress"],
-        "ingress": [
-            clients,
-            { "from": [nodes], "ports": between },
-            { "from": [operator], "ports": of_operator },
-        ],
+        "ingress": ingress,
         "egress": egress,
     } });
     let name = &builder.names.cluster;

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::config::site_file;
 use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
 use crate::crd::TlsMode;
-use crate::names::{CLIENT_PORT, PEER_PORT};
+use crate::names::{CLIENT_PORT, LINK_PORT, PEER_PORT};
 
 /// Readable for owner and group; `fsGroup` sets the group.
 const SECRET_MODE: i32 = 0o440;
@@ -75,11 +76,15 @@ impl ResourceBuilder<'_> {
     }
 
     fn container(&self) -> Value {
+        let live = match self.cluster.spec.site {
+            Some(_) => format!("/etc/kvs/live/{}", site_file("$(POD_NAMESPACE)")),
+            None => kvs_config::POD_LIVE_FILE.to_owned(),
+        };
         let mut container = self.base_container();
         merge(
             &mut container,
             json!({
-                "args": ["run", kvs_config::POD_FILE, "--live", kvs_config::POD_LIVE_FILE],
+                "args": ["run", kvs_config::POD_FILE, "--live", live],
                 "ports": [
                     { "name": "client", "containerPort": CLIENT_PORT, "protocol": "TCP" },
                     { "name": "peer", "containerPort": PEER_PORT, "protocol": "TCP" },
@@ -90,6 +95,9 @@ impl ResourceBuilder<'_> {
             }),
         );
         merge(&mut container, self.probes());
+        if let (Some(_), Value::Array(ports)) = (&self.cluster.spec.site, &mut container["ports"]) {
+            ports.push(json!({ "name": "link", "containerPort": LINK_PORT, "protocol": "TCP" }));
+        }
         container
     }
 
@@ -139,8 +147,17 @@ impl ResourceBuilder<'_> {
                 "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": field } },
             })
         };
-        let own =
-            [from("KVS__NODE_ID", "metadata.name"), from("KVS__ADVERTISE_ADDRESS", "status.podIP")];
+        let mut own = if self.names.joined_site.is_some() {
+            let node =
+                json!({ "name": "KVS__NODE_ID", "value": self.names.at_site("$(POD_NAME)") });
+            vec![from("POD_NAME", "metadata.name"), node]
+        } else {
+            vec![from("KVS__NODE_ID", "metadata.name")]
+        };
+        own.push(from("KVS__ADVERTISE_ADDRESS", "status.podIP"));
+        own.extend(
+            self.cluster.spec.site.as_ref().map(|_| from("POD_NAMESPACE", "metadata.namespace")),
+        );
         let ca_bundle = self.ca_bundle().map(|(variable, _, _)| variable);
         // `caConfigMap` takes precedence over a variable in `spec.env`.
         let own = own.into_iter().chain(ca_bundle);

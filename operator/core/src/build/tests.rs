@@ -12,6 +12,7 @@ use crate::observed::StoreState;
 use crate::plan::DesiredStatefulSet;
 
 mod metadata;
+mod sites;
 
 fn cluster(spec: Value) -> KvsCluster {
     let mut object = json!({
@@ -110,7 +111,7 @@ fn objects(spec: Value) -> Vec<Value> {
 
 #[test]
 fn all_fields_exist_in_the_oldest_supported_release() {
-    for spec in [json!({}), everything()] {
+    for spec in [json!({}), everything(), sites::joined()] {
         for object in objects(spec) {
             assert_eq!(sorted(&typed(&object)), sorted(&object));
         }
@@ -228,7 +229,7 @@ fn nodes_accept_the_live_config() {
         assert_eq!(joins, store != StoreState::New, "{store:?}");
     }
     let (settings, store) = (builder.live_settings(), StoreState::Initialized);
-    let written = LiveConfig { settings, fenced: [1].into(), store };
+    let written = LiveConfig { settings, fenced: [1].into(), store, ..LiveConfig::default() };
     let map = builder.live_config_map(&written);
     assert_eq!(LiveConfig::read(&map, &builder.names), written);
     let (main, name) = (builder.config().unwrap().text, std::path::Path::new("file"));

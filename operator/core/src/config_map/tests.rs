@@ -378,3 +378,19 @@ fn status_only_changes_with_the_content() {
     assert_eq!((away.keys, &away.last_change), (Some(1), &before.last_change));
     assert_eq!(away.message.as_deref(), Some("no"));
 }
+
+#[test]
+fn only_the_owner_site_writes_keys() {
+    let data = bytes(&[("a", "1")]);
+    let writes = |name: &str, owner: Option<&str>, values: &Values| {
+        let site = Site { name: name.into(), join: name != "fra", ..Site::default() };
+        let map = map(json!({ "source": "configMap", "ownerSite": owner }));
+        let changes = key_changes_at(Some(&site), &map, &data, values);
+        changes.map(|changes| changes.put.len()).map_err(|ready| ready.reason)
+    };
+    for (owner, writer, other) in [(None, "fra", "iad"), (Some("iad"), "iad", "fra")] {
+        assert_eq!(writes(writer, owner, &Values::new()), Ok(1));
+        assert_eq!(writes(other, owner, &Values::new()), Err("AwaitingOwner"));
+        assert_eq!(writes(other, owner, &data), Ok(0));
+    }
+}

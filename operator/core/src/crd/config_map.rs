@@ -11,6 +11,7 @@ use super::kubernetes::{
     ANNOTATION_NAMES, LABEL_NAMES, LABEL_VALUE, OBJECT_NAME, immutable, merge_by_type, rules,
 };
 use super::pods::RESERVED;
+use super::site::SITE_NAME;
 
 /// Keeps a `ConfigMap` or Secret equal to the keys below a prefix of a `KvsCluster`, or the other way round.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -132,6 +133,12 @@ pub struct KvsConfigMapSpec {
     /// below the prefix. Its content is replaced. The object then stays when the `KvsConfigMap` is deleted.
     #[serde(default)]
     pub adopt: bool,
+
+    /// In a store with several sites: the site that writes the keys with `source: configMap` (default: the site
+    /// without `spec.site.join`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = rules(&[SITE_NAME])))]
+    pub owner_site: Option<String>,
 }
 
 /// CEL: a key as nodes accept it from clients.

@@ -7,7 +7,8 @@ use kube_core::CustomResourceExt as _;
 use serde_json::{Map, Value};
 
 use super::{
-    KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser, kubernetes, storage, user,
+    KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser, kubernetes, site, storage,
+    user,
 };
 
 /// Names of pods, claims and Services derive from the cluster's name.
@@ -36,7 +37,8 @@ pub fn definition() -> CustomResourceDefinition {
         field_path: Some(format!(".spec.storage.{field}")),
         ..rule(of)
     });
-    with_kubernetes_checks(with_rules(KvsCluster::crd(), NAME.map(rule).into_iter().chain(changes)))
+    let rules = NAME.into_iter().chain([site::REMOVAL]).map(rule).chain(changes);
+    with_kubernetes_checks(with_rules(KvsCluster::crd(), rules))
 }
 
 /// Adds Kubernetes' own validation of the objects that are rendered from the spec.

@@ -7,6 +7,8 @@
 use schemars::Schema;
 use serde_json::{Map, Value, json};
 
+use super::site::ADDRESS;
+
 /// Name of a label: an optional DNS prefix, and a name.
 macro_rules! label_name {
     () => {
@@ -223,7 +225,12 @@ fn clients() -> Vec<Check> {
         "write an address and the length of the network's prefix, such as 10.0.0.0/8",
     )]);
     network["maxLength"] = json!(64);
+    let mut address = ruled(&[ADDRESS]);
+    address["maxLength"] = json!(259);
     vec![
+        ("site.address", address.clone()),
+        ("site.links[]", address),
+        ("site.allowedNetworks[]", network.clone()),
         ("allowedClients[]", client),
         ("ipBlock", block),
         ("ipBlock.cidr", network),

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::kubernetes::merge_by_type;
+use super::site::{Link, OtherSite};
 
 /// Observed state and current operation. It has no values that change continuously: those are metrics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -12,7 +13,7 @@ use super::kubernetes::merge_by_type;
 pub struct KvsClusterStatus {
     /// `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
     /// `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
-    /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`.
+    /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,
@@ -66,6 +67,16 @@ pub struct KvsClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub members_without_pod: Vec<MemberWithoutPod>,
+
+    /// The other sites of the store.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub other_sites: Vec<OtherSite>,
+
+    /// The links between this site and others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub links: Vec<Link>,
 
     /// Operation in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]

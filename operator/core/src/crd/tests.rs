@@ -249,7 +249,7 @@ fn every_rule_has_a_test() {
     // patterns.
     let mut schema = schema();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 97);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 108);
 }
 
 #[test]
@@ -284,4 +284,44 @@ fn config_schema_omits_managed_settings() {
     assert_eq!(config["revisions"]["type"], "integer");
     assert_eq!(config["limits"]["properties"]["value_size"]["type"], "string");
     assert!(config.get("port").is_none() && config.get("cluster_file").is_none());
+}
+
+#[test]
+fn the_name_addresses_and_networks_of_a_site_are_validated() {
+    let site = |field: &str, value: Value| {
+        let mut site = json!({ "name": "fra" });
+        site[field] = value;
+        json!({ "site": site })
+    };
+    check(site("name", json!("FRA")), "name of a site");
+    check(site("join", json!(true)), "needs spec.identitySecret");
+    check(site("allowedNetworks", json!(["10.0.0.1"])), "prefix");
+    for (name, says) in [("a b", "name of an annotation"), ("kvs.kalzu.dev/a", "operator")] {
+        check(site("service", json!({ "type": "NodePort", "annotations": { name: "x" } })), says);
+    }
+    for wrong in ["iad", "iad:0", "iad:65536", "https://iad:9081", "fd00::1:9081"] {
+        check(site("links", json!([wrong])), "a host and a port");
+        check(site("address", json!(wrong)), "a host and a port");
+    }
+    check_change(
+        json!({}),
+        site("links", json!(["a.b:1", "10.0.0.1:65535", "[fd00::1]:9081"])),
+        None,
+    );
+}
+
+#[test]
+fn a_site_keeps_its_name_its_role_and_its_secret() {
+    let site = |name: &str, join: bool| json!({ "identitySecret": "s", "site": { "name": name, "join": join } });
+    check_change(site("fra", false), site("iad", false), Some("name cannot change"));
+    check_change(site("iad", true), site("iad", false), Some("join cannot change"));
+    check_change(json!({ "identitySecret": "s" }), site("iad", true), Some("join cannot change"));
+    let rotated = |rotation: u32| json!({ "rotation": rotation, "site": { "name": "fra" } });
+    check_change(json!({ "rotation": 1 }), rotated(1), None);
+    check_change(rotated(1), rotated(2), Some("lock the other sites out"));
+    check_change(rotated(0), json!({}), None);
+    let mut linked = cluster("db", rotated(0));
+    linked["status"] =
+        json!({ "otherSites": [{ "name": "iad", "members": 1, "connected": true }] });
+    assert!(refused(&cluster("db", json!({})), Some(&linked))[0].contains("cannot be removed"));
 }

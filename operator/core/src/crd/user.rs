@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::kubernetes::{immutable, merge_by_type, rules};
+use super::site::SITE_NAME;
 
 /// A user of a `KvsCluster`, with a token in a Secret or authenticated by a pod's ServiceAccount.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -117,6 +118,12 @@ pub struct KvsUserSpec {
     /// `KvsUser` is deleted.
     #[serde(default)]
     pub adopt: bool,
+
+    /// In a store with several sites: the site that creates, changes and deletes the user (default: the site
+    /// without `spec.site.join`). The others only issue their own tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = rules(&[SITE_NAME])))]
+    pub owner_site: Option<String>,
 }
 
 /// CEL: names as OIDC issuers write them and nodes accept them.

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::desired::DesiredState;
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
-    ObservedMember, ObservedPeer, ObservedPod, ObservedRestorePod, ObservedState,
+    ObservedMember, ObservedPeer, ObservedPod, ObservedRestorePod, ObservedSites, ObservedState,
     ObservedStatefulSet, Ordinal, Outcome, Readiness, RestoreState, Rotation, StoreState,
 };
 use crate::plan::{DesiredStatefulSet, KeyringChange, Plan, Step};
@@ -274,7 +274,7 @@ impl<'a> Simulation<'a> {
     fn join(&mut self, ordinal: Ordinal, node: Uuid, phase: NodePhase) {
         let (observed, names) = (&mut self.observed, &self.desired.names);
         observed.members.remove(&ordinal);
-        let peer = |at: Ordinal, membership| ObservedPeer::new(names.pod(at), membership);
+        let peer = |at: Ordinal, membership| ObservedPeer::new(names.node(at), membership);
         let left = observed.claims.iter().filter(|(_, claim)| claim.decommissioned);
         let left = left.filter_map(|(at, claim)| Some((claim.node?, peer(*at, Membership::Left))));
         let others = observed.members.iter().filter(|(_, other)| other.is_member());
@@ -294,6 +294,7 @@ impl<'a> Simulation<'a> {
             secrets: Vec::new(),
             rescue: observed.claims.get(&ordinal).is_some_and(|claim| claim.rescue),
             supports_join: true,
+            sites: ObservedSites::default(),
         };
         observed.members.insert(ordinal, member);
     }

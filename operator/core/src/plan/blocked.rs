@@ -13,6 +13,14 @@ pub enum BlockedReason {
     ClusterFileUnusable(String),
     /// The cluster had data, and no member has it any more. With the disks of nodes that left before.
     DataLost(Vec<Ordinal>),
+    /// No node of this site has data, which has to come from another site.
+    AwaitingLink,
+    /// A person has made this node of a site leave.
+    NodeLeft(Ordinal),
+    /// A person has made all nodes of a site leave.
+    SiteLeft,
+    /// `spec.rotation` cannot reach the other sites.
+    RotationRefused,
     /// Empty nodes wait for a disk that may have data.
     DiskUnexamined(Ordinal),
     /// The node on this disk has left, and there is no member for it to join.
@@ -76,6 +84,10 @@ impl BlockedReason {
             Self::ClusterFileLost => "IdentityLost",
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
             Self::DataLost(_) => "DataLost",
+            Self::AwaitingLink => "AwaitingLink",
+            Self::NodeLeft(_) => "NodeLeft",
+            Self::SiteLeft => "SiteLeft",
+            Self::RotationRefused => "RotationRefused",
             Self::DiskUnexamined(_) => "DiskUnexamined",
             Self::NoMemberServes(_) => "NoMemberServes",
             Self::OldImage(_) => "OldImage",
@@ -117,6 +129,9 @@ impl BlockedReason {
             Self::ClusterFileLost
                 | Self::ClusterFileUnusable(_)
                 | Self::DataLost(_)
+                | Self::NodeLeft(_)
+                | Self::SiteLeft
+                | Self::RotationRefused
                 | Self::OldImage(_)
                 | Self::ForeignDisk(_)
                 | Self::InvalidConfig(_)
@@ -146,6 +161,22 @@ impl fmt::Display for BlockedReason {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }
             Self::DataLost(retired) => data_lost(f, retired),
+            Self::AwaitingLink => f.write_str(
+                "no node of this site has data, so they wait for a link to another site: see the condition Linked; \
+                 restore a backup only if all sites are lost",
+            ),
+            Self::NodeLeft(at) => write!(
+                f,
+                "node {at} has left the store, and stays out: to bring it back, run `kvs cluster rejoin --yes` in its pod"
+            ),
+            Self::SiteLeft => f.write_str(
+                "all nodes of this site have left the store, and their disks are kept: delete the KvsCluster and its \
+                 claims; `kubectl kvs invite` at another site lets it join again",
+            ),
+            Self::RotationRefused => f.write_str(
+                "spec.rotation would lock the other sites out: set it to 0, and rotate the secret at all sites with \
+                 `kvs cluster rotate`",
+            ),
             Self::DiskUnexamined(at) => write!(
                 f,
                 "disk {at} may have data, and its node does not answer: get pod {at} running or, if the disk is not \

@@ -16,7 +16,7 @@ pub(super) fn annotate_claims(view: &ClusterView<'_>) -> StageResult {
             None => claim.decommissioned && !member.is_member(),
             Some(Departure::Leaving) => claim.decommissioned,
             // The node becomes an empty one when it joins again.
-            Some(Departure::Left) => true,
+            Some(Departure::Left) => !leave::stays_out(view, *ordinal, member),
         };
         let node = match (member.phase, member.departure) {
             // Its former data is gone.

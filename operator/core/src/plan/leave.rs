@@ -43,10 +43,29 @@ fn is_unrecorded(view: &ClusterView<'_>) -> bool {
     left == Some(Departure::Left) && last >= view.desired.replicas && !noted
 }
 
+/// Whether the departure of a node is a person's decision, which the operator does not undo: `kvs site leave` removes
+/// the nodes one by one. The operator's own departures are of drained nodes, or beyond `spec.replicas`. It records
+/// only those on the claims, so the disks of the others are never deleted.
+pub(super) fn stays_out(view: &ClusterView<'_>, ordinal: Ordinal, member: &ObservedMember) -> bool {
+    let is_recorded = view.observed.claims.get(&ordinal).is_some_and(|claim| claim.decommissioned);
+    let was_drained = member.draining && ordinal > 0;
+    view.desired.is_site && ordinal < view.desired.replicas && !was_drained && !is_recorded
+}
+
+/// Reports the nodes that a person has made leave.
+pub(super) fn report_departures(view: &ClusterView<'_>) -> StageResult {
+    let out = departed(view, Departure::Left).find(|(at, member, _)| stays_out(view, *at, member));
+    let Some((ordinal, ..)) = out else { return StageResult::Done };
+    let have_all_left = (0..view.pods).all(|at| view.has_left(at) || view.has_no_data(at));
+    let reason =
+        if have_all_left { BlockedReason::SiteLeft } else { BlockedReason::NodeLeft(ordinal) };
+    StageResult::Blocked(OperationKind::Start, "get all pods ready".to_owned(), reason)
+}
+
 /// Restarts a node that is still leaving if no other node is ready to take over its data. It then stays.
 pub(super) fn cancel_leave(view: &ClusterView<'_>) -> StageResult {
     let none_ready = !view.observed.pods.values().any(ObservedPod::is_ready);
-    match departed(view, Departure::Leaving).next() {
+    match departed(view, Departure::Leaving).find(|(at, one, _)| !stays_out(view, *at, one)) {
         Some((ordinal, _, pod)) if none_ready => {
             StageResult::Step(OperationKind::ScaleUp, evict_pod(ordinal, pod))
         }
@@ -58,7 +77,8 @@ pub(super) fn cancel_leave(view: &ClusterView<'_>) -> StageResult {
 /// goes first. A node of an earlier release does that when it is restarted.
 pub(super) fn rejoin(view: &ClusterView<'_>) -> StageResult {
     let wanted = view.desired.replicas.min(view.pods);
-    let next = departed(view, Departure::Left).find(|(ordinal, ..)| *ordinal < wanted);
+    let next = departed(view, Departure::Left)
+        .find(|(at, member, _)| *at < wanted && !stays_out(view, *at, member));
     let Some((ordinal, member, pod)) = next.filter(|_| view.desired.mode == Mode::Running) else {
         return StageResult::Done;
     };

@@ -19,7 +19,7 @@ pub(super) fn rotate(view: &ClusterView<'_>) -> StageResult {
     else {
         return StageResult::Done;
     };
-    if let Some(reason) = lagging_node(view, keyring) {
+    if let Some(reason) = refusal(view, &change).or_else(|| lagging_node(view, keyring)) {
         return StageResult::Blocked(OperationKind::Rotation, change.to_string(), reason);
     }
     let (uid, resource_version) = (keyring.uid.clone(), keyring.resource_version.clone());
@@ -27,6 +27,16 @@ pub(super) fn rotate(view: &ClusterView<'_>) -> StageResult {
         OperationKind::Rotation,
         Step::ChangeKeyring { uid, resource_version, change },
     )
+}
+
+/// A site begins no rotation. One that began earlier continues while there is no other site to lock out.
+fn refusal(view: &ClusterView<'_>, change: &KeyringChange) -> Option<BlockedReason> {
+    let is_refused = match change {
+        KeyringChange::Finish { .. } => false,
+        KeyringChange::AddSecret { .. } if view.desired.is_site => true,
+        _ => view.observed.has_other_sites(),
+    };
+    is_refused.then_some(BlockedReason::RotationRefused)
 }
 
 /// `None` if the requested rotation is finished.

@@ -3,7 +3,7 @@
 //! An empty store that serves looks healthy, and its clients conclude that their keys never existed. So empty
 //! nodes may initialize one only while no disk can have data and none ever had: otherwise the live `ConfigMap`
 //! makes them only join. If all data is lost, the cluster stays down until a user restores it or accepts the
-//! loss.
+//! loss. A site that joins a store, or that has seen another site, never initializes one: it waits for a link.
 
 use super::step::{OperationKind, Step};
 use super::{BlockedReason, ClusterView, StageResult, replicas};
@@ -11,8 +11,15 @@ use crate::observed::{ObservedMember, Ordinal, StoreState};
 
 /// The state to record.
 pub(super) fn state(view: &ClusterView<'_>) -> StoreState {
+    let joins = view.desired.names.joined_site.is_some();
+    if view.observed.store == StoreState::Shared || view.observed.has_other_sites() {
+        return StoreState::Shared;
+    }
     if has_members(view) {
-        return StoreState::Initialized;
+        return if joins { StoreState::Shared } else { StoreState::Initialized };
+    }
+    if joins {
+        return StoreState::Unknown;
     }
     let is_empty = possible_data(view).is_none();
     let was_used = view.observed.claims.values().any(|claim| claim.node.is_some());
@@ -68,6 +75,8 @@ pub(super) fn await_data(view: &ClusterView<'_>) -> StageResult {
     let reason = match (state(view), possible_data(view)) {
         (StoreState::New, _) => return StageResult::Done,
         _ if has_members(view) => return StageResult::Done,
+        (StoreState::Shared, None) => BlockedReason::AwaitingLink,
+        (_, None) if view.desired.names.joined_site.is_some() => BlockedReason::AwaitingLink,
         (StoreState::Initialized, None) => BlockedReason::DataLost(retired_disks(view)),
         (_, Some(ordinal)) if empty_nodes(view).next().is_some() => {
             BlockedReason::DiskUnexamined(ordinal)

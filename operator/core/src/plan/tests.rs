@@ -7,6 +7,7 @@ mod rejected;
 mod restore;
 mod rollout;
 mod rotation;
+mod sites;
 mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use crate::crd::Retain;
 use crate::names::Names;
 use crate::observed::{
     Departure, Membership, NodePhase, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod,
-    ObservedStatefulSet, Ordinal, Readiness, StoreState,
+    ObservedSites, ObservedStatefulSet, Ordinal, Readiness, StoreState,
 };
 
 const NOW: u64 = 1_000_000;
@@ -27,6 +28,7 @@ const NOW: u64 = 1_000_000;
 fn desired(replicas: u32) -> DesiredState {
     DesiredState {
         names: Names::new("db", "apps"),
+        is_site: false,
         replicas,
         mode: Mode::Running,
         forget: BTreeSet::new(),
@@ -79,6 +81,7 @@ fn settled(replicas: u32) -> ObservedState {
         fenced: BTreeSet::new(),
         store: StoreState::Initialized,
         keyring: None,
+        namespace: None,
     }
 }
 
@@ -138,6 +141,7 @@ fn member(ordinal: Ordinal, replicas: u32) -> ObservedMember {
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        sites: ObservedSites::default(),
     }
 }
 

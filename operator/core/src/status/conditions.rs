@@ -8,7 +8,7 @@ use kvs_types::UnixMillis;
 
 use self::ConditionStatus::{False, True};
 use super::storage::{self, RESIZE_PENDING};
-use super::{StatusInput, all_in_sync, since, time};
+use super::{StatusInput, all_in_sync, links, since, time};
 use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::observed::{Effect, ObservedPod, StoreState};
@@ -21,6 +21,7 @@ const REJECTED_POD_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_DESCRIBED: usize = 3;
 
 const INITIALIZED: &str = "Initialized";
+const STORE_SHARED: &str = "StoreShared";
 const NOT_IN_SYNC: &str = "NotInSync";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,7 +66,7 @@ pub(super) fn conditions(
     ];
     let notices = notices.iter().map(|one| draft(one.name(), True, one.name(), one.to_string()));
     let with_time = |one| with_time(one, input.cluster, before, input.observed.now);
-    all.into_iter().chain(notices).map(with_time).collect()
+    all.into_iter().chain(links::condition(input, before)).chain(notices).map(with_time).collect()
 }
 
 /// The previous status, marked as outdated because the operator cannot read the cluster's objects.
@@ -101,13 +102,18 @@ pub fn warnings<'a>(before: &KvsClusterStatus, now: &'a KvsClusterStatus) -> Vec
 fn initialized(input: &StatusInput<'_>) -> ConditionDraft {
     match input.observed.store {
         StoreState::Initialized => draft(INITIALIZED, True, "StoreFounded", ""),
+        StoreState::Shared => draft(INITIALIZED, True, STORE_SHARED, ""),
         StoreState::New | StoreState::Unknown => draft(INITIALIZED, False, "NoStoreSeen", ""),
     }
 }
 
 /// Whether the cluster has had data, for when the live `ConfigMap` was lost together with the disks.
-pub fn was_initialized(status: &KvsClusterStatus) -> bool {
-    status.conditions.iter().any(|one| one.type_ == INITIALIZED && one.status == "True")
+pub fn recorded_store(status: &KvsClusterStatus) -> StoreState {
+    match status.conditions.iter().find(|one| one.type_ == INITIALIZED && one.status == "True") {
+        Some(one) if one.reason == STORE_SHARED => StoreState::Shared,
+        Some(_) => StoreState::Initialized,
+        None => StoreState::Unknown,
+    }
 }
 
 /// Whether nodes are running and not all of them are in sync. A cluster without nodes has not converged either,
@@ -325,7 +331,13 @@ pub(super) fn message(conditions: &[Condition]) -> Option<String> {
         let found = all.find(|one| one.type_ == kind && one.status == status)?;
         (!found.message.is_empty()).then(|| found.message.clone())
     };
-    [("Degraded", "True"), ("StorageReady", "False"), ("Progressing", "True"), ("Paused", "True")]
-        .into_iter()
-        .find_map(|(kind, status)| message_of(kind, status))
+    [
+        ("Degraded", "True"),
+        ("StorageReady", "False"),
+        ("Progressing", "True"),
+        ("Paused", "True"),
+        ("Linked", "False"),
+    ]
+    .into_iter()
+    .find_map(|(kind, status)| message_of(kind, status))
 }

@@ -1,4 +1,5 @@
 mod failures;
+mod links;
 
 use serde_json::json;
 
@@ -6,7 +7,7 @@ use super::*;
 
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedMember,
-    ObservedPeer, ObservedPod,
+    ObservedPeer, ObservedPod, ObservedSites,
 };
 use crate::plan::{BlockedReason, BlockedStep, OperationKind};
 
@@ -108,7 +109,14 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
     let now = UnixMillis(100_000);
     let synced_until = Some(UnixMillis(99_000));
     let (name, membership, reachable) = (None, Membership::Joined, true);
-    let peer = ObservedPeer { name, membership, reachable, synced_until, founded_apart: false };
+    let peer = ObservedPeer {
+        name,
+        membership,
+        reachable,
+        synced_until,
+        founded_apart: false,
+        remote: false,
+    };
     ObservedMember {
         node: id(ordinal),
         version: None,
@@ -120,6 +128,7 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        sites: ObservedSites::default(),
     }
 }
 

@@ -46,6 +46,7 @@ fn observed(account: Option<Account>) -> ObservedUser {
         secret: SecretState::Absent,
         token: None,
         verification_problem: None,
+        is_owner_site: true,
     }
 }
 
@@ -297,4 +298,29 @@ fn unchanged_status_is_equal() {
     of.status = Some(first.clone());
     let later = UnixMillis(NOW.0 + 60_000);
     assert_eq!(status(&of, &ReadyCondition::ready("AsAsked"), None, later), first);
+}
+
+#[test]
+fn another_site_than_the_owner_only_manages_its_own_token() {
+    const ISSUE: &str = "store a new token in the Secret";
+    let elsewhere = |account| ObservedUser { is_owner_site: false, ..observed(account) };
+    let plain = json!({ "token": { "secretName": "s" } });
+    let wider = json!({ "token": { "secretName": "s" }, "scopes": ["read"] });
+    for (mark, spec, account, does) in [
+        (None, &plain, None, "AwaitingOwner"),
+        (SINCE, &plain, None, "AwaitingOwner"),
+        (None, &plain, Some(account(ID, 1)), "AwaitingOwner"),
+        (None, &plain, Some(marked(ID, 1)), NOTE),
+        (ADOPTED, &plain, Some(marked(ID, 1)), ISSUE),
+        (ADOPTED, &wider, Some(marked(ID, 1)), "AwaitingOwner"),
+        (ADOPTED, &json!({ "groups": ["staff"] }), Some(marked(ID, 1)), "AwaitingOwner"),
+        (ADOPTED, &json!({}), Some(marked(ID, 1)), "AsAsked"),
+    ] {
+        assert_eq!(step(&user(mark, spec.clone()), &elsewhere(account)), does, "{mark:?} {spec}");
+    }
+    let token = Some(Token { user: ID, issued: UnixMillis(0), expires: NOW });
+    let expiring =
+        ObservedUser { secret: SecretState::Intact, token, ..elsewhere(Some(marked(ID, 1))) };
+    assert_eq!(step(&user(ADOPTED, wider), &expiring), ISSUE);
+    assert_eq!(next(&leaving(IS), &expiring), UserDecision::Run(UserStep::RevokeToken));
 }

@@ -123,6 +123,7 @@ pub(crate) fn follow_advice(world: &mut World) -> bool {
     match reason {
         "DataLost" => accept_loss(world, &status),
         "FoundedApart" => give_way(world),
+        "NodeLeft" => world.pods.values_mut().for_each(|pod| pod.asked_to_join = true),
         "StoreKept" => merge_kept(world),
         "ForeignDisk" | "RescueFile" | "OldImage" => delete_unused(world),
         _ => return false,

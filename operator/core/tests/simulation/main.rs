@@ -18,6 +18,7 @@ mod scenarios;
 mod seed;
 #[path = "../../../../node/tests/simulation/seeds.rs"]
 mod seeds;
+mod sites;
 mod stores;
 mod trials;
 mod user_actions;

@@ -33,7 +33,7 @@ impl World {
         let node = Uuid::from_u128(u128::from(self.fresh_version()));
         Disk {
             node,
-            name: self.desired.names.pod(ordinal),
+            name: self.desired.names.node(ordinal),
             store: None,
             left: false,
             data: BTreeSet::new(),
@@ -200,6 +200,7 @@ impl World {
                 reachable: reachable.contains(node),
                 synced_until: disk.synced_until.get(node).map(|at| UnixMillis(*at)),
                 founded_apart: false,
+                remote: false,
             };
             (*node, observed)
         };
@@ -225,10 +226,11 @@ impl World {
             draining: pod.draining,
             departure: leaving.map(|leaving| if disk.left { Departure::Left } else { leaving }),
             now: UnixMillis(self.now),
-            peers: others.map(peer).chain(apart).collect(),
+            peers: others.map(peer).chain(apart).chain(self.remote_peers(disk)).collect(),
             secrets: pod.secrets.clone(),
             rescue: !disk.kept.is_empty(),
             supports_join: !self.earlier_release,
+            sites: self.sites(disk),
         }
     }
 }

@@ -12,8 +12,8 @@ use kvs_operator_core::plan::{
 };
 
 use crate::controller::{sync, terminate};
-use crate::restore;
 use crate::world::{Claim, Pod, Set, World};
+use crate::{restore, sites};
 
 /// The planned write, and whether other pods were ready when it was planned.
 pub(crate) struct Pending {
@@ -389,6 +389,9 @@ fn delete_claim(world: &mut World, ordinal: u32, uid: &str) {
 
 fn forget(world: &mut World, ordinal: u32, node: uuid::Uuid) {
     use kvs_operator_core::observed::Membership;
+    if sites::is_remote(node) {
+        world.violation("a member of another site is forgotten".to_owned());
+    }
     let Some(claim) = world.pods.get(&ordinal).and_then(|pod| pod.runs.clone()) else { return };
     let disk = world.disks.get_mut(&claim).unwrap();
     if let Some((_, membership)) = disk.members.get_mut(&node) {

@@ -30,6 +30,9 @@ impl World {
         if self.desired.backup.is_some() && self.desired.start_empty.is_none() {
             self.violation(format!("{who} found a cluster beside the backup"));
         }
+        if self.desired.names.joined_site.is_some() {
+            self.violation(format!("{who} found a store at a site that joins"));
+        }
         if self.is_lost {
             self.violation(format!("{who} found an empty store in place of the lost one"));
         }

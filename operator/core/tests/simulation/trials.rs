@@ -24,6 +24,7 @@ const QUIET: u32 = 600;
 pub(crate) fn desired() -> DesiredState {
     DesiredState {
         names: Names::new("db", "apps"),
+        is_site: false,
         replicas: 3,
         mode: Mode::Running,
         forget: BTreeSet::new(),
@@ -46,6 +47,7 @@ pub(crate) fn desired() -> DesiredState {
 fn happen(world: &mut World) {
     world.now += world.rng.random_range(1..TICK * 2);
     world.remember();
+    world.fill_over_link();
     let pods: Vec<u32> = world.pods.keys().copied().collect();
     match world.rng.random_range(0..10) {
         0 | 1 => sync(world),
@@ -396,4 +398,13 @@ fn deleted_claims_lose_no_data() {
 #[test]
 fn lost_stores_are_reported_and_replaced_only_on_request() {
     each_seed("losses", 60, |seed| trial(seed, true, UserActions::OnLosses));
+}
+
+#[test]
+fn a_partitioned_site_is_updated_scaled_and_repaired_without_touching_the_other() {
+    each_seed("sites", 60, |seed| {
+        let mut world = World::new(seed, desired());
+        world.become_site(seed.is_multiple_of(2));
+        come_to_rest(world, true, UserActions::OnNodes)
+    });
 }

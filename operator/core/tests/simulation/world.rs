@@ -219,6 +219,7 @@ impl World {
             fenced: self.fenced.clone(),
             store: self.store,
             keyring: self.keyring.clone(),
+            namespace: None,
         }
     }
 

@@ -301,10 +301,20 @@ fn schema_defaults_match_the_types() {
 }
 
 #[test]
+fn the_owner_is_the_name_of_a_site() {
+    for (site, says) in [("eu-1", None), ("EU", Some("name of a site"))] {
+        let mut spec = json!({ "cluster": "db", "ownerSite": site });
+        check("KvsUser", &spec, None, says);
+        spec["prefix"] = json!("a");
+        check("KvsConfigMap", &spec, None, says);
+    }
+}
+
+#[test]
 fn every_rule_has_a_test() {
     let rules = |kind: &str| schema(kind).to_string().matches("\"rule\":").count();
     let kinds = ["KvsBackup", "KvsBackupSchedule", "KvsUser", "KvsConfigMap"];
-    assert_eq!(kinds.map(rules), [1, 3, 14, 12]);
+    assert_eq!(kinds.map(rules), [1, 3, 15, 13]);
 }
 
 #[test]

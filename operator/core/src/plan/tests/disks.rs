@@ -293,6 +293,7 @@ fn disk_with_a_rescue_file_is_not_deleted() {
     for member in observed.members.values_mut() {
         let (name, membership) = (Some("db-2".to_owned()), Membership::Left);
         let peer = ObservedPeer {
+            remote: false,
             name,
             membership,
             reachable: false,
