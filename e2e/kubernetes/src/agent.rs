@@ -104,8 +104,7 @@ async fn start_sessions(
     State(agent): State<Arc<Agent>>,
     body: Bytes,
 ) -> Result<Answered, Answered> {
-    let url: String = read(&body)?;
-    let sessions = Sessions::begin(&url).await;
+    let sessions = Sessions::begin(&read(&body)?).await;
     let sessions = sessions.map_err(|error| (StatusCode::BAD_GATEWAY, error.to_string()))?;
     *agent.sessions.lock().await = Some(sessions);
     Ok((StatusCode::OK, "{}".into()))

@@ -37,6 +37,15 @@ pub(crate) struct Report {
     pub(crate) longest: u64,
 }
 
+/// Where clients with sessions write, and watchers watch.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SessionOrder {
+    pub(crate) url: String,
+    /// Distinguishes its keys from those of other agents. Watchers get the changes of all.
+    pub(crate) agent: String,
+    pub(crate) token: Option<String>,
+}
+
 /// What clients with sessions, and watchers, have seen.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SessionReport {

@@ -37,6 +37,7 @@ mod rolling;
 mod rotation;
 mod scale;
 mod sessions;
+mod sites;
 mod upgrade;
 mod users;
 mod versions;
@@ -142,10 +143,7 @@ pub(crate) async fn run(
     let outcome = run_in_namespace(testbed, scenario, &namespace).await;
     let took = began.elapsed();
     if outcome.is_err() {
-        match testbed.gather(&namespace).await {
-            Ok(folder) => say(&format!("objects and logs are in {}", folder.display())),
-            Err(failure) => say(&format!("objects and logs could not be saved: {failure}")),
-        }
+        testbed.save_evidence(&namespace).await;
     }
     kubernetes::delete_namespace(&testbed.client, &namespace).await;
     ScenarioResult { name, status: outcome.map_or_else(Status::Failed, Status::Passed), took }

@@ -5,6 +5,7 @@ mod authority;
 mod bucket;
 mod cluster;
 mod gather;
+mod proxy;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,13 +14,15 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
-use kube::{Client, Error};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config, Error};
 use serde_json::json;
 
 pub(crate) use self::agent::Agent;
 pub(crate) use self::authority::Authority;
 pub(crate) use self::bucket::Bucket;
 pub(crate) use self::cluster::Cluster;
+pub(crate) use self::proxy::Proxy;
 
 use crate::audit::Audit;
 use crate::failure::{Failure, expect};
@@ -50,6 +53,8 @@ fn first_container(pod: &Pod) -> Option<ContainerStatus> {
 #[derive(Clone)]
 pub(crate) struct Testbed {
     pub(crate) client: Client,
+    /// `None`: that of the environment.
+    kubeconfig: Option<PathBuf>,
     registry: String,
     tag: String,
     audit: Option<PathBuf>,
@@ -67,6 +72,7 @@ impl Testbed {
         let client = Client::try_default().await?;
         Ok(Self {
             client,
+            kubeconfig: None,
             registry: run.registry.clone(),
             tag: run.tag.clone(),
             audit: run.audit.clone(),
@@ -110,8 +116,30 @@ impl Testbed {
     }
 
     /// The same environment with another API server, without access to machines.
-    pub(crate) fn elsewhere(&self, client: Client) -> Self {
-        Self { client, audit: None, machines: None, s3: None, versions: None, ..self.clone() }
+    pub(crate) async fn elsewhere(&self, kubeconfig: &Path) -> Result<Self, Failure> {
+        let file = Kubeconfig::read_from(kubeconfig)?;
+        let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
+        let (client, kubeconfig) = (Client::try_from(config)?, Some(kubeconfig.to_owned()));
+        Ok(Self {
+            client,
+            kubeconfig,
+            audit: None,
+            machines: None,
+            s3: None,
+            versions: None,
+            ..self.clone()
+        })
+    }
+
+    /// Runs `kubectl` for this API server.
+    pub(crate) async fn kubectl(&self, arguments: &[&str]) -> Result<String, Failure> {
+        let variable =
+            self.kubeconfig.as_ref().map(|path| format!("KUBECONFIG={}", path.display()));
+        machine::run(
+            Path::new("env"),
+            &[variable.as_deref().as_slice(), &["kubectl"], arguments].concat(),
+        )
+        .await
     }
 
     /// Installs the operator and waits for a leader.
@@ -276,14 +304,39 @@ impl Testbed {
         machine::run(self.script()?, &["copy", from, to]).await.map(drop)
     }
 
-    /// Runs a command of the second cluster, which has IPv6 only.
-    pub(crate) async fn second(&self, arguments: &[&str]) -> Result<String, Failure> {
+    /// Runs `scenario` while there is a second Kubernetes with one machine, an operator and this namespace.
+    /// `variable` selects it for `e2e/cluster`.
+    pub(crate) async fn with_second<T>(
+        &self,
+        variable: &str,
+        namespace: &str,
+        scenario: impl AsyncFnOnce(&Self) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let script = self.script()?.display().to_string();
-        machine::run(Path::new("env"), &[&["FAMILY=6", &script], arguments].concat()).await
+        let run = async |arguments: &[&str]| {
+            machine::run(Path::new("env"), &[&[variable, &script], arguments].concat()).await
+        };
+        let done = Box::pin(async {
+            let mut second = self.elsewhere(Path::new(run(&["up", "1"]).await?.trim())).await?;
+            second.out.push("second");
+            for archive in self.archives()? {
+                run(&["load", &archive]).await?;
+            }
+            second.apply_operator().await?;
+            kubernetes::create_namespace(&second.client, namespace).await?;
+            let done = scenario(&second).await;
+            if done.is_err() {
+                second.save_evidence(namespace).await;
+            }
+            done
+        })
+        .await;
+        run(&["down"]).await?;
+        done
     }
 
     /// Paths of all image archives.
-    pub(crate) fn archives(&self) -> Result<Vec<String>, Failure> {
+    fn archives(&self) -> Result<Vec<String>, Failure> {
         expect(!self.archives.is_empty(), || "no image archives are available".into())?;
         Ok(self.archives.iter().map(|one| one.display().to_string()).collect())
     }

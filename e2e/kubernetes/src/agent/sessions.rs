@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::REQUEST_TIMEOUT;
 use crate::failure::Failure;
-use crate::load::SessionReport;
+use crate::load::{SessionOrder, SessionReport};
 
 /// Number of clients with one request at a time each.
 const CLIENTS: u64 = 8;
@@ -79,7 +79,7 @@ fn lock(record: &Mutex<Record>) -> MutexGuard<'_, Record> {
 }
 
 /// A client with a session of its own, and without connections that stay open.
-fn client(url: &str) -> Result<Client, Failure> {
+fn client(order: &SessionOrder) -> Result<Client, Failure> {
     let http = reqwest::Client::builder()
         .retry(reqwest::retry::never())
         .pool_max_idle_per_host(0)
@@ -87,21 +87,22 @@ fn client(url: &str) -> Result<Client, Failure> {
         .no_proxy()
         .connect_timeout(REQUEST_TIMEOUT)
         .read_timeout(REQUEST_TIMEOUT);
-    Ok(Client::with_http(url, None, http.build()?)?)
+    Ok(Client::with_http(&order.url, order.token.as_deref(), http.build()?)?)
 }
 
 impl Sessions {
     /// Starts the watchers, and then the clients.
-    pub(super) async fn begin(url: &str) -> Result<Self, Failure> {
+    pub(super) async fn begin(order: &SessionOrder) -> Result<Self, Failure> {
         let (record, expected) =
             (Arc::new(Mutex::new(Record::default())), watch::Sender::new(None));
         let (mut clients, mut watchers) = (JoinSet::new(), JoinSet::new());
         for _ in 0..WATCHERS {
-            let watch = client(url)?.watch("sessions", None).await?;
+            let watch = client(order)?.watch("sessions", None).await?;
             watchers.spawn(Watched::default().follow(watch, expected.subscribe()));
         }
         for number in 0..CLIENTS {
-            clients.spawn(write_and_read(client(url)?, number, record.clone()));
+            let name = format!("{}-{number}", order.agent);
+            clients.spawn(write_and_read(client(order)?, name, record.clone()));
         }
         Ok(Self { record, clients, watchers, expected })
     }
@@ -130,7 +131,7 @@ impl Sessions {
 }
 
 /// Writes growing numbers, and reads each of them back.
-async fn write_and_read(client: Client, name: u64, record: Arc<Mutex<Record>>) {
+async fn write_and_read(client: Client, name: String, record: Arc<Mutex<Record>>) {
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut key_number = 0;

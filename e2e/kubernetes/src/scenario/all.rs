@@ -5,7 +5,7 @@ use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, examples, expansion,
     fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost, operators,
     orphaned, pause, plan, policies, production, quickstart, quota, rbac, resize, restore, reviews,
-    rolling, rotation, scale, sessions, upgrade, users, versions,
+    rolling, rotation, scale, sessions, sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -351,6 +351,23 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[Requirement::Machines],
         run: |testbed, namespace| Box::pin(ipv6::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "sites",
+        criteria: "two Kubernetes clusters with equal pod networks: a cluster becomes a site, another joins by \
+                   invitation, and both are updated and scaled during a partition: no failed request with sessions, \
+                   nothing lost, every conflict listed; one KvsUser and KvsConfigMap manifest works at both",
+        gate: false,
+        requires: &[Requirement::Machines],
+        run: |testbed, namespace| Box::pin(sites::partition::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "site-lifecycle",
+        criteria: "two sites rotate their secret; a copy has no links; a site that lost all disks copies the data \
+                   again; a site that has left stays out; a forgotten site is refused and keeps its data",
+        gate: false,
+        requires: &[Requirement::Machines],
+        run: |testbed, namespace| Box::pin(sites::lifecycle::run(testbed, namespace)),
     },
     Scenario {
         name: "mapped-account",

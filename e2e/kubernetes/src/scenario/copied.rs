@@ -52,12 +52,9 @@ async fn copied(testbed: &Testbed, namespace: &str, there: &str) -> Outcome {
     // Copying files is only consistent without writes.
     agent.stop_without_failures().await?;
 
-    kubernetes::create_namespace(&testbed.client, there).await?;
-    copy(testbed, namespace, there, FIRST).await?;
-    disks(testbed, &cluster, there).await?;
+    copy_data(&cluster, there).await?;
     agent.load("db", 100, 100).await?;
-    copy(testbed, namespace, there, LAST).await?;
-    let copy = Cluster::new(testbed, there, "db");
+    let copy = start_copy(&cluster, there).await?;
     let up = copy.wait_until_settled(3, WITHIN).await?;
     let other = Agent::start(testbed, there).await?;
     for (agent, namespace, key) in [(&other, there, "copy"), (&agent, namespace, "original")] {
@@ -81,6 +78,18 @@ async fn copied(testbed: &Testbed, namespace: &str, there: &str) -> Outcome {
          writes and {} reads of the original, none failed; {} keys on every node",
         report.written, report.read, found.keys,
     ))
+}
+
+/// Creates the namespace of a copy, with everything that starts no pod.
+pub(super) async fn copy_data(cluster: &Cluster, to: &str) -> Result<(), Failure> {
+    kubernetes::create_namespace(&cluster.testbed.client, to).await?;
+    copy(&cluster.testbed, &cluster.namespace, to, FIRST).await?;
+    disks(&cluster.testbed, cluster, to).await
+}
+
+pub(super) async fn start_copy(cluster: &Cluster, to: &str) -> Result<Cluster, Failure> {
+    copy(&cluster.testbed, &cluster.namespace, to, LAST).await?;
+    Ok(Cluster::new(&cluster.testbed, to, &cluster.name))
 }
 
 /// Copies the cluster's objects of these kinds.

@@ -1,36 +1,23 @@
 //! A second Kubernetes cluster on this machine, with IPv6 only and its own cluster domain.
 
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::Outcome;
-use super::versions::client;
 use crate::failure::expect;
-use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
 
 const WITHIN: Duration = Duration::from_mins(2);
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let kubeconfig = testbed.second(&["up", "1"]).await?;
-    let done = on(testbed, namespace, Path::new(kubeconfig.trim())).await;
-    testbed.second(&["down"]).await?;
-    done
+    testbed.with_second("FAMILY=6", namespace, async |second| on(second, namespace).await).await
 }
 
-async fn on(testbed: &Testbed, namespace: &str, kubeconfig: &Path) -> Outcome {
-    let archives = testbed.archives()?;
-    testbed
-        .second(&[&["load"], &archives.iter().map(String::as_str).collect::<Vec<_>>()[..]].concat())
-        .await?;
-    let testbed = testbed.elsewhere(client(kubeconfig).await?);
-    testbed.apply_operator().await?;
+async fn on(testbed: &Testbed, namespace: &str) -> Outcome {
     let (leader, _) = testbed.leader(WITHIN).await?;
-    kubernetes::create_namespace(&testbed.client, namespace).await?;
     let (cluster, agent) =
-        (Cluster::new(&testbed, namespace, "db"), Agent::start(&testbed, namespace).await?);
+        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
     cluster.make(json!({})).await?;
     let made = cluster.wait_until_settled(3, WITHIN).await?;
     let addresses = cluster.addresses().await?;

@@ -8,8 +8,6 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Client, Config};
 use serde_json::json;
 
 use super::{Outcome, examples, invalid_manifests};
@@ -37,7 +35,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 async fn judge(testbed: &Testbed, namespace: &str, script: &Path, release: &str) -> Outcome {
     let kubeconfig = machine::run(script, &["up", release]).await?;
     let kubeconfig = Path::new(kubeconfig.trim());
-    let testbed = testbed.elsewhere(client(kubeconfig).await?);
+    let testbed = testbed.elsewhere(kubeconfig).await?;
     let version = testbed.version().await?;
     expect(version == release, || format!("its version is {version}"))?;
     testbed.apply_operator().await?;
@@ -47,13 +45,6 @@ async fn judge(testbed: &Testbed, namespace: &str, script: &Path, release: &str)
     let _operator = Operator::start(&testbed, kubeconfig)?;
     let made = grown(&testbed, namespace).await?;
     Ok(format!("{refused}; {examples}; {made}"))
-}
-
-/// Client for the API server of this kubeconfig.
-pub(super) async fn client(kubeconfig: &Path) -> Result<Client, Failure> {
-    let file = Kubeconfig::read_from(kubeconfig)?;
-    let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
-    Ok(Client::try_from(config)?)
 }
 
 /// Creates, changes and deletes a cluster, and one from a backup, as far as possible without machines.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::Testbed;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::load::{Answer, Ask, Check, Checked, Order, Report, SessionReport};
+use crate::load::{Answer, Ask, Check, Checked, Order, Report, SessionOrder, SessionReport};
 use crate::wait::until;
 
 /// Default name of the agent's pod.
@@ -213,14 +213,27 @@ impl Agent {
     }
 
     /// Starts clients with sessions, and watchers.
-    pub(crate) async fn start_sessions(&self, cluster: &str) -> Result<(), Failure> {
+    pub(crate) async fn start_sessions(
+        &self,
+        cluster: &str,
+        token: Option<&str>,
+    ) -> Result<(), Failure> {
         let url = format!("http://{cluster}.{}.svc:8080", self.namespace);
-        self.order::<Value>("sessions/start", &url).await.map(drop)
+        let order = SessionOrder { url, agent: self.name.clone(), token: token.map(str::to_owned) };
+        self.order::<Value>("sessions/start", &order).await.map(drop)
     }
 
-    /// Stops them, and returns what they have seen.
+    /// Stops them, and fails unless all requests succeeded and nothing was missed.
     pub(crate) async fn stop_sessions(&self) -> Result<SessionReport, Failure> {
-        self.order("sessions/stop", &json!({})).await
+        let report: SessionReport = self.order("sessions/stop", &json!({})).await?;
+        let no = |what: &str, found: &[String]| {
+            expect(found.is_empty(), || format!("{what}: {}", found.join("; ")))
+        };
+        no("reads without the client's own last write", &report.outdated)?;
+        no("changes that a watcher missed", &report.missed)?;
+        expect(report.resets == 0, || format!("{} watches started over", report.resets))?;
+        no("failed requests", &report.failures)?;
+        Ok(report)
     }
 
     /// Number of acknowledged writes so far.

@@ -1,6 +1,5 @@
 //! A `KvsCluster` in a scenario.
 
-use std::path::Path;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -12,8 +11,8 @@ use tokio::time::Instant;
 
 use super::{Agent, Testbed};
 use crate::failure::{Failure, expect};
+use crate::kubernetes;
 use crate::wait::until;
-use crate::{kubernetes, machine};
 
 /// One `KvsCluster`.
 #[derive(Clone)]
@@ -131,13 +130,13 @@ impl Cluster {
     pub(crate) async fn kvs_in(&self, pod: &str, arguments: &[&str]) -> Result<String, Failure> {
         let exec = ["-n", &self.namespace, "exec", pod, "--", "kvs"];
         let local = ["--local", "/etc/kvs/config/config.yaml"];
-        machine::run(Path::new("kubectl"), &[&exec[..], arguments, &local].concat()).await
+        self.testbed.kubectl(&[&exec[..], arguments, &local].concat()).await
     }
 
     /// Runs `kubectl kvs` in its namespace.
     pub(crate) async fn plugin(&self, arguments: &[&str]) -> Result<String, Failure> {
         let place = ["kvs", "-n", &self.namespace];
-        machine::run(Path::new("kubectl"), &[&place[..], arguments].concat()).await
+        self.testbed.kubectl(&[&place[..], arguments].concat()).await
     }
 
     /// Creates a token with all permissions.

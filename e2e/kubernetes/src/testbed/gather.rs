@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{OPERATOR_NAMESPACE, Testbed};
 use crate::failure::Failure;
-use crate::{audit, kubernetes};
+use crate::{audit, kubernetes, say};
 
 /// Kinds of objects to save.
 const KINDS: &[(&str, &str)] = &[
@@ -23,9 +23,17 @@ const KINDS: &[(&str, &str)] = &[
 ];
 
 impl Testbed {
+    /// Saves what may explain a failure, and prints where it is.
+    pub(crate) async fn save_evidence(&self, namespace: &str) {
+        match self.gather(namespace).await {
+            Ok(folder) => say(&format!("objects and logs are in {}", folder.display())),
+            Err(failure) => say(&format!("objects and logs could not be saved: {failure}")),
+        }
+    }
+
     /// Writes objects, events and logs of a namespace, and the operator's logs, into a folder; returns its
     /// path.
-    pub(crate) async fn gather(&self, namespace: &str) -> Result<PathBuf, Failure> {
+    async fn gather(&self, namespace: &str) -> Result<PathBuf, Failure> {
         let folder = self.out.join(namespace);
         std::fs::create_dir_all(&folder)?;
         for (version, kind) in KINDS {

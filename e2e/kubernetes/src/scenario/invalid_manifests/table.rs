@@ -41,6 +41,10 @@ pub(super) static SPECS: &[InvalidManifest] = &[
         "supported values: \"Always\", \"IfNotPresent\", \"Never\"",
     ),
     wrong("imagePullSecrets: pull", "must be of type array"),
+    wrong("site: {name: FRA}", "the name of a site has lower-case letters"),
+    wrong("site: {name: iad, join: true}", "needs spec.identitySecret"),
+    wrong("site: {name: fra, links: [iad]}", "write a host and a port"),
+    wrong("site: {name: fra, allowedNetworks: [10.0.0.1]}", "such as 10.0.0.0/8"),
     wrong("mode: Stopped", "supported values: \"Running\", \"Paused\", \"Hibernated\""),
     wrong("forget: [db-2]", "`kubectl kvs members` lists them"),
     wrong(
