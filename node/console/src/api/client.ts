@@ -117,7 +117,7 @@ export class Api {
     }
     if (response.status === 202 && response.headers.has("kvs-acks")) {
       const detail =
-        "It is on fewer nodes than the key's metadata asks for. The others get it once they can be reached.";
+        "It is on fewer nodes or sites than the key's metadata asks for. The others get it once they can be reached.";
       throw new ApiError(202, { title: "The change is made, but not safe yet", detail }, response.headers);
     }
     if (response.ok || response.status === 304) return response;

@@ -24,7 +24,7 @@ export function Actions({ snapshot, reload }: Props) {
     <section class="card" aria-labelledby="actions">
       <h2 id="actions">Actions</h2>
       <div class="actions">
-        {others.some((node) => node.state !== "down") && <Compare reload={reload} />}
+        {others.some((node) => node.state !== "down" && node.state !== "unknown") && <Compare reload={reload} />}
         <Mode snapshot={snapshot} reload={reload} />
         {others
           .filter((node) => node.state === "down")

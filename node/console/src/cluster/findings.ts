@@ -18,6 +18,7 @@ const SEVERITIES: Severity[] = ["critical", "warning", "note"];
 
 /** The limits of charts/kvs-operator/files/alerts.yaml, in milliseconds. */
 const CLOCK_DIFFERENCE = 5_000;
+const SITE_LAG = 60_000;
 export const OUT_OF_SYNC = 300_000;
 
 /** All findings, worst first. */
@@ -27,6 +28,7 @@ export function findingsOf(snapshot: Snapshot): Finding[] {
     ...aboutThisNode(snapshot),
     ...aboutStores(snapshot, nodes),
     ...aboutDisk(snapshot),
+    ...aboutSites(snapshot),
     ...aboutUnreachable(snapshot, nodes),
     ...nodes
       .filter((node) => node.peer?.reachable && !node.peer.founded_apart && !isFormer(node))
@@ -129,6 +131,29 @@ function* aboutDisk({ metrics }: Snapshot): Generator<Finding> {
     advice: `${size(diskFree)} are free, and writes need ${size(diskReserve)} (\`disk_reserve\`). Delete keys that are not needed, or enlarge the disk. No restart is needed.`,
     docs: "troubleshooting.md#writes-get-507",
   };
+}
+
+function* aboutSites({ cluster }: Snapshot): Generator<Finding> {
+  const docs = "troubleshooting.md#a-site-is-not-connected";
+  const { sites = [], links = [] } = cluster ?? {};
+  for (const { name, connection, lag } of sites) {
+    if (connection === "none") {
+      yield {
+        severity: "critical",
+        what: `The site ${name} is not connected`,
+        advice: `Reads and writes go on here, and the sites exchange their writes once a link works. Only if the site is lost for good, remove it with \`kvs site forget ${name}\`.`,
+        docs,
+      };
+    } else if ((lag ?? 0) > SITE_LAG) {
+      const advice = "Its link may be too slow, or it is catching up after a partition.";
+      yield { severity: "warning", what: `The writes of the site ${name} arrive late`, advice, docs };
+    }
+  }
+  const failing = links.filter((link) => link.address && !links.some((other) => other.up && other.site === link.site));
+  for (const [address, error] of new Map(failing.map((link) => [link.address, link.error]))) {
+    const advice = error ? `The last error: ${error}.` : "The nodes keep trying to open it.";
+    yield { severity: "warning", what: `The link to ${address} is down`, advice, docs };
+  }
 }
 
 function* aboutUnreachable({ cluster }: Snapshot, nodes: ClusterNode[]): Generator<Finding> {

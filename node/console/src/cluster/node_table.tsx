@@ -60,7 +60,12 @@ function Row({ node }: { node: ClusterNode }) {
       <th scope="row">
         <Name>{node.name}</Name> {node.isThis && <span class="badge">serves this page</span>}
         <div class="soft">
-          {[node.address, node.zone && `zone ${node.zone}`, node.version && `version ${node.version}`]
+          {[
+            node.site && `site ${node.site}`,
+            node.address,
+            node.zone && `zone ${node.zone}`,
+            node.version && `version ${node.version}`,
+          ]
             .filter((part) => part)
             .join(" · ")}
         </div>
@@ -70,7 +75,7 @@ function Row({ node }: { node: ClusterNode }) {
       </Cell>
       {peer !== undefined && (
         <>
-          <Cell label="Behind">{lagOf(peer)}</Cell>
+          <Cell label="Behind">{peer.remote ? "as its site" : lagOf(peer)}</Cell>
           {/* The age is right even if the clocks of browser and node differ. */}
           <Cell label="In sync">
             {typeof peer.agreed_age === "number" ? <Time at={Date.now() - peer.agreed_age} /> : "unknown"}
@@ -96,13 +101,14 @@ const Cell = ({ label, children }: { label: string; children: ComponentChildren 
   <td data-label={label}>{children}</td>
 );
 
-const BADGES = { alive: "good", suspect: "warn", down: "bad", left: "", forgotten: "" };
+const BADGES = { alive: "good", suspect: "warn", down: "bad", unknown: "", left: "", forgotten: "" };
 
 function State({ node }: { node: ClusterNode }) {
   const { peer, phase, state } = node;
   return (
     <>
-      <span class={`badge ${BADGES[state]}`}>{state}</span> {state !== "down" && phase}
+      <span class={`badge ${BADGES[state]}`}>{state}</span> {state !== "down" && state !== "unknown" && phase}
+      {state === "unknown" && <div class="soft">its site is not connected</div>}
       {!node.isMember && <div class="soft">not a member yet</div>}
       {state === "down" && node.lastSeen !== undefined && (
         <div class="soft">

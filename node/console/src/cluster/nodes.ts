@@ -7,12 +7,13 @@ export interface ClusterNode {
   id: string;
   name: string;
   isThis: boolean;
-  /** `down` also if this node has not met it since it started. */
-  state: "alive" | "suspect" | "down" | "left" | "forgotten";
+  /** `down` also if this node has not met it since it started; `unknown` while its site is not connected. */
+  state: "alive" | "suspect" | "down" | "unknown" | "left" | "forgotten";
   /** Nodes become members once they have the data. */
   isMember: boolean;
   phase: string | undefined;
   address: string | undefined;
+  site: string | undefined;
   zone: string | undefined;
   version: string | undefined;
   lastSeen: number | undefined;
@@ -28,7 +29,7 @@ const PHASES: Record<string, string> = {
 
 export const isFormer = (node: ClusterNode) => node.state === "left" || node.state === "forgotten";
 
-/** All nodes by name, with this one first. */
+/** All nodes by name, with this one first and those of other sites last. */
 export function nodesOf({ cluster, members, health }: Snapshot): ClusterNode[] {
   const peers = new Map(cluster?.peers.map((peer) => [peer.id, peer]));
   const known = new Map(members.map((member) => [member.id, member]));
@@ -40,21 +41,33 @@ export function nodesOf({ cluster, members, health }: Snapshot): ClusterNode[] {
       id,
       name: member?.name ?? peer?.name ?? (isThis ? cluster?.name : undefined) ?? id,
       isThis,
-      state: isThis ? "alive" : stateOf(peer, member?.state),
+      state: isThis ? "alive" : stateOf(peer, member?.state, cluster),
       isMember: isThis ? cluster?.departure !== "left" : peer?.standing === "joined",
       phase: isThis ? ownPhase(cluster) : phaseName(peer?.life),
       address: member?.address,
+      site: (isThis ? cluster?.site : peer?.site) ?? undefined,
       zone: member?.zone ?? undefined,
       version: member?.version,
       lastSeen: member?.last_seen,
       peer,
     };
   });
-  return nodes.sort((one, other) => Number(other.isThis) - Number(one.isThis) || one.name.localeCompare(other.name));
+  const siteOf = (node: ClusterNode) => (node.peer?.remote && node.site) || "";
+  return nodes.sort(
+    (one, other) =>
+      Number(other.isThis) - Number(one.isThis) ||
+      siteOf(one).localeCompare(siteOf(other)) ||
+      one.name.localeCompare(other.name),
+  );
 }
 
-function stateOf(peer: PeerStatus | undefined, state: string | undefined): ClusterNode["state"] {
+function stateOf(
+  peer: PeerStatus | undefined,
+  state: string | undefined,
+  cluster: ClusterStatus | null,
+): ClusterNode["state"] {
   if (peer?.standing === "left" || peer?.standing === "forgotten") return peer.standing;
+  if (cluster?.sites?.some((site) => site.name === peer?.site && site.connection === "none")) return "unknown";
   if (state === "alive" || state === "suspect" || state === "left") return state;
   return state === undefined && peer?.reachable ? "alive" : "down";
 }

@@ -13,6 +13,7 @@ import { Machine } from "./machine";
 import { NodeTable } from "./node_table";
 import { nodesOf } from "./nodes";
 import { PurgeStatus } from "./purge_status";
+import { Sites } from "./sites";
 import { Summary } from "./summary";
 import "./cluster.css";
 
@@ -57,6 +58,7 @@ function Unknown({ error, last }: { error: ApiError; last: number | undefined })
 function Details({ snapshot, reload }: { snapshot: Snapshot; reload: () => void }) {
   return (
     <>
+      <Sites snapshot={snapshot} />
       <NodeTable snapshot={snapshot} />
       <Actions snapshot={snapshot} reload={reload} />
       <div class="columns">

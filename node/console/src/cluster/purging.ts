@@ -19,6 +19,10 @@ export function purgingOf(snapshot: Snapshot): Purging | null {
   const { dead_waiting: waiting, horizon_held_by: blockerId } = cluster;
   const tombstones = waiting >= MAX_COUNT ? `${count(MAX_COUNT, "tombstone")} or more` : count(waiting, "tombstone");
   const members = nodesOf(snapshot).filter((node) => node.isMember && !isFormer(node));
+  const away = cluster.sites?.find((site) => site.connection === "none");
+  if (away !== undefined) {
+    return { tombstones, what: `The site ${away.name} is not connected, so tombstones are kept for it.` };
+  }
   // While a member is down, the others do not know its writes. Each of them may then be named as the blocker.
   const down = members.filter((node) => node.state === "down");
   if (down.length > 0) {

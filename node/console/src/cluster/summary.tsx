@@ -41,5 +41,7 @@ function allWell(snapshot: Snapshot): string {
   const serving = nodesOf(snapshot).filter((node) => node.isMember && !isFormer(node)).length;
   if (serving === 1) return "All well: this node serves, and is the only member of its cluster.";
   const isConverged = snapshot.health.convergence === "converged";
-  return `All well: ${serving} nodes serve${isConverged ? ", with the same data" : ", and exchange their latest writes"}.`;
+  const sites = snapshot.cluster.sites?.length ?? 0;
+  const where = sites > 1 ? ` at ${sites} sites` : "";
+  return `All well: ${serving} nodes serve${where}${isConverged ? ", with the same data" : ", and exchange their latest writes"}.`;
 }

@@ -86,6 +86,7 @@ function Permissions({ path, rights, metadata, accounts, onChange }: Permissions
     group: metadata?.group ?? "",
     ttl: metadata?.ttl ?? "",
     acks: metadata?.acks ?? "",
+    sites: metadata?.sites ?? "",
   };
   // The draft begins anew with newer metadata.
   const [edited, setEdited] = useState({ of: metadata, draft: before });
@@ -107,7 +108,7 @@ function Permissions({ path, rights, metadata, accounts, onChange }: Permissions
     const body = JSON.stringify(changes);
     const patch = curl({ ...request, method: "PATCH", headers: ["content-type: application/json"], body });
     // `kvs` has no command that sets these.
-    if ("ttl" in changes || "acks" in changes) return { curl: patch };
+    if ("ttl" in changes || "acks" in changes || "sites" in changes) return { curl: patch };
     const owner = "owner" in changes ? draft.owner || "-" : "";
     const group = "group" in changes ? `:${draft.group || "-"}` : "";
     // The mode comes last, since it may take away the permission to change the rest.
@@ -203,6 +204,13 @@ function Permissions({ path, rights, metadata, accounts, onChange }: Permissions
             value={draft.acks}
             disabled={isFixed}
             onInput={(event) => setDraft({ ...draft, acks: event.currentTarget.value.trim() })}
+          />
+        </Field>
+        <Field label="Wait for sites" help="The same for sites: a number; empty: one">
+          <input
+            value={draft.sites}
+            disabled={isFixed}
+            onInput={(event) => setDraft({ ...draft, sites: event.currentTarget.value.trim() })}
           />
         </Field>
       </div>

@@ -1,0 +1,53 @@
+// The page about the cluster, on real nodes at three sites.
+import { mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { close, closeBrowser, open } from "./browser";
+import { clusterFile, type Settings, startNode, type TestNode } from "./node";
+
+const folder = mkdtempSync(join(tmpdir(), "kvs-console-sites-"));
+const cluster_file = clusterFile(folder);
+const nodes: TestNode[] = [];
+
+afterAll(async () => {
+  await closeBrowser();
+  await Promise.all(nodes.map((node) => node.stop()));
+  rmSync(folder, { recursive: true });
+});
+
+async function start(site: string, number: number, settings: Settings): Promise<TestNode> {
+  const node = await startNode({ node_id: `${site}${number}`, site, cluster_file, link_port: 0, ...settings });
+  nodes.push(node);
+  return node;
+}
+
+async function freePort(): Promise<number> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as AddressInfo;
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}
+
+test("sites and links are drawn, and the nodes of a site that is cut off do not count as down", async () => {
+  const link_port = await freePort();
+  const links = [`127.0.0.1:${link_port}`];
+  const first = await start("fra", 1, { link_port });
+  const second = await start("fra", 2, { seed_nodes: [first.peer] });
+  await start("iad", 1, { links });
+  const far = await start("sin", 1, { links });
+
+  const page = await open(second, "#/cluster", { token: first.token });
+  await page.getByText(/^All well: 4 nodes serve at 3 sites/).waitFor();
+  await page.getByRole("img", { name: /fra and iad is up.*fra and sin is up\.$/ }).waitFor();
+  await page.getByRole("row", { name: /^iad incoming up fra1 and iad1/ }).waitFor();
+
+  await far.stop();
+  await page.getByRole("heading", { name: "The site sin is not connected." }).waitFor();
+  await page.getByRole("img", { name: /sin: 1 node, not connected/ }).waitFor();
+  await page.getByRole("row", { name: /^sin1.*its site is not connected/ }).waitFor();
+  expect(await page.getByText(/sin1 is down|Remove sin1/).count()).toBe(0);
+  await close(page);
+});
