@@ -162,6 +162,7 @@ fn sites(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
 
 fn traffic(cluster: &Cluster, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
     peer_port(&cluster.peer_metrics, encoder)?;
+    link_traffic(&cluster.peer_metrics, encoder)?;
     gossip(cluster.failure_detector.metrics(), encoder)?;
     repairs(&cluster.replication, encoder)
 }
@@ -184,6 +185,23 @@ fn peer_port(of: &PeerMetrics, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Res
     encoder.counters("peer_refusals", help, None, refusals)?;
     let open = directions(of.connections_in(), of.connections_out());
     encoder.gauges("peer_connections", "Open connections between nodes", None, open)
+}
+
+fn link_traffic(of: &PeerMetrics, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
+    let links = of.links();
+    if links.is_empty() {
+        return Ok(());
+    }
+    let bytes = links.iter().flat_map(|(site, traffic)| {
+        directions(load(&traffic.received), load(&traffic.sent))
+            .map(|([direction], bytes)| ([("peer_site", site.as_str()), direction], bytes))
+    });
+    encoder.counters(
+        "link",
+        "Traffic on the links of this node, without TLS and TCP headers",
+        BYTES,
+        bytes,
+    )
 }
 
 fn gossip(
