@@ -90,6 +90,9 @@ impl<E: Error + 'static> From<E> for Failure {
 
 fn of_request(reason: String, error: &ClientError) -> Failure {
     let hint = match error {
+        ClientError::UnexpectedAnswer { status: 202, detail, .. } => {
+            return Failure::new(format!("202 Accepted: {detail}"));
+        }
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }

@@ -56,12 +56,25 @@ fn or_dash(text: Option<String>) -> String {
 
 /// The lines for the summary of the cluster.
 pub(crate) fn summary(status: &ClusterStatus) -> Vec<String> {
-    secrets(status).into_iter().chain(status.sites.iter().filter_map(warning)).collect()
+    if status.departure.as_deref() == Some("left") {
+        return Vec::new();
+    }
+    secrets(status)
+        .into_iter()
+        .chain(status.sites.iter().filter_map(|site| warning(site, status)))
+        .collect()
 }
 
-fn warning(site: &SiteStatus) -> Option<String> {
+fn warning(site: &SiteStatus, status: &ClusterStatus) -> Option<String> {
     let name = &site.name;
     if !site.is_connected() {
+        // A site that refuses this one is not lost, and this one may be the one that has to give way.
+        let mut errors = status.links.iter().filter_map(|link| link.error.as_ref());
+        if errors.any(|error| error.contains("join again")) {
+            return Some(format!(
+                "! the site {name} is not connected: see the errors of the links"
+            ));
+        }
         return Some(format!(
             "! the site {name} is not connected, directly or through one other site: writes are exchanged once \
              a link works. If it is lost for good, run `kvs site forget {name}`"
