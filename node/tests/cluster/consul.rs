@@ -8,11 +8,11 @@ use crate::support::{
     DEADLINE, Home, PartitionedSite, Process, Site, all_connected, all_converged, wait,
 };
 
-async fn get(node: &Process, path: &str) -> Response {
+pub(crate) async fn get(node: &Process, path: &str) -> Response {
     reqwest::get(format!("{}/v1/kv/{path}", node.url())).await.unwrap()
 }
 
-async fn put(node: &Process, path: &str, value: &str) -> u16 {
+pub(crate) async fn put(node: &Process, path: &str, value: &str) -> u16 {
     let request = reqwest::Client::new().put(format!("{}/v1/kv/{path}", node.url()));
     request.body(value.to_owned()).send().await.unwrap().status().as_u16()
 }
@@ -22,7 +22,7 @@ async fn delete(node: &Process, path: &str) {
     assert_eq!(request.send().await.unwrap().text().await.unwrap(), "true");
 }
 
-fn index(response: &Response) -> u64 {
+pub(crate) fn index(response: &Response) -> u64 {
     response.headers()["x-consul-index"].to_str().unwrap().parse().unwrap()
 }
 

@@ -1,5 +1,7 @@
 //! Two sites that are one store, and what happens to the link between them.
 
+mod clients;
+mod commands;
 mod refusals;
 
 use std::time::Duration;
@@ -23,6 +25,16 @@ async fn replicate(one: &[Process], other: &[Process], text: &str) {
         for writer in one.iter().chain(other) {
             node.wait_for_value(&key(writer), text).await;
         }
+    }
+}
+
+/// Waits until all nodes of a site have noticed that its link has failed.
+async fn until_apart(site: &[Process]) {
+    for node in site {
+        node.wait_for_status("a site without a connection", |status| {
+            !status.links.is_empty() && status.sites.iter().any(|site| !site.is_connected())
+        })
+        .await;
     }
 }
 
