@@ -326,7 +326,6 @@ impl Engine {
                 self.accept_watermarks(peer, watermarks, now, host)?;
             }
             Input::PeerSyncs { peer } => self.defer_sync_with(peer, now),
-            Input::MembersChanged => self.reload_members(now, host)?,
             Input::Checkpoint { writes, earlier } => {
                 self.make_checkpoint(&writes, earlier, now, host)?;
             }

@@ -271,6 +271,17 @@ mod tests {
     }
 
     #[test]
+    fn repeated_writes_extend_an_interval_but_a_gap_does_not() {
+        let part = |after, up_to| LogInterval {
+            previous: Timestamp::from_bits(after),
+            writes: Some(interval(after, up_to)),
+        };
+        assert_eq!(part(2, 6).extend(part(3, 4)), Some(part(2, 6)));
+        assert_eq!(part(2, 6).extend(part(4, 8)), Some(part(2, 8)));
+        assert_eq!(part(2, 6).extend(part(7, 8)), None);
+    }
+
+    #[test]
     fn what_is_encoded_covers_the_same() {
         let mut seen = seen(&[(0, 5), (10, 5)]);
         seen.raise_complete_up_to(Timestamp::from_bits(7));

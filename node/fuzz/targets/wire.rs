@@ -3,8 +3,8 @@
 #![no_main]
 
 use kvs_core::wire::{
-    EncodedVersion, Frame, MAX_BATCH_BYTES, PeerRequest, PeerResponse, PeerRoute, StreamRequest,
-    VersionBatch,
+    EncodedVersion, Forwarded, Frame, MAX_BATCH_BYTES, PeerRequest, PeerResponse, PeerRoute,
+    StreamRequest, VersionBatch,
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -30,6 +30,9 @@ fuzz_target!(|data: &[u8]| {
     if let Ok(frame) = Frame::decode(data) {
         assert_eq!(Frame::decode(&frame.encode()).as_ref(), Ok(&frame));
         unpack(&frame.versions);
+    }
+    if let Ok(message) = Forwarded::decode(data) {
+        assert_eq!(Forwarded::decode(&message.encode()), Ok(message));
     }
     if let Ok(request) = StreamRequest::decode(data) {
         assert_eq!(StreamRequest::decode(&request.encode()), Ok(request));

@@ -146,8 +146,6 @@ pub enum Input {
     PeerSyncs {
         peer: NodeId,
     },
-    /// Records of members may have changed.
-    MembersChanged,
     /// A client was shown writes that may need a checkpoint. [`Engine::checkpoint_with`](super::Engine::checkpoint_with)
     /// returns it after this step.
     Checkpoint {

@@ -15,7 +15,7 @@ use crate::wire::{Hello, LinkReport, LinkState};
 const RANK_DELAY: Duration = Duration::from_secs(1);
 /// Nodes of a higher rank wait no longer, since only some nodes may be able to dial.
 const LAST_RANK: u32 = 5;
-/// Time for the reports of local peers to arrive after a start.
+/// Time to learn of the links of local peers.
 const START_DELAY: Duration = Duration::from_millis(1_500);
 /// A link that is refused stays open this long, so that the other side learns the reason too.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
@@ -166,6 +166,10 @@ impl Engine {
             return self.note_link_error(link, error.to_owned(), REFUSAL_PAUSE);
         }
         (peer.path, peer.link, peer.refusal) = (Path::Link, Some(link), None);
+        if self.config.has_seeds {
+            // Another empty node of this site may have opened a link at the same time.
+            self.next_page_at = self.next_page_at.max(now.uptime + START_DELAY);
+        }
         self.reachable(id, now);
         self.send_new_hellos();
     }

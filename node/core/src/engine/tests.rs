@@ -5,6 +5,7 @@ mod founding;
 mod members;
 mod peers;
 mod reachability;
+mod sites;
 mod stores;
 
 use std::convert::Infallible;
@@ -214,6 +215,12 @@ fn run_until(engine: &mut Engine, host: &mut Empty, seconds: u64) {
         let now = Now { wall: at(0).wall.after(uptime), uptime };
         engine.step(Input::Tick, now, 0, host);
     }
+}
+
+/// Steps the engine as if the records of members in its host had just arrived.
+fn change_members(engine: &mut Engine, host: &mut Empty, seconds: u64) -> Vec<Effect> {
+    engine.reload_members(at(seconds), host).unwrap();
+    engine.step(Input::Tick, at(seconds), 0, host)
 }
 
 /// Whether purging keeps up with the clock, within one interval between syncs.

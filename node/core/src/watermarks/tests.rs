@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::members::{Member, MemberState};
+use crate::members::{Member, MemberState, NodeRecord};
 
 fn node(id: u8) -> NodeId {
     NodeId::from_bytes([id; 16])
@@ -203,4 +203,32 @@ proptest! {
             before = after;
         }
     }
+}
+
+#[test]
+fn a_relayed_proof_counts_only_under_its_list_and_in_one_direction() {
+    let mut all = members(&[1, 2, 3]);
+    for (id, site) in [(1, "fra"), (2, "fra"), (3, "iad")] {
+        let site = site.parse().unwrap();
+        all.insert_node(NodeRecord { node: node(id), site, newest_format: 4, secrets: Vec::new() });
+    }
+    let mut tracker = tracker(&all);
+    let member_list = all.list_id();
+    tracker.record_peer(
+        node(2),
+        Watermarks { replicated_up_to: at(80), member_list, ..Watermarks::default() },
+    );
+    let proof = Proof { received_up_to: Some(at(50)), published: Some(at(20)) };
+    for (list, replicated, shared) in [(members(&[1, 2, 3, 4]), 0, 0), (all.clone(), 50, 20)] {
+        tracker.adopt_proofs(&Proofs {
+            member_list: list.list_id(),
+            members: [(node(3), proof)].into(),
+        });
+        tracker.record_sync(&all, node(2), at(90));
+        tracker.advance_purge_horizon(&all, Duration::ZERO);
+        assert_eq!(tracker.replicated_up_to(), at(replicated));
+        assert_eq!([tracker.saved().shared_up_to(), tracker.purge_horizon()], [at(shared); 2]);
+    }
+    tracker.set_members(&members(&[1, 3]));
+    assert_eq!(tracker.received_up_to(node(3)), None);
 }

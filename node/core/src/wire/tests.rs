@@ -13,6 +13,7 @@ use crate::reconciliation::{self, IndexRow, Reconciler, Replica};
 use crate::seen::Interval;
 use crate::version::{Body, Origin, Version};
 use crate::version_vector::VersionVector;
+use crate::watermarks::Proof;
 
 fn timestamp() -> impl Strategy<Value = Timestamp> {
     any::<u64>().prop_map(Timestamp::from_bits)
@@ -146,6 +147,7 @@ fn peer_request() -> impl Strategy<Value = PeerRequest> {
             )
         }),
         watermarks().prop_map(PeerRequest::Seen),
+        watermarks().prop_map(PeerRequest::Proofs),
         (watermarks(), any::<(Vec<u8>, u64)>()).prop_map(|(watermarks, (record, since))| {
             PeerRequest::Scan(watermarks, ScanStart { record, revisions_since: UnixMillis(since) })
         }),
@@ -231,6 +233,10 @@ fn peer_response() -> impl Strategy<Value = PeerResponse> {
         ),
         refusal().prop_map(PeerResponse::Refused),
         seen().prop_map(PeerResponse::Seen),
+        (seen(), node(), prop::option::of(timestamp())).prop_map(|(seen, node, published)| {
+            let members = [(node, Proof { published, received_up_to: published })].into();
+            PeerResponse::Proofs(seen, Proofs { member_list: MemberListId(1), members })
+        }),
         (watermarks(), batch(), any::<Option<(Vec<u8>, Option<u32>)>>()).prop_map(
             |(watermarks, batch, rest)| {
                 let rest = rest.map(|(record, total)| ScanRest { record, total });
@@ -258,6 +264,23 @@ fn frame() -> impl Strategy<Value = Frame> {
     )
 }
 
+fn forwarded() -> impl Strategy<Value = Forwarded> {
+    let writes =
+        (node(), 0u8..3, span(), batch()).prop_map(|(origin, links_crossed, span, versions)| {
+            let interval = Some(LogInterval { previous: span.after, writes: Some(span) });
+            Forwarded::Writes(ForwardedWrites { origin, links_crossed, interval, versions })
+        });
+    let report = (node(), timestamp(), "[a-z]{1,9}").prop_map(|(origin, last_write, name)| {
+        let current_at = last_write.millis();
+        let heartbeats = vec![Heartbeat { origin, links_crossed: 1, last_write, current_at }];
+        let (site, linked_sites) = (name.parse().ok(), vec![name.parse().unwrap()]);
+        let links =
+            vec![LinkReport { gateway: origin, site, address: None, state: LinkState::Down(name) }];
+        Forwarded::Report(GatewayReport { heartbeats, links, linked_sites })
+    });
+    prop_oneof![writes, report, batch().prop_map(Forwarded::Repaired)]
+}
+
 /// Decodes bytes as everything that can arrive.
 fn read(bytes: &[u8]) {
     for route in PeerRoute::all() {
@@ -276,6 +299,7 @@ fn read(bytes: &[u8]) {
     if let Ok(frame) = Frame::decode_with_interval(bytes) {
         drop(frame.versions.unpack());
     }
+    drop(Forwarded::decode(bytes));
     drop(StreamRequest::decode(bytes));
 }
 
@@ -288,6 +312,11 @@ proptest! {
     #[test]
     fn responses_decode_to_themselves(response in peer_response()) {
         prop_assert_eq!(PeerResponse::decode(&response.encode()), Ok(response));
+    }
+
+    #[test]
+    fn forwarded_messages_decode_to_themselves(message in forwarded()) {
+        prop_assert_eq!(Forwarded::decode(&message.encode()), Ok(message));
     }
 
     #[test]
@@ -353,10 +382,11 @@ proptest! {
     fn a_damaged_message_is_decoded_or_refused(
         request in peer_request(),
         response in peer_response(),
+        message in forwarded(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
     ) {
-        for mut bytes in [request.encode(), response.encode()] {
+        for mut bytes in [request.encode(), response.encode(), message.encode()] {
             let at = at.index(bytes.len());
             bytes[at] = byte;
             read(&bytes);

@@ -28,7 +28,7 @@ fn the_last_member_purges_once_the_others_have_left_or_were_forgotten() {
         for id in [2, 3] {
             host.members.insert(Member { state, ..joined(id) });
         }
-        engine.step(Input::MembersChanged, at(61), 0, &mut host);
+        change_members(&mut engine, &mut host, 61);
         assert!(purges(&mut engine, &mut host, 120), "{state:?}: {:?}", host.purged);
     }
 }
@@ -59,7 +59,7 @@ fn a_forgotten_member_is_reported_once() {
         Effect::MemberDeparted { node: gone, state: MemberState::Forgotten } if *gone == node(2)
     )));
     assert!(!engine.members.is_joined(node(2)));
-    let effects = engine.step(Input::MembersChanged, at(3), 0, &mut host);
+    let effects = change_members(&mut engine, &mut host, 3);
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::MemberDeparted { .. })));
 }
 
@@ -85,12 +85,12 @@ fn the_last_member_may_leave() {
 fn a_serving_node_restores_its_missing_record() {
     let (mut engine, mut host) = founder();
     host.members = MemberRecords::default();
-    engine.step(Input::MembersChanged, at(1), 0, &mut host);
+    change_members(&mut engine, &mut host, 1);
     assert!(host.members.is_joined(node(1)), "{:?}", host.members);
     let gone =
         Member { state: MemberState::Forgotten, ..host.members.get(node(1)).unwrap().clone() };
     host.members.insert(gone);
-    engine.step(Input::MembersChanged, at(2), 0, &mut host);
+    change_members(&mut engine, &mut host, 2);
     assert!(host.members.has_departed(node(1)), "a forgotten node does not return by itself");
 }
 

@@ -222,7 +222,7 @@ fn a_returning_member_is_not_alone_while_it_lacks_the_record_of_a_peer() {
     let hello = Hello { membership: current.summary(), ..hello_of(3, Phase::Serving, at(1)) };
     greet(&mut engine, &mut host, hello, at(1));
     host.members.insert(left);
-    engine.step(Input::MembersChanged, at(1), 0, &mut host);
+    change_members(&mut engine, &mut host, 1);
     run_until(&mut engine, &mut host, 20);
     assert_eq!((engine.phase(), host.purged), (Phase::Syncing, Timestamp::MIN));
 }

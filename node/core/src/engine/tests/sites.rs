@@ -1,0 +1,83 @@
+//! What a gateway decides by itself. The simulation tests how sites work together.
+
+use super::*;
+use crate::site::SiteName;
+use crate::wire::{LinkState, PROTOCOL};
+
+fn site(name: &str) -> SiteName {
+    name.parse().unwrap()
+}
+
+/// The only member of the site `fra`, to which node 9 of `iad` has opened a link.
+fn gateway() -> (Engine, Empty) {
+    let (mut engine, mut host) = founder();
+    engine.config.site = Some(site("fra"));
+    let opened = LinkEvent::Opened { peer: node(9), site: site("iad"), address: None };
+    engine.step(Input::Link(opened), at(1), 0, &mut host);
+    (engine, host)
+}
+
+fn join(engine: &mut Engine, host: &mut Empty, id: u8) -> PeerResponse {
+    let request = PeerRequest::Join(hello(id, Phase::Uninitialized, at(1).wall));
+    let effects = engine.step(Input::Request { peer: node(id), request }, at(1), 0, host);
+    let response =
+        |effect| if let Effect::Respond(response) = effect { Some(response) } else { None };
+    effects.into_iter().find_map(response).unwrap()
+}
+
+#[test]
+fn a_node_is_at_its_site_from_its_admission_on() {
+    let (mut engine, mut host) = gateway();
+    for (id, name) in [(9, "iad"), (2, "fra")] {
+        join(&mut engine, &mut host, id);
+        assert_eq!(host.members.site_of(node(id)), Some(&site(name)));
+    }
+    assert_eq!(engine.local_members().collect::<Vec<_>>(), [node(2)]);
+}
+
+#[test]
+fn a_second_site_joins_only_once_all_members_have_a_site() {
+    let (mut engine, mut host) = gateway();
+    host.members.insert(joined(2));
+    change_members(&mut engine, &mut host, 1);
+    let refusal = Refusal::MemberWithoutSite("2".into());
+    assert_eq!(join(&mut engine, &mut host, 9), PeerResponse::Refused(refusal));
+    assert_eq!(host.members.get(node(9)), None);
+}
+
+#[test]
+fn a_misspelt_site_does_not_shrink_a_majority() {
+    let (mut engine, mut host) = gateway();
+    let record = NodeRecord { node: node(2), site: site("far"), newest_format: 2, secrets: vec![] };
+    host.write_members(&[joined(2)], &[record]).unwrap();
+    change_members(&mut engine, &mut host, 1);
+    assert!(engine.coverage().site_members.is_empty());
+    engine.step(Input::Reachable(node(2)), at(2), 0, &mut host);
+    assert_eq!(*engine.coverage().site_members, [node(2)]);
+}
+
+#[test]
+fn even_an_unused_store_does_not_give_way_over_a_link() {
+    let (mut engine, mut host) = gateway();
+    host.is_unused = true;
+    let membership = MemberRecords::from_iter([joined(9)]).summary();
+    let hello =
+        Hello { header: PROTOCOL.into(), membership, ..*hello(9, Phase::Serving, at(1).wall) };
+    let request = PeerRequest::Hello(Box::new(hello));
+    engine.step(Input::Request { peer: node(9), request }, at(1), 0, &mut host);
+    run_until(&mut engine, &mut host, 4);
+    assert!(!engine.stopped && !engine.is_gateway());
+    let links = engine.status(at(4)).links;
+    assert!(matches!(&links[0].state, LinkState::Down(error) if error.contains("founded apart")));
+}
+
+#[test]
+fn an_empty_node_with_links_founds_no_cluster() {
+    let mut host = Empty::default();
+    let mut engine = engine(&host, true, false);
+    engine.config.has_seeds = false;
+    (engine.config.site, engine.config.links) = (Some(site("iad")), vec!["fra:9081".into()]);
+    engine.step(Input::Tick, at(0), 0, &mut host);
+    run_until(&mut engine, &mut host, 600);
+    assert_eq!(engine.waiting().unwrap().reason, WaitReason::Links);
+}
