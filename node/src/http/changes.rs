@@ -34,7 +34,7 @@ const LONGEST_WAIT: kvs_config::Duration = kvs_config::Duration::minutes(10);
 pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let heartbeat = sse::requested_heartbeat(&call)?;
     let selection = Selection::take(&mut call.query, prefix)?;
-    let after = call.query.take("after");
+    let after = call.query.take("after").filter(|text| !text.is_empty());
     if call.accepts(sse::CONTENT_TYPE)? {
         refuse_list_parameters(&mut call.query)?;
         return sse::open(&call, selection, after.as_deref(), heartbeat);
@@ -49,6 +49,10 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     if let Some(range) = range {
         if !wait.is_zero() {
             return Err(Problem::query("wait", "does not work with since or until; use a cursor"));
+        }
+        if let Some(word @ ("start" | "now")) = after.as_deref() {
+            let reason = format!("cannot be {word} together with since or until; omit one of them");
+            return Err(Problem::query("after", reason));
         }
         return page::by_time(call, selection, range, after.as_deref(), bounds).await;
     }

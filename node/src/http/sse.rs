@@ -42,7 +42,7 @@ pub(super) fn open(
 ) -> HandlerResult {
     let is_given = |text: &&str| !text.is_empty();
     // A browser reconnects to the same URL, so the header is newer than the parameter.
-    let after = match (call.header("last-event-id")?.filter(is_given), after.filter(is_given)) {
+    let after = match (call.header("last-event-id")?.filter(is_given), after) {
         // A page cannot correct the ID that its browser sends. So a malformed one is treated as unknown.
         (Some(text), _) => After::parse(text).ok(),
         (None, Some(text)) => Some(After::parse(text)?),

@@ -40,6 +40,8 @@ use crate::storage::caller::Certificate;
 const REQUEST_LINE: usize = 16 << 10;
 /// How often idle HTTP/2 connections are checked, and how long a client has to respond.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
+/// The most requests that one HTTP/2 connection carries at once, including streams of changes.
+const HTTP2_REQUESTS: u32 = 200;
 
 /// All connections of a server.
 pub(super) struct Connections {
@@ -126,6 +128,7 @@ fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .max_concurrent_streams(HTTP2_REQUESTS)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_INTERVAL)
         .max_header_list_size(u32::try_from(max_size).unwrap_or(u32::MAX));

@@ -275,3 +275,46 @@ async fn a_stream_follows_an_earlier_response_and_ends_properly_in_every_version
     drop((events, http2));
     served.stop().await;
 }
+
+#[tokio::test]
+async fn an_empty_cursor_is_the_default_for_pages_and_streams() {
+    let served = serve().await;
+    served.put("earlier", "1").await;
+    for path in ["/kv/_changes?after=", "/kv/_changes?after=&since=0"] {
+        assert_eq!(summaries(&served.get(path).await.json()), ["put earlier"], "{path}");
+    }
+    let mut events = stream(&served, "/kv/_changes?after=").await;
+    served.put("later", "1").await;
+    assert_eq!(events.summary().await, "put later");
+    drop(events);
+    served.stop().await;
+}
+
+#[tokio::test]
+async fn start_and_now_are_refused_with_a_time_range() {
+    let served = serve().await;
+    for (word, range) in [("now", "since=0"), ("start", "until=1")] {
+        let problem = served.get(&format!("/kv/_changes?after={word}&{range}")).await;
+        let reason = format!("cannot be {word} together with since or until");
+        assert_eq!(problem.status, 400);
+        assert!(problem.text.contains(&reason), "{}", problem.text);
+    }
+    served.stop().await;
+}
+
+#[tokio::test]
+async fn an_http2_connection_announces_a_limit_of_200_streams() {
+    // RFC 9113 defines the frame in section 4.1, and its settings in section 6.5.
+    const MAX_CONCURRENT_STREAMS: u8 = 3;
+    let served = serve().await;
+    let mut connection = TcpStream::connect(served.address).await.unwrap();
+    connection.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+    let mut header = [0; 9];
+    tokio::time::timeout(DEADLINE, connection.read_exact(&mut header)).await.unwrap().unwrap();
+    let mut settings = vec![0; header[2].into()];
+    connection.read_exact(&mut settings).await.unwrap();
+    let limit = [0, MAX_CONCURRENT_STREAMS, 0, 0, 0, 200];
+    assert!(settings.as_chunks().0.contains(&limit), "{settings:?}");
+    drop(connection);
+    served.stop().await;
+}
