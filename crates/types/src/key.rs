@@ -112,6 +112,18 @@ impl Key {
         self.0.rmatch_indices('/').map(|(at, _)| Self(self.0[..at].into()))
     }
 
+    /// The paths of the key and of its ancestors, nearest first.
+    pub fn lineage(&self) -> impl Iterator<Item = &str> {
+        std::iter::successors(Some(self.as_str()), |path| {
+            path.bytes().rposition(|byte| byte == b'/').map(|at| &path[..at])
+        })
+    }
+
+    /// The keys of [`Self::lineage`] whose paths are wanted. Nothing is allocated for the others.
+    pub fn lineage_where(&self, is_wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = Self> {
+        self.lineage().filter(move |path| is_wanted(path)).map(|path| Self(path.into()))
+    }
+
     /// Appends the key as on disk, with the NUL that ends it.
     pub fn encode_into(&self, row: &mut Vec<u8>) {
         encode_path(&self.0, row);

@@ -151,11 +151,22 @@ pub fn decode_row_value(bytes: &Bytes) -> Result<(LocalFields, Version), DecodeE
 
 /// Decodes the version in the value of a row of `data`. The body shares the memory of `bytes`.
 pub fn decode_row_version(bytes: &Bytes) -> Result<Version, DecodeError> {
-    let mut reader = Reader::new(bytes)?;
-    let _sequence = reader.u64()?;
-    let kept = usize::from(reader.u8()?);
-    reader.take(REVISION * kept)?;
-    decode_version(&mut reader, bytes)
+    decode_version(&mut Reader::after_local(bytes)?, bytes)
+}
+
+/// The bytes of the value in a row of `data`, without a copy. `None` if they are compressed, or if the version is no value.
+pub fn decode_row_plain_value(bytes: &[u8]) -> Result<Option<&[u8]>, DecodeError> {
+    let mut reader = Reader::after_local(bytes)?;
+    reader.check()?;
+    let (flags, head) = decode_head(&mut reader)?;
+    if head.body != BodyKind::Value || flags & flag::ZSTD != 0 {
+        return Ok(None);
+    }
+    if flags & flag::CONTENT_TYPE != 0 {
+        let length = reader.u8()?;
+        reader.take(length.into())?;
+    }
+    Ok(reader.bytes.get(reader.at..))
 }
 
 /// Decodes the value of a row of `data` without the body.
@@ -449,6 +460,15 @@ impl<'a> Reader<'a> {
                 Ok(Self { format, bytes, at: 1, checksum: Some(*checksum) })
             }
         }
+    }
+
+    /// Starts after the local fields of a row of `data`.
+    fn after_local(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        let mut reader = Self::new(bytes)?;
+        let _sequence = reader.u64()?;
+        let kept = usize::from(reader.u8()?);
+        reader.take(REVISION * kept)?;
+        Ok(reader)
     }
 
     /// Checks the remaining bytes against the checksum.

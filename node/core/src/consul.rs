@@ -12,4 +12,4 @@ pub use key_path::KeyPath;
 pub use kvs_types::flags::{flags, has_double_slash, with_double_slash, with_flags};
 pub use parameters::parse_duration;
 pub use prefix_map::PrefixMap;
-pub use render::{key_list, pair_list};
+pub use render::{PairList, key_list};

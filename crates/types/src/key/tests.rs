@@ -115,6 +115,14 @@ fn ancestors_go_from_the_nearest_up() {
 }
 
 #[test]
+fn a_lineage_begins_with_the_key_itself() {
+    let deep = key("ä/b/c");
+    assert_eq!(deep.lineage().collect::<Vec<_>>(), ["ä/b/c", "ä/b", "ä"]);
+    let wanted: Vec<_> = deep.lineage_where(|path| path != "ä/b").collect();
+    assert_eq!(wanted, [key("ä/b/c"), key("ä")]);
+}
+
+#[test]
 fn only_the_system_makes_system_keys() {
     assert!(Key::system("_system/users/1").unwrap().is_system());
     assert!(!key("system").is_system());

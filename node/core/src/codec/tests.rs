@@ -148,6 +148,14 @@ proptest! {
         prop_assert_eq!(decode(&encode(&version, format).into()), Ok(version));
     }
 
+    #[test]
+    fn a_value_that_is_read_without_a_copy_is_checked(local in local(), version in version()) {
+        let mut value = encode_row_value(&local, &version, Format::NEWEST);
+        let last = value.len() - CHECKSUM - 1;
+        value[last] ^= 1;
+        prop_assert_eq!(decode_row_plain_value(&value), Err(DecodeError::Checksum));
+    }
+
     /// Heads are decoded without the checksum.
     #[test]
     fn no_change_of_the_writes_of_fields_makes_decoding_panic(
@@ -181,6 +189,11 @@ proptest! {
         let version = kept(version, format);
         prop_assert_eq!(decode_row_head(&value), Ok((local.clone(), version.head())));
         prop_assert_eq!(decode_row_version(&value), Ok(version.clone()));
+        let plain = match &version.body {
+            Body::Value(Value { data: Data::Plain(bytes), .. }) => Some(&bytes[..]),
+            _ => None,
+        };
+        prop_assert_eq!(decode_row_plain_value(&value), Ok(plain));
         prop_assert_eq!(decode_row_value(&value), Ok((local, version)));
     }
 
@@ -194,6 +207,7 @@ proptest! {
         let _ = decode_row_head(&bytes);
         let _ = decode_row_value(&bytes);
         let _ = decode_row_version(&bytes);
+        let _ = decode_row_plain_value(&bytes);
         if let Ok(version) = decode(&bytes) {
             prop_assert_eq!(decode(&encode(&version, Format::NEWEST).into()), Ok(version));
         }

@@ -42,11 +42,13 @@ pub struct Content {
 }
 
 impl Content {
-    /// Adds a value.
-    pub fn add(&mut self, key: &Key, head: &Head) {
+    /// Adds a value, and returns its [`modify_index`].
+    pub fn add(&mut self, key: &Key, head: &Head) -> u64 {
+        let (newest, hash) = (second(head.timestamp.millis()), hash(key, head));
         self.add_absent(head);
-        self.newest = self.newest.max(second(head.timestamp.millis()));
-        self.hash = self.hash.wrapping_add(hash(key, head));
+        self.newest = self.newest.max(newest);
+        self.hash = self.hash.wrapping_add(hash);
+        Self { newest, last_change: newest, hash }.index()
     }
 
     /// Adds a value that was deleted or has expired. The index does not depend on it.
@@ -83,9 +85,7 @@ pub const fn written_before(index: u64) -> UnixMillis {
 
 /// The index of a single value.
 pub fn modify_index(key: &Key, head: &Head) -> u64 {
-    let mut content = Content::default();
-    content.add(key, head);
-    content.index()
+    Content::default().add(key, head)
 }
 
 /// Stays the same while a key exists, and is never greater than its [`modify_index`].

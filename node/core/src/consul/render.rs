@@ -1,40 +1,87 @@
 //! The JSON of responses.
 
-use std::io::Write as _;
+use std::ops::Range;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::Engine;
 
-use super::{create_index, flags, modify_index};
+use super::{create_index, flags};
 use crate::key::Key;
 use crate::version::Head;
 
 /// A list of values with their bytes, which Consul calls pairs.
-pub fn pair_list<'a>(pairs: impl IntoIterator<Item = (&'a Key, &'a Head, &'a [u8])>) -> Vec<u8> {
-    let mut out = vec![b'['];
-    for (key, head, bytes) in pairs {
-        if out.len() > 1 {
-            out.push(b',');
-        }
-        let (created, modified) = (create_index(head), modify_index(key, head));
-        let flags = flags(head.uuid);
+#[derive(Debug, Default)]
+pub struct PairList {
+    /// The pairs as they were added, each after a comma.
+    text: Vec<u8>,
+    /// The key of each pair, and its part of the text.
+    pairs: Vec<(Key, Range<usize>)>,
+}
+
+impl PairList {
+    /// The most bytes of a pair without its key and value.
+    const FRAME: usize = 128;
+
+    pub fn add(&mut self, key: Key, head: &Head, modify_index: u64, bytes: &[u8]) {
+        let (text, mut digits) = (&mut self.text, itoa::Buffer::new());
+        let (start, encoded) = (text.len(), bytes.len().div_ceil(3) * 4);
+        text.reserve(Self::FRAME + key.as_str().len() + encoded);
+        text.extend_from_slice(br#",{"LockIndex":0,"Key":"#);
         // Writing to memory cannot fail.
-        out.extend_from_slice(br#"{"LockIndex":0,"Key":"#);
-        let _ = serde_json::to_writer(&mut out, key.as_str());
-        let _ = write!(out, r#","Flags":{flags},"Value":"#);
+        let _ = serde_json::to_writer(&mut *text, key.as_str());
+        text.extend_from_slice(br#","Flags":"#);
+        text.extend_from_slice(digits.format(flags(head.uuid)).as_bytes());
+        text.extend_from_slice(br#","Value":"#);
         if bytes.is_empty() {
-            out.extend_from_slice(b"null");
+            text.extend_from_slice(b"null");
         } else {
-            out.push(b'"');
-            let start = out.len();
-            out.resize(start + bytes.len().div_ceil(3) * 4, 0);
-            let _ = STANDARD.encode_slice(bytes, &mut out[start..]);
-            out.push(b'"');
+            text.push(b'"');
+            let value = text.len();
+            text.resize(value + encoded, 0);
+            let _ = base64_engine().encode_slice(bytes, &mut text[value..]);
+            text.push(b'"');
         }
-        let _ = write!(out, r#","CreateIndex":{created},"ModifyIndex":{modified}}}"#);
+        text.extend_from_slice(br#","CreateIndex":"#);
+        text.extend_from_slice(digits.format(create_index(head)).as_bytes());
+        text.extend_from_slice(br#","ModifyIndex":"#);
+        text.extend_from_slice(digits.format(modify_index).as_bytes());
+        text.push(b'}');
+        self.pairs.push((key, start..text.len()));
     }
-    out.push(b']');
-    out
+
+    /// The number of bytes so far.
+    pub const fn size(&self) -> usize {
+        self.text.len()
+    }
+
+    /// The list, sorted by the text of its keys; `None` if it is empty.
+    pub fn finish(self) -> Option<Vec<u8>> {
+        let Self { mut text, mut pairs } = self;
+        if !pairs.iter().map(|(key, _)| key.as_str()).is_sorted() {
+            pairs.sort_unstable_by(|(one, _), (other, _)| one.as_str().cmp(other.as_str()));
+            let mut sorted = Vec::with_capacity(text.len() + 1);
+            for (_, part) in pairs {
+                sorted.extend_from_slice(&text[part]);
+            }
+            text = sorted;
+        }
+        *text.first_mut()? = b'[';
+        text.push(b']');
+        Some(text)
+    }
+}
+
+/// Standard base64, with vector instructions where the processor has them.
+fn base64_engine() -> &'static impl Engine {
+    cfg_select! {
+        any(target_arch = "x86_64", target_arch = "aarch64") => {
+            use base64::engine::{Simd, general_purpose::PAD};
+            use std::sync::LazyLock;
+
+            static ENGINE: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
+            &*ENGINE
+        }
+        _ => &base64::engine::general_purpose::STANDARD,
+    }
 }
 
 /// A list of keys, which are sorted and begin with `prefix`. What follows the first separator after

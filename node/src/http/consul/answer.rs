@@ -7,10 +7,10 @@ use bytes::Bytes;
 use http::header::{CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderValue, Response, StatusCode};
 use kvs_client::JSON_CONTENT_TYPE;
-use kvs_core::consul::{Content, KeyPath, key_list, pair_list};
+use kvs_core::consul::{Content, KeyPath, PairList, key_list};
 use kvs_core::key::RecordId;
 use kvs_core::session::Session;
-use kvs_core::{Body, Head, Key, UnixMillis, Version};
+use kvs_core::{Body, Head, Key, UnixMillis, Version, codec};
 
 use super::ConsulError;
 use crate::http::Problem;
@@ -90,11 +90,15 @@ impl Selection {
         let Some(version) = node.database().newest(caller, &key).await? else { return Ok(answer) };
         let head = version.head();
         answer.shown.add(head.origin.node, head.timestamp);
-        if answer.add(&key, &head, node.database().now()) {
+        if let Some(index) = answer.add(&key, &head, node.database().now()) {
             let bytes = value_of(&version)?;
-            let is_raw = self.form == Form::Raw;
-            answer.body =
-                Some(if is_raw { bytes } else { pair_list([(&key, &head, &*bytes)]).into() });
+            answer.body = if self.form == Form::Raw {
+                Some(bytes)
+            } else {
+                let mut pairs = PairList::default();
+                pairs.add(key, &head, index, &bytes);
+                pairs.finish().map(Bytes::from)
+            };
         }
         Ok(answer)
     }
@@ -105,36 +109,37 @@ impl Selection {
         limit: Limit,
     ) -> Result<Result<Answer, ConsulError>, StoreError> {
         let mut answer = Answer::default();
-        let mut found = Vec::new();
-        let mut examined = 0;
-        let mut size = 0;
+        let (mut pairs, mut keys) = (PairList::default(), Vec::new());
+        let (mut examined, mut found) = (0, 0);
         let mut exceeded = None;
         view.visit_prefix(&self.rows(), |key, head, (row, value)| {
             examined += 1;
-            if answer.add(&key, &head, view.now) {
-                let bytes = match self.form {
-                    Form::Pairs => value_of(&decode(row, value.to_vec())?.1)?,
-                    _ => Bytes::new(),
-                };
-                size += bytes.len();
-                found.push((key, head, bytes));
+            if let Some(index) = answer.add(&key, &head, view.now) {
+                found += 1;
+                if self.form != Form::Pairs {
+                    keys.push(key);
+                } else if let Ok(Some(bytes)) = codec::decode_row_plain_value(value) {
+                    pairs.add(key, &head, index, bytes);
+                } else {
+                    // This decompresses the value, or reports how the row is damaged.
+                    pairs.add(key, &head, index, &value_of(&decode(row, value.to_vec())?.1)?);
+                }
             }
-            exceeded = limit.check(examined, found.len(), size);
+            exceeded = limit.check(examined, found, pairs.size());
             Ok(exceeded.is_none())
         })?;
         if let Some(exceeded) = exceeded {
             return Ok(Err(exceeded));
         }
-        // On disk, a slash sorts before all other characters.
-        found.sort_unstable_by(|(one, ..), (other, ..)| one.as_str().cmp(other.as_str()));
-        let body = match &self.form {
-            Form::Keys { separator } => {
-                key_list(found.iter().map(|(key, ..)| key), self.path.as_str(), separator)
-            }
-            _ => pair_list(found.iter().map(|(key, head, bytes)| (key, head, &**bytes))),
+        let body = if let Form::Keys { separator } = &self.form {
+            // On disk, a slash sorts before all other characters.
+            keys.sort_unstable_by(|one, other| one.as_str().cmp(other.as_str()));
+            let path = self.path.as_str();
+            (path.is_empty() || found > 0).then(|| key_list(&keys, path, separator))
+        } else {
+            pairs.finish()
         };
-        let is_root = self.path.as_str().is_empty() && self.form != Form::Pairs;
-        answer.body = (is_root || !found.is_empty()).then(|| body.into());
+        answer.body = body.map(Bytes::from);
         let exceeded = limit.check(0, 0, answer.body.as_ref().map_or(0, Bytes::len));
         Ok(exceeded.map_or(Ok(answer), Err))
     }
@@ -159,15 +164,14 @@ impl Selection {
 }
 
 impl Answer {
-    /// Adds the newest version of a value. Returns whether it exists.
-    fn add(&mut self, key: &Key, head: &Head, now: UnixMillis) -> bool {
+    /// Adds the newest version of a value. Returns its index if it exists.
+    fn add(&mut self, key: &Key, head: &Head, now: UnixMillis) -> Option<u64> {
         if head.absence(now).is_some() {
             self.content.add_absent(head);
-            return false;
+            return None;
         }
-        self.content.add(key, head);
         self.expiry = self.expiry.into_iter().chain(head.expires_at).min();
-        true
+        Some(self.content.add(key, head))
     }
 }
 

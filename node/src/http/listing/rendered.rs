@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvs_core::{Body, json};
+use uuid::Uuid;
 
 use crate::storage::records::Entry;
 use crate::storage::store::StoreError;
@@ -68,19 +69,23 @@ fn bytes(entry: &Entry) -> Result<Bytes, StoreError> {
     value.bytes().map_err(damaged)
 }
 
-/// An entry as a [`kvs_client::TreeItem`].
-pub(super) fn item(entry: &Entry, value: &RenderedValue) -> Vec<u8> {
-    let version = &entry.version;
-    let mut text = Vec::with_capacity(value.len() + 128 + entry.key.as_str().len());
-    text.extend_from_slice(b"{\"key\":");
-    text.extend_from_slice(quoted(entry.key.as_str()).as_bytes());
-    let uuid = version.uuid.uuid();
-    let timestamp = version.timestamp.millis().0;
-    let head = format!(",\"uuid\":\"{uuid}\",\"timestamp\":{timestamp},");
-    text.extend_from_slice(head.as_bytes());
+/// Replaces `text` with an entry as a [`kvs_client::TreeItem`].
+pub(super) fn write_item(entry: &Entry, value: &RenderedValue, text: &mut Vec<u8>) {
+    let (version, mut digits) = (&entry.version, itoa::Buffer::new());
+    text.clear();
+    text.extend_from_slice(br#"{"key":"#);
+    // Writing to memory cannot fail.
+    let _ = serde_json::to_writer(&mut *text, entry.key.as_str());
+    text.extend_from_slice(br#","uuid":""#);
+    let uuid = version.uuid.uuid().hyphenated();
+    text.extend_from_slice(uuid.encode_lower(&mut Uuid::encode_buffer()).as_bytes());
+    text.extend_from_slice(br#"","timestamp":"#);
+    text.extend_from_slice(digits.format(version.timestamp.millis().0).as_bytes());
     if let Some(expires) = version.expires_at {
-        text.extend_from_slice(format!("\"expires\":{expires},").as_bytes());
+        text.extend_from_slice(br#","expires":"#);
+        text.extend_from_slice(digits.format(expires.0).as_bytes());
     }
+    text.push(b',');
     match value {
         RenderedValue::Json(json) => {
             text.extend_from_slice(b"\"data\":");
@@ -89,7 +94,6 @@ pub(super) fn item(entry: &Entry, value: &RenderedValue) -> Vec<u8> {
         RenderedValue::Fields(fields) => text.extend_from_slice(fields.as_bytes()),
     }
     text.push(b'}');
-    text
 }
 
 /// A text as a JSON string.

@@ -7,7 +7,7 @@ use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::schema::{OneOfBuilder, Schema};
 
 use super::nested::TreeWriter;
-use super::rendered::{RenderedValue, item};
+use super::rendered::{RenderedValue, write_item};
 use super::{AFTER, take_after};
 use crate::http::cursor_cipher::CursorCipher;
 use crate::http::openapi::describe::{
@@ -131,9 +131,11 @@ fn items(
     next: impl Fn(Option<&Entry>) -> Option<String>,
 ) -> Result<Vec<u8>, StoreError> {
     let mut body = ListBody::new(answer_size);
+    let mut item = Vec::new();
     let mut last = None;
     for entry in entries {
-        if !body.add(&item(entry, &render(entry)?)) {
+        write_item(entry, &render(entry)?, &mut item);
+        if !body.add(&item) {
             return Ok(body.finish(next(last).as_deref()));
         }
         last = Some(entry);
@@ -146,11 +148,11 @@ fn lines(
     answer_size: usize,
     next: impl Fn(Option<&Entry>) -> Option<String>,
 ) -> Result<Vec<u8>, StoreError> {
-    let mut text = Vec::new();
+    let (mut text, mut line) = (Vec::new(), Vec::new());
     let mut last = None;
     let mut cut = None;
     for entry in entries {
-        let line = item(entry, &RenderedValue::of(entry)?.compact());
+        write_item(entry, &RenderedValue::of(entry)?.compact(), &mut line);
         if !text.is_empty() && text.len() + line.len() + LIST_END > answer_size {
             cut = last;
             break;

@@ -166,14 +166,13 @@ impl View<'_> {
                 rows.seek(&skip);
                 continue;
             }
-            let position = after_row(row_key);
             if access.shows(&key, row_key, value)? {
                 let (_, version) = decode(row_key, value.to_vec())?;
                 bytes += size(&version);
                 items.push(Entry { key, version });
             }
             if items.len() >= bounds.limit || bytes >= bounds.bytes {
-                return Ok(Page { items, next: Some(position) });
+                return Ok(Page { items, next: Some(after_row(row_key)) });
             }
         }
         let next = rows.next()?.map(|(row_key, _)| at_row(row_key));
@@ -206,6 +205,10 @@ fn size(version: &Version) -> usize {
 
 /// The row after the subtree that `row` belongs to, if that has more than `deepest` segments.
 fn skip_deeper(row_key: &[u8], deepest: usize) -> Option<Vec<u8>> {
+    // Each segment takes at least two bytes.
+    if row_key.len() / 2 <= deepest {
+        return None;
+    }
     let separator = row_key.iter().enumerate().filter(|(_, byte)| **byte == SEPARATOR);
     // The first byte of a row is its kind, not a separator.
     let (at, _) = separator.filter(|(at, _)| *at > 0).nth(deepest.checked_sub(1)?)?;

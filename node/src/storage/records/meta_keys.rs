@@ -1,9 +1,10 @@
 //! Which keys have metadata, so that it is not looked up for others.
 
-use std::collections::HashMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::BuildHasher as _;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
+use foldhash::HashMap;
+use foldhash::fast::FixedState;
 use kvs_core::fields::{self, Field};
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Version};
 
@@ -24,7 +25,7 @@ impl MetaKeys {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let (start, end) = Prefix::Root.range(Kind::Meta);
         let mut cursor = store.scan(Column::Data, &start, &end);
-        let mut known = HashMap::new();
+        let mut known = HashMap::default();
         while let Some((row_key, value)) = cursor.next()? {
             // Damage is reported to the writes that depend on the row.
             let version = super::decode(row_key, value.to_vec());
@@ -38,13 +39,13 @@ impl MetaKeys {
     /// Whether metadata at or above the key may set `ttl`, `acks` or `sites`. Most sets only a mode or an owner.
     pub fn may_have_defaults(&self, key: &Key) -> bool {
         let known = self.known();
-        !known.is_empty() && paths(key).any(|path| known.get(&hash(path)) == Some(&true))
+        !known.is_empty() && key.lineage().any(|path| known.get(&hash(path)) == Some(&true))
     }
 
     /// The path of the key or of its nearest ancestor that may have metadata.
-    pub(super) fn nearest<'a>(&self, key: &'a Key) -> Option<&'a str> {
+    pub fn nearest<'a>(&self, key: &'a Key) -> Option<&'a str> {
         let known = self.known();
-        paths(key).find(|path| known.contains_key(&hash(path)))
+        key.lineage().find(|path| known.contains_key(&hash(path)))
     }
 
     /// The key and its ancestors that may have metadata, nearest first.
@@ -53,8 +54,7 @@ impl MetaKeys {
         if known.is_empty() {
             return Vec::new();
         }
-        let all = std::iter::once(key.clone()).chain(key.ancestors());
-        all.filter(|key| known.contains_key(&hash(key.as_str()))).collect()
+        key.lineage_where(|path| known.contains_key(&hash(path))).collect()
     }
 
     fn known(&self) -> RwLockReadGuard<'_, HashMap<u64, bool>> {
@@ -116,14 +116,7 @@ const fn sets_defaults(version: &Version) -> bool {
     matches!(&version.body, Body::Meta(meta) if meta.ttl.is_some() || meta.acks.is_some() || meta.sites.is_some())
 }
 
-/// The key and its ancestors, nearest first.
-fn paths(key: &Key) -> impl Iterator<Item = &str> {
-    let path = key.as_str();
-    std::iter::once(path).chain(path.rmatch_indices('/').map(move |(at, _)| &path[..at]))
-}
-
+/// A collision only costs a lookup in the store.
 fn hash(path: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    path.hash(&mut hasher);
-    hasher.finish()
+    FixedState::default().hash_one(path)
 }
