@@ -136,6 +136,11 @@ impl ChangesCursor {
         let (node, mut seen) = decode_seen(self.seen.as_ref()?)?;
         let since = match &self.scan {
             None => seen.complete_up_to().min(expired),
+            // After its scan, the reader may have passed the expiry of a value that its node did not have.
+            Some(scan) if scan.next == Timestamp::MAX => {
+                seen = scan.sent()?;
+                scan.since
+            }
             Some(scan) => {
                 seen.merge(&scan.sent()?);
                 scan.since

@@ -69,6 +69,17 @@ fn a_reader_changes_nodes_only_within_its_cluster_and_before_a_purge() {
 }
 
 #[test]
+fn a_reader_that_passed_expiries_on_a_node_without_a_value_gets_that_value_again() {
+    let third = member(NodeId::from_bytes([3; 16]), 9);
+    let skips = |cursor: ChangesCursor| {
+        cursor.resume(None, &third).unwrap().seen().unwrap().covers(NodeTag::of(NODE), at(9))
+    };
+    let scanning = reader().resume(None, &member(OTHER, 8)).unwrap();
+    assert!(!skips(scanning.still_scanning(&scanning)));
+    assert!(skips(scanning));
+}
+
+#[test]
 fn a_reader_that_is_ahead_goes_on_until_its_writes_have_arrived_or_are_lost() {
     let behind = || member(OTHER, 8);
     let moved = reader().resume(None, &behind()).unwrap();
