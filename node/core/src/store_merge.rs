@@ -12,7 +12,7 @@ use crate::clock::{Timestamp, UnixMillis};
 use crate::decide::{Command, Condition, Expiry};
 use crate::fields::{self, Edited, Field};
 use crate::flags::flags;
-use crate::id::VersionId;
+use crate::id::{NodeId, VersionId};
 use crate::key::{Kind, RecordId};
 use crate::merge::Rank;
 use crate::metadata::Meta;
@@ -24,6 +24,8 @@ use crate::wire::EncodedVersion;
 pub struct MergeBatch {
     /// This store has had everything that the other one has up to here.
     pub replicated_up_to: Timestamp,
+    /// Members of this store whose writes reached the other one over a link. This store has had all of those.
+    pub remote_members: Vec<NodeId>,
     /// When the merge began, by the clock of this node. It must have all that its members wrote before.
     pub began: UnixMillis,
     /// Whether a person has allowed that keys become open to more users.

@@ -11,8 +11,9 @@ use kvs_client::{ClusterFile, PageOptions, Value};
 use kvs_load::proxy::Line;
 use kvs_system::time::monotonic;
 
+use super::stores::run;
 use crate::support::{
-    Home, LINK_PORT, Process, TwoSites, all_connected, all_linked, gateway, wait,
+    Home, LINK_PORT, Process, TwoSites, all_connected, all_linked, gateway, kvs, wait,
 };
 
 /// Each node writes a key, which all others must get.
@@ -215,4 +216,35 @@ async fn secrets_are_rotated_one_site_at_a_time() {
         }
     }
     replicate(&fra, &iad, "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key_of_another_site() {
+    let sites = TwoSites::<1, 1>::new("tombstone_retention: 1s\n");
+    let (fra, [iad]) = sites.start().await;
+    let home = &sites.iad[0];
+    fra[0].put("deleted", "1").await;
+    iad.wait_for_value("deleted", "1").await;
+    iad.stop().await;
+    let image = home.copied("image", home.address());
+    let iad = home.start();
+    fra[0].delete("deleted").await;
+    let deleted_at = fra[0].status().await.unwrap().now;
+    fra[0].wait_for_status("the purge", |status| status.horizon > deleted_at).await;
+    iad.stop().await;
+    home.restore(&image);
+    let iad = home.start_ready().await;
+    wait_for_link_error(&iad, "this site has missed deletes").await;
+    iad.put("own", "1").await;
+    iad.stop().await;
+
+    run(&sites.fra[0], ["site", "forget", "iad", "--yes"]);
+    let mut reset = kvs();
+    reset.args(["reset-identity", "--yes"]).arg(home.write_config()).current_dir(home.folder());
+    assert!(reset.output().unwrap().status.success());
+    let iad = [home.start()];
+    all_linked(&fra, &iad).await;
+    run(home, ["cluster", "kept", "--merge"]);
+    fra[0].wait_for_value("own", "1").await;
+    assert_eq!(iad[0].text("deleted").await, None);
 }

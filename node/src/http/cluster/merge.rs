@@ -35,8 +35,9 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     if !is_dry_run {
         check_lag(&call.node, batch.began).await?;
     }
-    let purged_up_to = batch.replicated_up_to.min(call.node.database().purge_horizon());
-    let planner = Planner { purged_up_to, may_open: batch.may_open, is_dry_run };
+    let MergeBatch { replicated_up_to, remote_members, may_open, .. } = batch;
+    let purge_horizon = call.node.database().purge_horizon();
+    let planner = Planner { purge_horizon, replicated_up_to, remote_members, may_open, is_dry_run };
     let steps = call.view(move |view| planner.plan(view, offers)).await?;
     let mut merged = Merged::default();
     let mut writes = Vec::new();

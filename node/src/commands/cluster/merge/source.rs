@@ -54,6 +54,15 @@ impl Source {
         Ok(watermarks.replicated_to(&stored_members(&self.store)?, node, members.iter().copied()))
     }
 
+    /// Those of `members` that were at another site than this store.
+    pub(super) fn remote_among(&self, members: &[NodeId]) -> Result<Vec<NodeId>, StoreError> {
+        let known = stored_members(&self.store)?;
+        let own = known.site_of(NodeId::new(self.manifest.node));
+        let is_remote =
+            |id: &NodeId| known.site_of(*id).zip(own).is_some_and(|(site, own)| site != own);
+        Ok(members.iter().copied().filter(is_remote).collect())
+    }
+
     /// For a store that a node gave up: the nodes on which it went on.
     pub(super) fn continued_by(&self) -> Result<Vec<String>, StoreError> {
         Ok(local::start_over::scheduled(&self.store)?

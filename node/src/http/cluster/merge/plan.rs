@@ -3,7 +3,7 @@
 use kvs_core::store_merge::access::{opens, reveals};
 use kvs_core::store_merge::{MergeContext, MergeStep, Offer, is_merged, merge_record};
 use kvs_core::wire::VersionError;
-use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Meta, NodeId, RecordId, Timestamp, Version, VersionId};
 
 use crate::http::value::new_version_id;
 use crate::storage::records::View;
@@ -26,7 +26,9 @@ impl Offered {
 }
 
 pub(super) struct Planner {
-    pub(super) purged_up_to: Timestamp,
+    pub(super) purge_horizon: Timestamp,
+    pub(super) replicated_up_to: Timestamp,
+    pub(super) remote_members: Vec<NodeId>,
     pub(super) may_open: bool,
     pub(super) is_dry_run: bool,
 }
@@ -48,9 +50,11 @@ impl Planner {
     fn step(&self, view: &View<'_>, offered: &Offered) -> Result<MergeStep, StoreError> {
         let Offered { record, version, earlier, .. } = offered;
         let ours = view.row(record)?.map(|(_, version)| version);
+        let came_from_here = version.writes().all(|(node, _)| self.remote_members.contains(&node));
+        let had_up_to = if came_from_here { Timestamp::MAX } else { self.replicated_up_to };
         let context = MergeContext {
             now: view.now,
-            purged_up_to: self.purged_up_to,
+            purged_up_to: had_up_to.min(self.purge_horizon),
             is_replaced_there: ours.as_ref().is_some_and(|ours| earlier.contains(&ours.uuid)),
             new_id: new_version_id(),
         };
