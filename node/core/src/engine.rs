@@ -127,6 +127,7 @@ pub struct Engine {
     /// The peer that the last request to join or for a page of data went to, while it is
     /// unanswered.
     bootstrap_request: Option<(NodeId, RequestId)>,
+    unwritten_page: Option<Vec<(RecordId, Version)>>,
     /// When the next page of data may be requested.
     next_page_at: Duration,
     /// Since when every peer that was asked for a page refused, because it is behind this node's
@@ -208,6 +209,7 @@ impl Engine {
             rejoining,
             bootstrap: bootstrap.unwrap_or_default(),
             bootstrap_request: None,
+            unwritten_page: None,
             next_page_at: Duration::ZERO,
             sources_stale_since: None,
             no_source_since: None,
@@ -244,8 +246,9 @@ impl Engine {
     ) -> Vec<Effect> {
         self.last_step_at = now.uptime;
         if !self.stopped {
-            let done = self
-                .handle_input(input, now, host)
+            let written = self.write_page(host);
+            let done = written
+                .and(self.handle_input(input, now, host))
                 .and_then(|()| self.run_due_work(now, random, host));
             if let Err(error) = done {
                 self.abort_syncs(now);
@@ -267,6 +270,7 @@ impl Engine {
                 let ends = [readiness::LEAST_WAIT, PEER_WAIT].map(|wait| self.phase_since + wait);
                 ends.into_iter().find(|at| *at > self.last_step_at)
             }
+            _ if self.unwritten_page.is_some() => Some(self.last_step_at + Duration::from_nanos(1)),
             Phase::Uninitialized | Phase::Bootstrapping => Some(self.next_page_at),
         };
         let all = peers.chain(phase).chain(self.leave_retry_at()).chain([

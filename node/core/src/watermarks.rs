@@ -125,6 +125,13 @@ impl SavedWatermarks {
         self.replicated_everywhere.unwrap_or(self.replicated_up_to)
     }
 
+    /// The same for a store that is given up without knowing for which cluster. That may be a site that it has forgotten.
+    pub fn shared_with_forgotten(&self) -> Timestamp {
+        let had_sites = self.replicated_everywhere.is_some();
+        let forgotten = self.replicated_when_forgotten.values().filter(|_| had_sites);
+        forgotten.copied().fold(self.shared_up_to(), Timestamp::min)
+    }
+
     /// Up to where a cluster with the members `others` has what the store of node `me` has, whose own members are `known`.
     /// That is [`Self::shared_up_to`], unless the store forgot some of them, or never was in one cluster with any.
     pub fn replicated_to(
@@ -344,7 +351,10 @@ impl WatermarkTracker {
     /// The member that keeps the horizon from rising: the one with the least `replicated_up_to`, or
     /// one that has published none.
     pub fn purge_blocker(&self, members: &MemberRecords) -> Option<NodeId> {
-        members.joined().map(|member| member.node).min_by_key(|node| self.published(*node))
+        // Members that wait for a missing one have published no more than it has.
+        let progress =
+            |node: &NodeId| (self.published(*node), *node == self.me, self.received_up_to(*node));
+        members.joined().map(|member| member.node).min_by_key(progress)
     }
 
     /// For an empty node that was admitted: it starts with the watermarks of the member that it

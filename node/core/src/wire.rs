@@ -165,11 +165,13 @@ pub enum Refusal {
     /// The sync is to begin later, or it would send the same versions again.
     #[error("a slow transfer between the two nodes is in progress")]
     Busy,
-    /// Only sent over links, as is the next one.
+    /// Only sent over links, as are the next two.
     #[error("the refusing node was removed from the cluster")]
     RefusingNodeWasForgotten,
     #[error("the member {0} has no site yet; restart it with the setting `site`, or forget it")]
     MemberWithoutSite(String),
+    #[error("their clocks differ by more than `max_clock_drift`")]
+    ClocksDiffer,
 }
 
 /// Identifies one run of a node's process. Every step of a sync carries the run that the

@@ -124,7 +124,7 @@ impl ResetIdentity {
         } else {
             (
                 "its store is kept as a backup",
-                local::cluster::read(store)?.watermarks.shared_up_to(),
+                local::cluster::read(store)?.watermarks.shared_with_forgotten(),
             )
         };
         let question =

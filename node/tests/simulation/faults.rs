@@ -255,7 +255,7 @@ impl World {
     pub(crate) fn reset_identity(&mut self, at: usize) {
         self.crash(at);
         let disk = self.machines[at].disk.clone();
-        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.shared_up_to();
+        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.shared_with_forgotten();
         start_over::schedule(&*disk, &StartOver::new(Cause::NewIdentity, replicated_up_to))
             .unwrap();
         self.start_within(at, Duration::from_millis(100));

@@ -160,9 +160,13 @@ impl World {
 
     /// What a person does whom the status tells that a site has to join again.
     pub(crate) fn rejoin_refused_site(&mut self) {
-        let is_told =
-            |error: &String| error.starts_with("this site") && error.contains("join again");
-        let told = (0..self.machines.len()).find(|at| self.link_errors(*at).iter().any(is_told));
+        let is_told = |error: &String| {
+            error.starts_with("this site") && error.contains("join again")
+                || error.contains("another store")
+        };
+        let told = (0..self.machines.len()).filter(|at| self.link_errors(*at).iter().any(is_told));
+        // Of two stores, that of the first site stays.
+        let told = told.max();
         let Some(site) = told.and_then(|at| self.machines[at].site) else { return };
         if !self.stores.may_have_split {
             self.stores.violations.push(format!("site {site} is refused without a cause"));

@@ -53,6 +53,16 @@ impl World {
         })
     }
 
+    /// As the operator does. Another site might forget all the members that it knows here, and so split the cluster.
+    fn forget_lost_members_of_site(&mut self, at: usize) {
+        let (Some(status), Some(site)) = (self.status(at), self.machines[at].site) else { return };
+        for member in status.members.at_site(&site_name(site)) {
+            if !self.ids_at(site).contains(&member.node) {
+                self.forget(at, member.node);
+            }
+        }
+    }
+
     fn ids_at(&self, site: usize) -> Vec<kvs_core::NodeId> {
         self.machines_at(site).map(|at| self.machines[at].disk_id()).collect()
     }
@@ -86,7 +96,7 @@ fn a_proof_is_true_while_members_join_leave_and_are_forgotten_in_partitions() {
                 7 if world.are_all_serving() => drop(world.lose_disk(at)),
                 8 if world.are_all_serving() && world.can_leave(at) => world.leave(at),
                 9 => world.crash(at),
-                10..16 => world.forget_lost_members(),
+                10..16 => world.forget_lost_members_of_site(at),
                 _ if world.has_left(at) => drop(world.step(at, Input::Rejoin)),
                 _ if world.phase(at) == Some(Phase::Serving) && !world.refuses_writes(at) => {
                     rows.push(world.write_new_value(at));
@@ -365,5 +375,20 @@ fn the_wrong_clocks_of_one_site_do_not_stop_the_writes_of_another() {
         let is_told = world.link_errors(2).iter().any(|error| error.contains("clock"));
         world.expect(is_told, "the link shows the reason")?;
         check(&mut world, HEALING_TIME).map(|()| String::new())
+    });
+}
+
+#[test]
+fn a_site_that_restarts_gets_what_it_missed_before_it_serves() {
+    each_seed("sites-restart", 5, |seed| {
+        let mut world = World::with_sites(seed, &[2, 2], Shape::Star, TOMBSTONE_RETENTION)?;
+        world.machines_at(1).for_each(|at| world.crash(at));
+        let row = world.write_new_value(0);
+        world.run(10 * SECOND);
+        world.machines_at(1).for_each(|at| world.start_within(at, SECOND / 10));
+        world.run_until("a node serves", SECOND / 100, |world| {
+            world.machines_at(1).any(|at| world.phase(at) == Some(Phase::Serving))
+        })?;
+        world.expect(world.is_everywhere(&row), "the site has the write").map(|()| String::new())
     });
 }

@@ -323,6 +323,13 @@ impl Engine {
             self.report(Report::BootstrapProgress { percent, versions });
         }
         self.next_page_at = now.uptime + self.page_delay(batch.len());
+        self.unwritten_page = Some(versions);
+        Ok(())
+    }
+
+    /// Writes a page in the step after its arrival. The next one is then on its way already, so a link does not idle.
+    pub(super) fn write_page<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
+        let Some(versions) = self.unwritten_page.take() else { return Ok(()) };
         let updates = [
             LocalStateUpdate::Bootstrap(Some(&self.bootstrap)),
             LocalStateUpdate::Watermarks(self.tracker.saved()),

@@ -45,7 +45,9 @@ impl Engine {
     /// The nodes whose heartbeats arrive, directly or forwarded.
     pub(super) fn arrivals(&self, now: Now) -> impl Iterator<Item = Arrival> {
         self.peers.iter().flat_map(move |(id, peer)| {
-            let own = peer.is_log_arriving(now.uptime).then(|| Arrival::through(peer, *id, 0));
+            let is_linked = peer.link.is_some() && peer.gateway_report(now.uptime).is_some();
+            let own = (is_linked || peer.is_log_arriving(now.uptime))
+                .then(|| Arrival::through(peer, *id, 0));
             let beats = peer.gateway_report(now.uptime).into_iter().flat_map(|all| &all.heartbeats);
             beats.map(|beat| Arrival::through(peer, beat.origin, beat.links_crossed)).chain(own)
         })
@@ -162,8 +164,8 @@ impl Engine {
         let receivers = self.peers.iter().filter(|(_, peer)| peer.takes_forwarded());
         let reports = receivers.map(|(id, peer)| (*id, self.report_for(peer, &arrivals, now)));
         for (id, report) in reports.collect::<Vec<_>>() {
-            let has_content = report != GatewayReport::default();
             let Some(peer) = self.peers.get_mut(&id) else { continue };
+            let has_content = peer.link.is_some() || report != GatewayReport::default();
             if std::mem::replace(&mut peer.was_sent_report, has_content) || has_content {
                 self.effects.push(Effect::Forward { peer: id, message: Forwarded::Report(report) });
             }

@@ -175,7 +175,7 @@ impl Engine {
         let is_remote = self.is_remote(id);
         let both_have_data = self.has_data() && hello.phase.has_data();
         let refusal = match self.incompatibility(&hello, host) {
-            None if both_have_data && is_remote => self.check_remote_store(&hello, host),
+            None if both_have_data && is_remote => self.check_remote_store(&hello, now, host),
             None if both_have_data => self.check_relation(&hello, now, host),
             refusal => refusal,
         };

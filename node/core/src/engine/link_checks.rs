@@ -4,7 +4,7 @@
 //! copy of its peers. A stale gateway would be filled again by peers that are just as stale, and a wrong address could empty
 //! a whole site. So both sites keep serving, and a person decides.
 
-use super::{Engine, Host, RefusedBy};
+use super::{Engine, Host, Now, RefusedBy};
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::members::{ClusterRelation, Member, MemberState, MembershipSummary};
@@ -15,7 +15,15 @@ use crate::wire::{Hello, Refusal};
 
 impl Engine {
     /// Why two gateways with data must not replicate. Both decide from the same facts.
-    pub(super) fn check_remote_store<H: Host>(&self, hello: &Hello, host: &H) -> Option<Refusal> {
+    pub(super) fn check_remote_store<H: Host>(
+        &self,
+        hello: &Hello,
+        now: Now,
+        host: &H,
+    ) -> Option<Refusal> {
+        if u128::from(hello.wall.0.abs_diff(now.wall.0)) > self.config.max_clock_drift.as_millis() {
+            return Some(Refusal::ClocksDiffer);
+        }
         let (mine, theirs) = (&self.members.summary(), &hello.membership);
         let their_site = self.link_with(hello.node).map(|link| &link.site);
         match ClusterRelation::between((self.config.node, mine), (hello.node, theirs)) {
@@ -87,21 +95,27 @@ impl Engine {
 fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> {
     let (this, other) = ("this site", &*format!("site {site}"));
     let (refusing, refused) = if by == RefusedBy::ThisNode { (this, other) } else { (other, this) };
-    let join_again = |site: &str, cause: &str| {
+    let stale = |site: &str| {
         format!(
-            "{site} {cause}. It keeps its data; save its writes, and let it join again as an empty site"
+            "{site} has missed deletes whose tombstones were purged. It keeps its data; save its \
+             writes, and let it join again as an empty site"
         )
     };
-    let stale = "has missed deletes whose tombstones were purged";
-    let forgotten = "was removed from the cluster";
+    // The site that was cut off may be the one that has forgotten the other.
+    let forgotten = |site: &str, at: &str| {
+        format!(
+            "{site} was removed from the cluster, according to {at}. Both keep their data; save the \
+             writes of one of them, and let it join again as an empty site"
+        )
+    };
     Some(match refusal {
         Refusal::Restarted | Refusal::HorizonChanged | Refusal::NotReady | Refusal::Busy => {
             return None;
         }
-        Refusal::RefusedNodeIsStale => join_again(refused, stale),
-        Refusal::RefusingNodeIsStale => join_again(refusing, stale),
-        Refusal::NoLongerMember => join_again(refused, forgotten),
-        Refusal::RefusingNodeWasForgotten => join_again(refusing, forgotten),
+        Refusal::RefusedNodeIsStale => stale(refused),
+        Refusal::RefusingNodeIsStale => stale(refusing),
+        Refusal::NoLongerMember => forgotten(refused, refusing),
+        Refusal::RefusingNodeWasForgotten => forgotten(refusing, refused),
         Refusal::FoundedApart => format!(
             "{other} has another store: the two were founded apart, or have forgotten each other. \
              Both keep their data; correct `links`, or let one of them join again as an empty site"

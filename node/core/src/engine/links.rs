@@ -158,6 +158,10 @@ impl Engine {
             (state.is_dialled, state.site) = (false, Some(site.clone()));
         }
         let link = Link { site, address, opened_at: now.uptime, is_accepted: false, refusal: None };
+        // Several addresses may lead to one site. The link that works is not interrupted.
+        let is_to_site =
+            |other: &LinkReport| other.far_end().is_some_and(|(site, _)| *site == link.site);
+        let is_second = link.address.is_some() && self.site_links(now).iter().any(is_to_site);
         let peer = self.peers.entry(id).or_default();
         if peer.path == Path::Direct && peer.reachable {
             self.effects.push(Effect::CloseLink(id));
@@ -165,7 +169,11 @@ impl Engine {
                          only nodes of the own site";
             return self.note_link_error(link, error.to_owned(), REFUSAL_PAUSE);
         }
-        (peer.path, peer.link, peer.refusal) = (Path::Link, Some(link), None);
+        peer.path = Path::Link;
+        if is_second {
+            return self.effects.push(Effect::CloseLink(id));
+        }
+        (peer.link, peer.refusal) = (Some(link), None);
         if self.config.has_seeds {
             // Another empty node of this site may have opened a link at the same time.
             self.next_page_at = self.next_page_at.max(now.uptime + START_DELAY);

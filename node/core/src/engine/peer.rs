@@ -149,10 +149,12 @@ impl Peer {
         self.can_replicate() && self.has_data() && self.supports_sites()
     }
 
-    /// Its last report, while that is recent.
+    /// Its last report, while that is recent. On a link, the next one may wait behind a large value, and the transport
+    /// closes a link that is silent.
     pub(super) fn gateway_report(&self, now: Duration) -> Option<&GatewayReport> {
         let (report, at) = self.last_report.as_ref()?;
-        (self.stream == LogStream::Open && now < *at + SILENT).then_some(report)
+        (self.stream == LogStream::Open && (self.link.is_some() || now < *at + SILENT))
+            .then_some(report)
     }
 
     /// Whether the peer is known to run an earlier release, which does not report what it has seen.

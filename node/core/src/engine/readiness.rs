@@ -32,6 +32,9 @@ impl Engine {
             return true;
         }
         let waited = self.time_in_phase(now);
+        if waited < LEAST_WAIT && self.awaits_other_sites() {
+            return false;
+        }
         // A node that answers may be a member whose record has not arrived yet.
         let found = self.found_at_start.iter().flatten();
         let met =
@@ -48,6 +51,15 @@ impl Engine {
         };
         let all_done = others.clone().all(|peer| has_synced(peer) || is_given_up(peer));
         all_done && (others.any(has_synced) || timed_out)
+    }
+
+    /// After a restart of a whole site, its nodes are all equally far behind until a link has brought what they missed.
+    fn awaits_other_sites(&self) -> bool {
+        let is_current = |peer: &Peer| {
+            has_synced(peer)
+                && peer.hello.as_ref().is_some_and(|hello| hello.phase == Phase::Serving)
+        };
+        self.members.has_several_sites() && !self.peers.values().any(is_current)
     }
 
     /// Whether a node was tried, and has nothing more to give: it has synced, is empty, does not answer, or has

@@ -27,7 +27,7 @@ pub struct ForwardedWrites {
     pub versions: VersionBatch,
 }
 
-/// Sent once a second, unless it is empty.
+/// Sent once a second; within a site only if it is not empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatewayReport {
     /// One for each node whose writes the sender forwards to the receiver.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::site::SiteName;
-use crate::wire::{LinkState, PROTOCOL};
+use crate::wire::{Forwarded, GatewayReport, Heartbeat, LinkState, PROTOCOL};
 
 fn site(name: &str) -> SiteName {
     name.parse().unwrap()
@@ -80,4 +80,21 @@ fn an_empty_node_with_links_founds_no_cluster() {
     engine.step(Input::Tick, at(0), 0, &mut host);
     run_until(&mut engine, &mut host, 600);
     assert_eq!(engine.waiting().unwrap().reason, WaitReason::Links);
+}
+
+#[test]
+fn a_site_behind_a_busy_link_stays_reachable_until_the_link_fails() {
+    let (mut engine, mut host) = gateway();
+    let record = NodeRecord { node: node(5), site: site("sin"), newest_format: 2, secrets: vec![] };
+    host.write_members(&[joined(5)], &[record]).unwrap();
+    change_members(&mut engine, &mut host, 1);
+    engine.peers.get_mut(&node(9)).unwrap().stream = LogStream::Open;
+    let (last_write, current_at) = (Timestamp::MIN, at(1).wall);
+    let heartbeats = vec![Heartbeat { origin: node(5), links_crossed: 1, last_write, current_at }];
+    let message = Forwarded::Report(GatewayReport { heartbeats, ..GatewayReport::default() });
+    engine.step(Input::Forwarded { peer: node(9), message }, at(1), 0, &mut host);
+    assert_eq!(engine.site_to_forget(&site("sin"), at(40)), Err(ForgetError::ReachableSite));
+    let closed = LinkEvent::Closed { peer: node(9), error: "silent".into() };
+    engine.step(Input::Link(closed), at(40), 0, &mut host);
+    assert_eq!(engine.site_to_forget(&site("sin"), at(40)), Ok(vec![node(5)]));
 }
