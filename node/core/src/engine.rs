@@ -311,7 +311,7 @@ impl Engine {
             Input::Unreachable(peer) => self.unreachable(peer, now),
             Input::Link(event) => self.handle_link_event(event, now),
             Input::Forwarded { peer, message } => {
-                self.handle_forwarded(peer, message, now, host)?
+                self.handle_forwarded(peer, message, now, host)?;
             }
             Input::Secrets(secrets) => self.sites.secrets = Some(secrets),
             Input::Searched { found } => self.found_at_start = Some(found),

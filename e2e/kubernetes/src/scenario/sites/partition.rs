@@ -1,4 +1,4 @@
-//! Two Kubernetes clusters with equal pod networks. The second one dials a NodePort of the first through a proxy.
+//! Two Kubernetes clusters with equal pod networks. The second one dials a `NodePort` of the first through a proxy.
 
 use std::collections::BTreeSet;
 

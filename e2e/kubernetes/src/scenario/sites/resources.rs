@@ -1,4 +1,4 @@
-//! The same KvsUser and KvsConfigMaps at both sites.
+//! The same `KvsUser` and `KvsConfigMaps` at both sites.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
@@ -51,7 +51,7 @@ pub(super) async fn apply_at_both(
     Ok(())
 }
 
-/// The user stays if a site that is not its owner deletes the KvsUser.
+/// The user stays if a site that is not its owner deletes the `KvsUser`.
 pub(super) async fn delete_at_one(fra: &Cluster, iad: &Cluster) -> Result<(), Failure> {
     let users = async |site: &Cluster| site.kvs(&["user", "list", "--json"]).await;
     let before = users(fra).await?;
