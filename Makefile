@@ -45,6 +45,21 @@ cluster-stop: ## stop that cluster and keep its data
 cluster-wipe: ## stop that cluster and delete its files
 	@scripts/cluster wipe
 
+sites: ## start two sites of three nodes on this machine, with a link between them
+	@scripts/sites
+
+sites-cut: ## cut that link
+	@scripts/sites cut
+
+sites-repair: ## repair that link
+	@scripts/sites repair
+
+sites-stop: ## stop both sites and keep their data
+	@scripts/sites stop
+
+sites-wipe: ## stop both sites and delete their files
+	@scripts/sites wipe
+
 demo: ## import, list, export and compare every record of Debian's iso-codes
 	@scripts/setup interop
 	@e2e/interop/iso-codes/run
