@@ -113,7 +113,10 @@ impl ResetIdentity {
         let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
         let StoppedNode { settings, store, .. } = &node;
         let dir = settings.data_dir.display();
-        if settings.seed_nodes.is_empty() && !self.discard {
+        // The first node of a site has no seeds. It dials another site, or waits to be dialled.
+        let joins_by_link =
+            !settings.links.is_empty() || settings.site.is_some() && settings.join_only;
+        if settings.seed_nodes.is_empty() && !joins_by_link && !self.discard {
             return Err(Failure::new(
                 "the configuration has no `seed_nodes`, so this node might not find its cluster; first \
                  add a node of its cluster there",

@@ -4,7 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
 use super::{replicate, wait_for_link_error};
-use crate::support::{LINK_PORT, PEER_PORT, PORT, Process, Site, TwoSites, all_linked, kvs, wait};
+use crate::support::{
+    Home, LINK_PORT, PEER_PORT, PORT, Process, Site, TwoSites, all_linked, kvs, wait,
+};
 
 async fn assert_apart(fra: &Process, iad: &Process) {
     for (node, own, other) in [(fra, "fra", "iad"), (iad, "iad", "fra")] {
@@ -13,9 +15,27 @@ async fn assert_apart(fra: &Process, iad: &Process) {
     }
 }
 
-fn rejoin(node: &Process) {
-    let output = kvs().args(["cluster", "rejoin", "--yes", "--server", &node.url()]).output();
-    assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+/// Takes the steps of the manual, after which both sites have the writes of both.
+async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) {
+    let run = |arguments: &[&str]| {
+        let mut command = kvs();
+        command.args(arguments).current_dir(home.folder()).env("HOME", home.folder());
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    iad.stop().await;
+    run(&["reset-identity", "--yes"]);
+    let iad = [home.start_ready().await];
+    iad[0].wait_for_value("fra", "1").await;
+    run(&[
+        "cluster",
+        "kept",
+        "--merge",
+        "--server",
+        &format!("unix:{}/admin.sock", home.data().display()),
+    ]);
+    fra[0].wait_for_value("iad", "1").await;
+    replicate(fra, &iad, "1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,10 +99,7 @@ async fn a_site_that_was_founded_apart_keeps_its_data_until_it_is_asked_to_join(
     wait_for_link_error(&iad[0], "founded").await;
     wait_for_link_error(&fra[0], "founded").await;
     assert_apart(&fra[0], &iad[0]).await;
-
-    rejoin(&iad[0]);
-    iad[0].wait_for_value("fra", "1").await;
-    assert_eq!(iad[0].status().await.unwrap().kept_stores.len(), 1);
+    join_again(&fra, iad, &sites.iad[0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,8 +118,5 @@ async fn a_forgotten_site_keeps_its_data_until_it_is_asked_to_join() {
     sites.proxy.repair();
     wait_for_link_error(&iad[0], "this site was removed from the cluster").await;
     assert_apart(&fra[0], &iad[0]).await;
-
-    rejoin(&iad[0]);
-    replicate(&fra, &iad, "1").await;
-    assert_eq!(iad[0].status().await.unwrap().kept_stores.len(), 1);
+    join_again(&fra, iad, &sites.iad[0]).await;
 }
