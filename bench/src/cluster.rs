@@ -12,11 +12,13 @@ use crate::{
 };
 
 mod events;
+mod sites;
 mod status;
 mod traffic;
 mod writers;
 
 pub use events::Events;
+pub use sites::Sites;
 pub use status::Status;
 pub use traffic::Traffic;
 pub use writers::{Acknowledged, Writers};

@@ -29,6 +29,7 @@ mod overwrites;
 mod repair;
 mod rounds;
 mod sessions;
+mod sites;
 mod throughput;
 mod visible;
 
@@ -81,6 +82,8 @@ pub enum Scenario {
     ClusterRepair,
     /// Initial sync of an empty node from one under writes
     ClusterBootstrap,
+    /// Delay, bytes, failover and bulk transfers on the link between two sites
+    Sites,
     /// Duration of an import, an initial sync and a restore
     Bulk,
     /// Bytes written to disk, and latency, during an hour of overwrites
@@ -137,6 +140,7 @@ impl Scenario {
             Self::Growth => growth::measure(options, products).await,
             Self::ClusterRepair => repair::measure(options, products).await,
             Self::ClusterBootstrap => bootstrap::measure(options, products).await,
+            Self::Sites => sites::measure(options, products).await,
             Self::Bulk => bulk::measure(options, products).await,
             Self::Overwrites => overwrites::measure(options, products).await,
         }

@@ -210,7 +210,7 @@ fn free_ports() -> io::Result<Ports> {
 }
 
 /// A port that was free a moment ago, also for UDP, which nodes of KVS use between them.
-fn free_port() -> io::Result<u16> {
+pub fn free_port() -> io::Result<u16> {
     /// The servers of a cluster get their ports before any of them listens.
     static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);

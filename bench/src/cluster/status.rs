@@ -9,12 +9,23 @@ pub struct Status {
     #[serde(default)]
     pub root: Option<String>,
     peers: Vec<Peer>,
+    node: Option<String>,
+    #[serde(default)]
+    links: Vec<Link>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+struct Link {
+    up: bool,
+    gateway: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 struct Peer {
     reachable: bool,
     stream: String,
+    #[serde(default)]
+    remote: bool,
 }
 
 impl Status {
@@ -23,8 +34,16 @@ impl Status {
         self.life == "serving"
     }
 
-    /// Number of peers whose writes it streams.
+    /// Whether it has a working link to another site.
+    pub fn is_gateway(&self) -> bool {
+        self.links.iter().any(|link| link.up && self.node.as_ref() == Some(&link.gateway))
+    }
+
+    /// Number of peers whose writes it streams, or gets from a gateway.
     pub fn followed(&self) -> usize {
-        self.peers.iter().filter(|peer| peer.reachable && peer.stream == "open").count()
+        self.peers
+            .iter()
+            .filter(|peer| peer.reachable && (peer.remote || peer.stream == "open"))
+            .count()
     }
 }

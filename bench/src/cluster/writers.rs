@@ -88,9 +88,11 @@ async fn write(
     node: usize,
 ) -> Result<Recording> {
     let mut recording = Recording::new();
-    let (mut rng, mut alarm) = (SmallRng::seed_from_u64(node as u64), Alarm::default());
+    let mut alarm = Alarm::default();
     while let Some(due) = plan.schedule.turn(&mut alarm).await? {
         let number = plan.numbers.fetch_add(1, Ordering::Relaxed);
+        // Connections must not draw the same values, which would be compressed together.
+        let mut rng = SmallRng::seed_from_u64(number);
         connection.put(&(plan.key)(number), &plan.values.draw(&mut rng)).await?;
         let at = Instant::now();
         recording.add(at - due);

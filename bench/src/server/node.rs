@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use hyper::{Method, StatusCode};
 
-use super::{Product, START_TIMEOUT, Server, TIMEOUT, command, free_ports, retry};
+use super::{Ports, Product, START_TIMEOUT, Server, TIMEOUT, command, free_ports, retry};
 use crate::{
     cli::Options,
     cluster::{Status, Traffic},
@@ -26,7 +26,20 @@ pub(super) struct Tokens {
 impl Server {
     /// Starts an empty node that joins this one, and waits until it is ready.
     pub async fn add_node(&self, options: &Options) -> Result<Self> {
-        let mut node = Self::spawn(self.product, options, free_ports()?, &[self.ports], None)?;
+        self.add_member(options, &[self.ports]).await
+    }
+
+    /// The same for the first node of another site, which has `links` in its options instead of seeds.
+    pub async fn add_site(&self, options: &Options) -> Result<Self> {
+        self.add_member(options, &[]).await
+    }
+
+    pub fn cluster_file(&self) -> PathBuf {
+        self.folder.path().join("data/cluster.kvs")
+    }
+
+    async fn add_member(&self, options: &Options, seeds: &[Ports]) -> Result<Self> {
+        let mut node = Self::spawn(self.product, options, free_ports()?, seeds, None)?;
         node.tokens = self.tokens;
         node.wait_until_ready(TIMEOUT).await?;
         Ok(node)
