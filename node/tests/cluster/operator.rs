@@ -22,7 +22,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-use crate::support::{PEER_PORT, PORT, Site, all_connected, all_converged, wait};
+use crate::support::{
+    PEER_PORT, PORT, Site, TwoSites, all_connected, all_converged, gateway, wait,
+};
 
 async fn connect(site: &Site, number: u8) -> PeerConnection {
     let file = ClusterFile::load(&site.path("cluster.kvs")).unwrap();
@@ -254,10 +256,10 @@ fn metric_names(text: &str) -> std::collections::BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_export_every_metric_that_dashboards_and_alerts_use() {
-    let site = Site::new();
-    let [first, second] = site.cluster::<2>("").map(|home| home.start());
-    all_connected(&[&first, &second]).await;
-    let metrics = String::from_utf8(first.fetch("/metrics").await.unwrap()).unwrap();
+    let sites = TwoSites::<2, 1>::new("");
+    let (fra, _iad) = sites.start().await;
+    let node = &fra[gateway(&fra).await];
+    let metrics = String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap();
     let known: std::collections::BTreeSet<&str> = metrics
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split_whitespace().next())
