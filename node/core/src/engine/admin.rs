@@ -258,7 +258,12 @@ impl Engine {
     /// A member that was away may not know those that joined meanwhile. With this node's record alone, it could take
     /// itself for the last member, serve without a sync, and purge tombstones that the others lack.
     fn member_records<H: Host>(&self, host: &H) -> Result<VersionBatch, H::Error> {
-        let nodes = self.other_members().chain([self.config.node]);
+        // The last node of a site may be the only one that knows that the others have left.
+        let is_of_site =
+            |id: &NodeId| self.site().is_some() && self.members.site_of(*id) == self.site();
+        let left = self.members.iter().filter(|member| member.state == MemberState::Left);
+        let left = left.map(|member| member.node).filter(|id| *id != self.config.node);
+        let nodes = self.other_members().chain(left.filter(is_of_site)).chain([self.config.node]);
         let mut versions = Vec::new();
         for record in nodes.filter_map(|node| Member::record(node).ok()) {
             let record = record.encode();
