@@ -87,6 +87,7 @@ pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
+use bootstrap::UnwrittenPage;
 use initiator::RunningSync;
 use peer::{Path, Peer, ReportedIssue, SyncPriority};
 use sessions::{Checkpoints, origins};
@@ -127,7 +128,7 @@ pub struct Engine {
     /// The peer that the last request to join or for a page of data went to, while it is
     /// unanswered.
     bootstrap_request: Option<(NodeId, RequestId)>,
-    unwritten_page: Option<Vec<(RecordId, Version)>>,
+    unwritten_page: Option<UnwrittenPage>,
     /// When the next page of data may be requested.
     next_page_at: Duration,
     /// Since when every peer that was asked for a page refused, because it is behind this node's

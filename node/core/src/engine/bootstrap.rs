@@ -12,9 +12,19 @@ use super::{
 use crate::clock::Timestamp;
 use crate::format::Format;
 use crate::id::NodeId;
+use crate::key::RecordId;
 use crate::members::{Member, MemberState};
+use crate::version::Version;
 use crate::watermarks::Watermarks;
 use crate::wire::{Admission, Hello, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch};
+
+/// A page that has arrived, and is written in the next step.
+#[derive(Debug)]
+pub(super) struct UnwrittenPage {
+    versions: Vec<(RecordId, Version)>,
+    /// The progress once it is written.
+    progress: BootstrapProgress,
+}
 
 impl Engine {
     pub(super) fn advance_phase<H: Host>(
@@ -135,7 +145,8 @@ impl Engine {
             return Ok(());
         };
         self.no_source_since = None;
-        let request = self.bootstrap.request(
+        let progress = self.unwritten_page.as_ref().map_or(&self.bootstrap, |page| &page.progress);
+        let request = progress.request(
             self.peers_in(can_scan).contains(&peer),
             self.tracker.watermarks(host.clock()),
             now.wall.before(self.config.bootstrap_revision_age),
@@ -176,7 +187,13 @@ impl Engine {
     /// Whether every other member was met and is as empty as this one: the data is lost, or is what
     /// these nodes have together.
     fn has_no_bootstrap_source(&self) -> bool {
-        let empty = self.peers_in(|hello| !hello.phase.has_data());
+        // A node loses its data only in a restart, so a hello of the same run that says otherwise was delayed.
+        let had_data = |hello: &Hello| {
+            self.peers
+                .get(&hello.node)
+                .is_some_and(|peer| peer.boot_with_data == Some(hello.boot_id))
+        };
+        let empty = self.peers_in(|hello| !hello.phase.has_data() && !had_data(hello));
         let gone =
             |node: &NodeId| self.members.get(*node).is_some() && !self.members.is_joined(*node);
         let listed = self.bootstrap.members.iter().copied().filter(|node| !gone(node));
@@ -310,31 +327,35 @@ impl Engine {
             }
         };
         self.sources_stale_since = None;
-        self.bootstrap.versions += versions.len() as u64;
         let Some(next) = next else {
             host.apply(versions, &[])?;
             return self.finish_bootstrap(now, host);
         };
-        let before = self.bootstrap.tenths();
-        self.bootstrap.advance(next, versions.chunk_by(|one, other| one.0 == other.0).count());
-        if self.bootstrap.tenths() > before {
-            let percent = 10 * self.bootstrap.tenths();
-            let versions = self.bootstrap.versions;
-            self.report(Report::BootstrapProgress { percent, versions });
-        }
+        let mut progress = self.bootstrap.clone();
+        progress.versions += versions.len() as u64;
+        progress.advance(next, versions.chunk_by(|one, other| one.0 == other.0).count());
         self.next_page_at = now.uptime + self.page_delay(batch.len());
-        self.unwritten_page = Some(versions);
+        self.unwritten_page = Some(UnwrittenPage { versions, progress });
         Ok(())
     }
 
     /// Writes a page in the step after its arrival. The next one is then on its way already, so a link does not idle.
     pub(super) fn write_page<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
-        let Some(versions) = self.unwritten_page.take() else { return Ok(()) };
+        let Some(UnwrittenPage { versions, progress }) = self.unwritten_page.take() else {
+            return Ok(());
+        };
         let updates = [
-            LocalStateUpdate::Bootstrap(Some(&self.bootstrap)),
+            LocalStateUpdate::Bootstrap(Some(&progress)),
             LocalStateUpdate::Watermarks(self.tracker.saved()),
         ];
-        host.apply(versions, &updates)
+        // The response with the next page is ignored then, and this one is requested again.
+        host.apply(versions, &updates).inspect_err(|_| self.bootstrap_request = None)?;
+        if progress.tenths() > self.bootstrap.tenths() {
+            let percent = 10 * progress.tenths();
+            self.report(Report::BootstrapProgress { percent, versions: progress.versions });
+        }
+        self.bootstrap = progress;
+        Ok(())
     }
 
     fn finish_bootstrap<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {

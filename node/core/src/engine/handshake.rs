@@ -221,6 +221,9 @@ impl Engine {
                 link.is_accepted = true;
                 self.sites.next_check_at = now.uptime;
             }
+            if has_data {
+                peer.boot_with_data = Some(hello.boot_id);
+            }
             peer.hello = Some(hello);
             if self.has_data() && has_data {
                 return self.accept_watermarks(id, watermarks, now, host);

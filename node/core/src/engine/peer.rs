@@ -29,6 +29,8 @@ pub(super) struct Peer {
     /// Whether the last report for this peer had any content.
     pub(super) was_sent_report: bool,
     pub(super) hello: Option<Hello>,
+    /// The boot id in the last of its hellos which showed that it has data.
+    pub(super) boot_with_data: Option<u64>,
     pub(super) hello_request: Option<RequestId>,
     /// Its last hello, while it is refused because its store was founded apart.
     pub(super) of_other_store: Option<Hello>,

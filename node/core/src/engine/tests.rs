@@ -1,5 +1,6 @@
 //! What the tests of the engine share: a host without data, and messages.
 
+mod bootstrap;
 mod formats;
 mod founding;
 mod members;
