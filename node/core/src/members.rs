@@ -68,6 +68,19 @@ impl Member {
     }
 }
 
+/// What is stored in the record of a member.
+///
+/// Records replicate in any order, so the departure of a member can arrive before the admission of its successor. A node
+/// would then wait for neither, and purge tombstones that the successor lacks. A departure therefore includes the records
+/// of the members that remain, which count until their own arrive.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StoredMember {
+    #[serde(flatten)]
+    member: Member,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    remaining: Vec<(Member, Option<NodeRecord>)>,
+}
+
 /// What members at other sites need to know of a node, since they get no hello from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
@@ -183,6 +196,25 @@ impl MembershipSummary {
 }
 
 impl MemberRecords {
+    pub fn from_stored(stored: Vec<StoredMember>, nodes: Vec<NodeRecord>) -> Self {
+        let mut records: Self = stored.iter().map(|stored| stored.member.clone()).collect();
+        for (member, node) in stored.into_iter().flat_map(|stored| stored.remaining) {
+            records.members.entry(member.node).or_insert(member);
+            records.nodes.extend(node.map(|record| (record.node, record)));
+        }
+        records.nodes.extend(nodes.into_iter().map(|record| (record.node, record)));
+        records
+    }
+
+    /// The JSON of the [`StoredMember`] that a node with these records writes.
+    pub fn to_stored(&self, member: &Member) -> Vec<u8> {
+        let departs = member.state != MemberState::Joined;
+        let others = self.joined().filter(|other| departs && other.node != member.node);
+        let remaining =
+            others.map(|other| (other.clone(), self.node(other.node).cloned())).collect();
+        serde_json::to_vec(&StoredMember { member: member.clone(), remaining }).unwrap_or_default()
+    }
+
     pub fn insert(&mut self, member: Member) {
         self.members.insert(member.node, member);
     }
@@ -272,6 +304,26 @@ mod tests {
             admission: 7,
             state: MemberState::Joined,
         }
+    }
+
+    #[test]
+    fn a_departure_makes_the_remaining_members_known_until_their_own_records_arrive() {
+        let known = MemberRecords::from_iter([member(1, 5), member(2, 5)]);
+        let left = |id| Member { state: MemberState::Left, ..member(id, 5) };
+        let joined_after = |departures: &[u8]| {
+            let read = |id: &u8| serde_json::from_slice(&known.to_stored(&left(*id))).unwrap();
+            let records =
+                MemberRecords::from_stored(departures.iter().map(read).collect(), Vec::new());
+            records.joined().cloned().collect::<Vec<_>>()
+        };
+        assert_eq!(joined_after(&[1]), [member(2, 5)]);
+        assert_eq!(joined_after(&[1, 2]), []);
+        assert_eq!(
+            Member::parse(&known.to_stored(&left(1))),
+            Some(left(1)),
+            "as earlier releases read it"
+        );
+        assert_eq!(known.to_stored(&member(1, 5)), member(1, 5).to_json());
     }
 
     #[test]

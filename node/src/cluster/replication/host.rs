@@ -257,7 +257,9 @@ impl<C: Commit> Host for NodeHost<C> {
         // A struct of numbers and strings always serializes.
         let json = |record| serde_json::to_vec(record).unwrap_or_default();
         let nodes = nodes.iter().map(|record| (NodeRecord::record(record.node), json(record)));
-        let members = members.iter().map(|member| (Member::record(member.node), member.to_json()));
+        let known = self.members()?;
+        let members =
+            members.iter().map(|member| (Member::record(member.node), known.to_stored(member)));
         self.put_system_records(nodes.chain(members))
     }
 
@@ -393,11 +395,8 @@ impl<C: Commit> NodeHost<C> {
 
 /// Every member there ever was, from the records in a store.
 pub fn stored_members(store: &dyn Store) -> Result<MemberRecords, StoreError> {
-    let mut found: MemberRecords = stored_records(store, members::PREFIX)?.into_iter().collect();
-    for record in stored_records(store, members::NODES_PREFIX)? {
-        found.insert_node(record);
-    }
-    Ok(found)
+    let nodes = stored_records(store, members::NODES_PREFIX)?;
+    Ok(MemberRecords::from_stored(stored_records(store, members::PREFIX)?, nodes))
 }
 
 /// The system records below a prefix, without malformed ones.
