@@ -13,6 +13,7 @@
 //! - [`handshake`]: which peers to replicate with, stale members.
 //! - [`sync_schedule`]: when a sync starts, and with which peer.
 //! - [`follow_logs`]: following the logs of peers.
+//! - [`received`]: decoding and checking the versions that peers send.
 //! - [`rounds`]: how often a node syncs and purges.
 //! - [`coverage`]: what this node has seen of each node's writes.
 //! - [`sessions`]: checkpoints, and syncs for requests that wait.
@@ -45,6 +46,7 @@ mod link_checks;
 mod links;
 mod peer;
 mod readiness;
+mod received;
 mod responder;
 mod rounds;
 mod sessions;
@@ -58,14 +60,11 @@ mod sync_schedule;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::clock::{Timestamp, UnixMillis};
 use crate::id::NodeId;
-use crate::key::RecordId;
-use crate::members::{self, MemberRecords, MemberState};
+use crate::members::{MemberRecords, MemberState};
 use crate::seen::LogInterval;
-use crate::version::Version;
 use crate::watermarks::{self, WatermarkTracker};
-use crate::wire::{EncodedVersion, Hello, PeerRequest, PeerResponse, Refusal, RunId, VersionBatch};
+use crate::wire::{Hello, PeerRequest, PeerResponse, RunId};
 
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
@@ -90,6 +89,7 @@ use admin::LeaveState;
 use bootstrap::UnwrittenPage;
 use initiator::RunningSync;
 use peer::{Path, Peer, ReportedIssue, SyncPriority};
+use received::{check_timestamp, contains_members, decode_versions};
 use sessions::{Checkpoints, origins};
 use sites::Sites;
 
@@ -450,44 +450,6 @@ impl Engine {
         self.phase.has_data() && !self.has_left()
     }
 
-    /// Decodes versions that a peer has sent to this member.
-    fn decode_from(
-        &self,
-        peer: NodeId,
-        batch: &VersionBatch,
-        now: Now,
-    ) -> Result<Vec<(RecordId, Version)>, Refusal> {
-        let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
-        if self.is_remote(peer) && contains_members(&versions) {
-            self.check_remote_versions(&versions)?;
-        }
-        Ok(versions)
-    }
-
-    /// Applies versions that a sync has brought, unless they are refused.
-    fn apply_repaired<H: Host>(
-        &mut self,
-        peer: NodeId,
-        batch: &VersionBatch,
-        now: Now,
-        host: &mut H,
-    ) -> Result<Option<Refusal>, H::Error> {
-        let versions = match self.decode_from(peer, batch, now) {
-            Ok(versions) => versions,
-            Err(refusal) => return Ok(Some(refusal)),
-        };
-        let concerns_members = contains_members(&versions);
-        self.note_arrivals(origins(&versions));
-        host.apply(versions, &[])?;
-        if self.is_remote(peer) {
-            self.forward_repaired(batch);
-        }
-        if concerns_members {
-            self.reload_members(now, host)?;
-        }
-        Ok(None)
-    }
-
     fn send_request(&mut self, peer: NodeId, request: PeerRequest) -> RequestId {
         let request_id = RequestId(self.next_request_id);
         self.next_request_id += 1;
@@ -519,40 +481,6 @@ impl Engine {
             self.report(Report::ProtocolError { peer: id, error: error.to_owned() });
         }
     }
-}
-
-/// Decodes versions from a peer: all of them, or none if one is malformed or dated too far ahead.
-fn decode_versions(
-    batch: &VersionBatch,
-    wall: UnixMillis,
-    max_clock_drift: Duration,
-) -> Result<Vec<(RecordId, Version)>, Refusal> {
-    let unreadable = |why: String| Refusal::Unreadable(why);
-    let sent = batch.unpack().map_err(|error| unreadable(error.to_string()))?;
-    let open = |sent: &EncodedVersion| {
-        let (record, version) = sent.decode().map_err(|error| unreadable(error.to_string()))?;
-        check_timestamp(version.timestamp, wall, max_clock_drift)?;
-        Ok((record, version))
-    };
-    sent.iter().map(open).collect()
-}
-
-/// Refuses a timestamp that no node with a correct clock could have given.
-fn check_timestamp(
-    timestamp: Timestamp,
-    wall: UnixMillis,
-    max_clock_drift: Duration,
-) -> Result<(), Refusal> {
-    let ahead_millis = timestamp.millis().0.saturating_sub(wall.0);
-    let limit_millis = u64::try_from(max_clock_drift.as_millis()).unwrap_or(u64::MAX);
-    if ahead_millis > limit_millis {
-        return Err(Refusal::ClockAhead { ahead_millis, limit_millis });
-    }
-    Ok(())
-}
-
-fn contains_members(versions: &[(RecordId, Version)]) -> bool {
-    versions.iter().any(|(record, _)| members::is_about_member(&record.key))
 }
 
 /// Any one of `nodes`.

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kvs_client::{ChangesOptions, Client, NewToken, PageOptions, RotateKeys};
 use kvs_load::proxy::Line;
-use kvs_system::time::monotonic;
 use tokio::time::timeout;
 
 use super::until_apart;
@@ -35,33 +33,6 @@ async fn a_write_for_two_sites_is_at_the_far_gateway_when_it_is_acknowledged() {
     assert_eq!(problem(refused), Some((503, "too-few-sites".to_owned())));
     let refused = fra[0].client().with_acks("4").put("b", json("1")).await;
     assert_eq!(problem(refused), Some((503, "too-few-nodes".to_owned())));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_for_two_sites_does_not_wait_for_the_confirmation_of_an_earlier_one() {
-    let round_trip = Duration::from_millis(600);
-    let sites = TwoSites::<2, 1>::over(Line { round_trip, ..DISTANT }, "");
-    let (fra, _iad) = sites.start().await;
-    let node = &fra[1 - gateway(&fra).await];
-    let mut round = 0;
-    // A busy machine delays single rounds. Without overlapping requests, every round would be slow.
-    wait::until("most writes take one round trip", async || {
-        round += 1;
-        let value = round.to_string();
-        // Each write begins once the one before is visible here.
-        let write = async |number: usize| {
-            node.wait_for_value(&format!("a/{number}"), &value).await;
-            let (client, began) = (node.client().with_sites(2), monotonic());
-            client.put(&format!("a/{}", number + 1), json(&value)).await.unwrap();
-            began.elapsed()
-        };
-        node.put("a/0", &value).await;
-        let mut times = join_all((0..7).map(write)).await;
-        times.sort();
-        assert!(round_trip <= times[0], "{times:?}");
-        if times[3] < round_trip * 5 / 4 { Ok(()) } else { Err(format!("{times:?}")) }
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,85 @@
+//! Decodes, checks and applies the versions that peers send.
+
+use std::time::Duration;
+
+use super::{Engine, Host, Now, origins};
+use crate::clock::{Timestamp, UnixMillis};
+use crate::id::NodeId;
+use crate::key::RecordId;
+use crate::members;
+use crate::version::Version;
+use crate::wire::{EncodedVersion, Refusal, VersionBatch};
+
+impl Engine {
+    /// Decodes versions that a peer has sent to this member.
+    pub(super) fn decode_from(
+        &self,
+        peer: NodeId,
+        batch: &VersionBatch,
+        now: Now,
+    ) -> Result<Vec<(RecordId, Version)>, Refusal> {
+        let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
+        if self.is_remote(peer) && contains_members(&versions) {
+            self.check_remote_versions(&versions)?;
+        }
+        Ok(versions)
+    }
+
+    /// Applies versions that a sync has brought, unless they are refused.
+    pub(super) fn apply_repaired<H: Host>(
+        &mut self,
+        peer: NodeId,
+        batch: &VersionBatch,
+        now: Now,
+        host: &mut H,
+    ) -> Result<Option<Refusal>, H::Error> {
+        let versions = match self.decode_from(peer, batch, now) {
+            Ok(versions) => versions,
+            Err(refusal) => return Ok(Some(refusal)),
+        };
+        let concerns_members = contains_members(&versions);
+        self.note_arrivals(origins(&versions));
+        host.apply(versions, &[])?;
+        if self.is_remote(peer) {
+            self.forward_repaired(batch);
+        }
+        if concerns_members {
+            self.reload_members(now, host)?;
+        }
+        Ok(None)
+    }
+}
+
+/// Decodes versions from a peer: all of them, or none if one is malformed or dated too far ahead.
+pub(super) fn decode_versions(
+    batch: &VersionBatch,
+    wall: UnixMillis,
+    max_clock_drift: Duration,
+) -> Result<Vec<(RecordId, Version)>, Refusal> {
+    let unreadable = |why: String| Refusal::Unreadable(why);
+    let sent = batch.unpack().map_err(|error| unreadable(error.to_string()))?;
+    let open = |sent: &EncodedVersion| {
+        let (record, version) = sent.decode().map_err(|error| unreadable(error.to_string()))?;
+        check_timestamp(version.timestamp, wall, max_clock_drift)?;
+        Ok((record, version))
+    };
+    sent.iter().map(open).collect()
+}
+
+/// Refuses a timestamp that no node with a correct clock could have given.
+pub(super) fn check_timestamp(
+    timestamp: Timestamp,
+    wall: UnixMillis,
+    max_clock_drift: Duration,
+) -> Result<(), Refusal> {
+    let ahead_millis = timestamp.millis().0.saturating_sub(wall.0);
+    let limit_millis = u64::try_from(max_clock_drift.as_millis()).unwrap_or(u64::MAX);
+    if ahead_millis > limit_millis {
+        return Err(Refusal::ClockAhead { ahead_millis, limit_millis });
+    }
+    Ok(())
+}
+
+pub(super) fn contains_members(versions: &[(RecordId, Version)]) -> bool {
+    versions.iter().any(|(record, _)| members::is_about_member(&record.key))
+}
