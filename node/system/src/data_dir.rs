@@ -24,7 +24,7 @@ const OTHERS: u32 = 0o007;
 /// Locks a data directory until dropped. The kernel releases the lock when the process ends, however it ends.
 #[derive(Debug)]
 pub struct DataLock {
-    _file: File,
+    file: File,
 }
 
 #[derive(Debug, Error)]
@@ -55,7 +55,14 @@ impl DataLock {
         }
         locked.map_err(|error| failed(error.into()))?;
         write_pid(&mut file).map_err(failed)?;
-        Ok(Self { _file: file })
+        Ok(Self { file })
+    }
+}
+
+impl Drop for DataLock {
+    /// Closing is not enough: a child process that is just starting still has a copy of the file.
+    fn drop(&mut self) {
+        let _ = flock(&self.file, FlockOperation::Unlock);
     }
 }
 
@@ -132,6 +139,13 @@ mod tests {
             DataLock::take(&data).unwrap();
             assert_eq!(mode(&data), after, "{before:o}");
         }
+    }
+
+    #[test]
+    fn a_copy_of_the_file_does_not_keep_the_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let _copy = DataLock::take(dir.path()).unwrap().file.try_clone().unwrap();
+        assert!(DataLock::take(dir.path()).is_ok());
     }
 
     #[test]
