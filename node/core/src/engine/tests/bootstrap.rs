@@ -6,7 +6,7 @@ use super::*;
 fn joining() -> (Engine, Empty) {
     let mut host = Empty::default();
     let mut engine = engine(&host, true, false);
-    engine.step(Input::Reachable(node(2)), at(1), 0, &mut host);
+    engine.step(Input::Reachable(node(2)), at(0), 0, &mut host);
     greet(&mut engine, &mut host, Phase::Serving);
     (engine, host)
 }
