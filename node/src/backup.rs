@@ -19,6 +19,7 @@ pub mod start_over;
 pub mod storage;
 #[cfg(test)]
 mod tests;
+mod unpacked;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,6 +42,7 @@ pub use restore::{RestoreError, RestoreOptions, Restored, prepare_for_node, rest
 use storage::{BackupStorage, BackupStorageError};
 
 use crate::database::Database;
+use crate::storage::records::Source;
 use crate::storage::store::RocksStore;
 
 /// Interval between checks of the schedule.
@@ -52,6 +54,7 @@ pub struct Backups {
     store: Option<Arc<RocksStore>>,
     storage: Arc<dyn BackupStorage>,
     state: Mutex<State>,
+    unpacked: unpacked::Unpacked,
 }
 
 #[derive(Default)]
@@ -86,7 +89,13 @@ impl Backups {
     ) -> Result<Self, BackupStorageError> {
         let storage = storage::of_settings(settings, Handle::current())?;
         let state = State { schedule: schedule_of(settings), ..State::default() };
-        Ok(Self { store, storage, state: Mutex::new(state) })
+        unpacked::remove_all(&settings.data_dir);
+        Ok(Self {
+            store,
+            storage,
+            state: Mutex::new(state),
+            unpacked: unpacked::Unpacked::default(),
+        })
     }
 
     pub fn storage(&self) -> &Arc<dyn BackupStorage> {
@@ -132,6 +141,15 @@ impl Backups {
             state.last_success = None;
         }
         Ok(deleted)
+    }
+
+    /// The records of a backup, or why they cannot be read. Returns nothing while it is still being unpacked.
+    pub async fn open(
+        &self,
+        database: &Arc<Database>,
+        name: BackupName,
+    ) -> Option<Result<Source, String>> {
+        self.unpacked.open(database, &self.storage, name).await
     }
 
     /// Whether this backup is being made.

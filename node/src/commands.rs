@@ -20,9 +20,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
-    CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, edit,
-    env, export, failure, get, history, import, list, member, metadata, output, put, render,
-    session, site, status, systemd, token, ui, watch,
+    CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, diff,
+    edit, env, export, failure, get, history, import, list, member, metadata, output, put, render,
+    retention, rollback, schema, session, site, status, systemd, token, ui, watch,
 };
 use kvs_system::config::Environment;
 
@@ -83,10 +83,13 @@ enum Command {
     Ui(ui::Ui),
     #[command(visible_alias = "log", aliases = ["versions", "revisions"])]
     History(history::History),
-    Diff(history::Diff),
+    Diff(diff::Diff),
     Conflicts(conflicts::Conflicts),
     #[command(visible_alias = "undo", alias = "revert")]
     Restore(history::Restore),
+    Rollback(rollback::Rollback),
+    Retention(retention::Retentions),
+    Schema(schema::Schemas),
     #[command(visible_alias = "info", aliases = ["show", "metadata"])]
     Stat(metadata::Stat),
     Chmod(metadata::Chmod),
@@ -172,6 +175,9 @@ impl Command {
             Self::Diff(diff) => block_on(diff.run(&environment)),
             Self::Conflicts(conflicts) => block_on(conflicts.run(&environment)),
             Self::Restore(restore) => block_on(restore.run(&environment)),
+            Self::Rollback(rollback) => block_on(rollback.run(&environment)),
+            Self::Retention(retention) => block_on(retention.run(&environment)),
+            Self::Schema(schema) => block_on(schema.run(&environment)),
             Self::Stat(stat) => block_on(stat.run(&environment)),
             Self::Chmod(chmod) => block_on(chmod.run(&environment)),
             Self::Chown(chown) => block_on(chown.run(&environment)),

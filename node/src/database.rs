@@ -5,6 +5,7 @@ pub mod admin;
 mod attempts;
 mod open;
 mod read;
+pub mod schemas;
 mod tasks;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::attempts::RecordLocks;
+use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
 use crate::database::admin::{AdminState, Departure, ReadOnlyByConfiguration};
@@ -62,6 +64,7 @@ pub struct Database {
     authenticator: Arc<Authenticator>,
     /// Which keys may have metadata.
     metadata: Arc<MetaKeys>,
+    schemas: Arc<Schemas>,
     admin: AdminState,
     /// When this process opened the store, by both clocks.
     started: UnixMillis,
@@ -298,6 +301,10 @@ impl Database {
 
     pub fn authenticator(&self) -> &Authenticator {
         &self.authenticator
+    }
+
+    pub fn schemas(&self) -> &Schemas {
+        &self.schemas
     }
 
     /// The tamper-evident log.

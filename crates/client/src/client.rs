@@ -21,6 +21,8 @@ mod accounts;
 pub(crate) mod changes;
 pub(crate) mod lists;
 pub(crate) mod node;
+pub(crate) mod past;
+mod schemas;
 mod session;
 pub(crate) mod values;
 pub(crate) mod watch;
@@ -74,6 +76,8 @@ pub struct Client {
     acks: Option<Arc<str>>,
     /// See [`Client::with_sites`].
     sites: Option<u8>,
+    /// See [`Client::at`].
+    at: Option<past::At>,
 }
 
 impl Client {
@@ -118,6 +122,7 @@ impl Client {
             cut_off: Arc::default(),
             acks: None,
             sites: None,
+            at: None,
         })
     }
 
@@ -178,7 +183,7 @@ impl Client {
         let base = || self.base.clone();
         let mut request = request.build().map_err(|error| ClientError::transport(base(), error))?;
         self.add_acks(&mut request);
-        // Boxed: with a copy of the request and two responses, it would enlarge the futures of all callers.
+        self.add_time(request.url_mut()); // Boxed: with a copy of the request and two responses, it would enlarge the futures of all callers.
         let response = Box::pin(self.execute_in_session(request)).await?;
         // The key's metadata can ask for acknowledgements, too.
         if response.status() == StatusCode::ACCEPTED

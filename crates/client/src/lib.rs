@@ -34,6 +34,7 @@ pub use client::{
     http_client,
     lists::{ChangesOptions, ListOptions, PageOptions, TreeOptions},
     node::{AuditOptions, FullClient},
+    past::{RollbackOptions, RollbackTarget},
     values::{Condition, Head, PutOptions, Raw},
     watch::{Watch, WatchEvent, WatchUpdate},
 };

@@ -13,12 +13,14 @@ mod conflict;
 mod list;
 mod metadata;
 mod operator;
+mod past;
 mod problem;
 mod released;
 #[cfg(feature = "openapi")]
 mod schema;
 mod site;
 mod transfer;
+mod validation;
 mod value;
 
 #[cfg(test)]
@@ -47,9 +49,13 @@ pub use self::{
         Field, FullMetadata, FullMetadataPatch, Metadata, MetadataPatch, ModeSetting, ModeView,
     },
     operator::{RelayAnswer, RelayRequest},
+    past::{
+        RecentVersion, Retention, RetentionRequest, RollbackAction, RollbackItem, RollbackPage,
+    },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
     released::{ClusterStatus, Duties, DutyOrder, DutyRequest, Health, PeerStatus},
     transfer::{TransferRequest, Transferred},
+    validation::{SchemaItem, Validation, Violation},
     value::{JSON_CONTENT_TYPE, RestoreRequest, Stored, Value, ValueError, Written},
 };
 

@@ -28,6 +28,11 @@ impl UnixMillis {
         Self(self.0.saturating_add(millis).min(Timestamp::MAX_MILLIS))
     }
 
+    /// Zero if `earlier` is later.
+    pub const fn since(self, earlier: Self) -> Duration {
+        Duration::from_millis(self.0.saturating_sub(earlier.0))
+    }
+
     /// Never earlier than the epoch.
     #[must_use]
     pub fn before(self, duration: Duration) -> Self {

@@ -259,6 +259,23 @@ impl Prefix {
         }
     }
 
+    /// Whether this prefix is at, above or below a path, which is empty for the root.
+    pub fn overlaps(&self, path: &str) -> bool {
+        self.as_str()
+            .split_terminator('/')
+            .zip(path.split_terminator('/'))
+            .all(|(own, other)| own == other)
+    }
+
+    /// As [`Self::range`], with the row of the prefix itself, which sorts right before those below it.
+    pub fn range_with_own(&self, kind: Kind) -> (Vec<u8>, Vec<u8>) {
+        let (below, end) = self.range(kind);
+        match self {
+            Self::Root => (below, end),
+            Self::Under(key) => (RecordId { kind, key: key.clone() }.encode(), end),
+        }
+    }
+
     /// The rows of `kind` below the prefix, as a half-open range.
     pub fn range(&self, kind: Kind) -> (Vec<u8>, Vec<u8>) {
         let mut start = vec![kind as u8];

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use futures_util::TryStreamExt as _;
-use kvs_client::{TreeItem, TreeOptions, Value};
+use kvs_client::{Client, TreeItem, TreeOptions, Value};
 use kvs_formats::export::{self, Dialect, Writer};
 use kvs_formats::import::on_one_line;
 use kvs_system::config::Environment;
@@ -20,6 +20,7 @@ use uuid::Uuid;
 use self::folder::Folder;
 use crate::failure::FAILED;
 use crate::format::{self, counted};
+use crate::past::{self, Time};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -60,6 +61,10 @@ pub struct Export {
     #[arg(long, value_name = "READER", value_parser = dialect_parser())]
     dialect: Option<Dialect>,
 
+    /// Export the keys as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    at: Option<Time>,
+
     #[command(flatten)]
     remote: Remote,
 }
@@ -88,6 +93,10 @@ enum Format {
 impl Export {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
+        past::read_at(&client, &self.prefix, self.at, async |client| self.write(client).await).await
+    }
+
+    async fn write(&self, client: &Client) -> CommandResult {
         let mut writer = self.writer()?;
         let progress = terminal::key_counter();
         let options = TreeOptions::default();

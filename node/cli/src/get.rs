@@ -9,6 +9,7 @@ use kvs_system::text::escaped_lines;
 
 use crate::format::{self, shell_word};
 use crate::id_prefix::IdPrefix;
+use crate::past::Time;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, history, output};
 
@@ -33,6 +34,10 @@ pub struct Get {
     #[arg(long, value_name = "VERSION")]
     revision: Option<IdPrefix>,
 
+    /// Read the value as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME", conflicts_with = "revision")]
+    at: Option<Time>,
+
     /// Print a JSON string without quotation marks and escapes
     #[arg(short, long, conflicts_with = "json")]
     raw: bool,
@@ -44,11 +49,19 @@ pub struct Get {
 impl Get {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
-        let stored = match &self.revision {
-            Some(version) => {
+        let stored = match (&self.revision, self.at) {
+            (Some(version), _) => {
                 client.get_revision(&self.key, version.version(&client, &self.key).await?).await?
             }
-            None => read(&client, &self.key).await?,
+            (None, Some(Time(at))) => {
+                client.at(at).get(&self.key).await.map_err(|error| match error.absence() {
+                    Some(_) => {
+                        Failure::new(format!("{} had no value at {}", self.key, format::utc(at)))
+                    }
+                    None => error.into(),
+                })?
+            }
+            (None, None) => read(&client, &self.key).await?,
         };
         if self.remote.json { output::json(&stored) } else { self.print(&stored.value) }
     }

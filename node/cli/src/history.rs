@@ -1,15 +1,12 @@
-//! `kvs history`, `kvs diff` and `kvs restore`: the older versions of a key.
+//! `kvs history` and `kvs restore`: the older versions of a key.
 
 use clap::Args;
 use futures_util::stream::{self, TryStreamExt as _};
 use kvs_client::{
-    Client, ClientError, Condition, Page, PageOptions, Revision, RevisionOp, Stored, Superseded,
-    Value,
+    Client, ClientError, Condition, Page, PageOptions, Revision, RevisionOp, Superseded, Value,
 };
 use kvs_system::config::Environment;
-use kvs_system::text::escaped_lines;
 use serde::Serialize;
-use similar::TextDiff;
 use uuid::Uuid;
 
 use crate::id_prefix::IdPrefix;
@@ -24,40 +21,23 @@ use crate::{CommandResult, Failure, format, output, put};
 #[command(after_help = "\
 Examples:
   kvs history home/room/socks
+  kvs history -r home                  what changed below a key, when and by whom
   kvs restore home/room/socks          restore the previous version")]
 pub struct History {
     /// Key, such as home/room/socks
     key: String,
 
+    /// List the latest versions of the key and all keys below it, with their authors
+    #[arg(short, long, conflicts_with = "values")]
+    recursive: bool,
+
+    /// With -r, the number of versions to list
+    #[arg(long, value_name = "NUMBER", default_value_t = 50, requires = "recursive", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    limit: u32,
+
     /// Also show the value of each version
     #[arg(long)]
     values: bool,
-
-    #[command(flatten)]
-    remote: Remote,
-}
-
-/// Compare a value with an earlier version or another key.
-///
-/// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
-/// values are equal.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  kvs diff home/room/lamp                        the last change
-  kvs diff home/room/lamp --revision 3f2b9c01    all changes since that version
-  kvs diff home/room/lamp home/hall/lamp         two keys")]
-pub struct Diff {
-    /// Key, such as home/room/lamp
-    key: String,
-
-    /// Another key to compare with
-    #[arg(conflicts_with = "revision")]
-    other: Option<String>,
-
-    /// Version to compare with; `kvs history` lists them [default: the previous one]
-    #[arg(long, value_name = "VERSION")]
-    revision: Option<IdPrefix>,
 
     #[command(flatten)]
     remote: Remote,
@@ -98,6 +78,9 @@ struct Entry {
 impl History {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
+        if self.recursive {
+            return self.print_recent(&client).await;
+        }
         let on_terminal = output::is_terminal() && !self.remote.json;
         let mut entries = Vec::new();
         for revision in revisions(&client, &self.key).await? {
@@ -113,6 +96,33 @@ impl History {
             (false, true) => print_on_terminal(entries),
             (false, false) => print_all_columns(entries, self.values),
         }
+    }
+
+    async fn print_recent(&self, client: &Client) -> CommandResult {
+        let page = PageOptions { limit: Some(self.limit), after: None };
+        let versions = client.recent(self.key.trim_end_matches('/'), &page).await?.items;
+        if self.remote.json {
+            return versions.iter().try_for_each(output::json);
+        }
+        let mut table = Table::new(["WRITTEN", "BY", "WHAT", "KEY"]);
+        for version in versions {
+            let author = version.author_name.or(version.author.map(format::id));
+            let what = if version.metadata { "metadata" } else { operation(version.op) };
+            table.row([
+                format::utc(version.timestamp),
+                author.unwrap_or_else(|| "-".to_owned()),
+                what.to_owned(),
+                format::key(&version.key).into_owned(),
+            ]);
+        }
+        table.print()
+    }
+}
+
+const fn operation(op: RevisionOp) -> &'static str {
+    match op {
+        RevisionOp::Put => "put",
+        RevisionOp::Delete => "delete",
     }
 }
 
@@ -139,14 +149,10 @@ fn print_all_columns(entries: Vec<Entry>, with_values: bool) -> CommandResult {
     let mut table = Table::new(["WRITTEN", "VERSION", "WHAT", "SIZE", "TYPE", "SUPERSEDED", last]);
     for Entry { revision, value } in entries {
         let none = || "-".to_owned();
-        let operation = match revision.op {
-            RevisionOp::Put => "put",
-            RevisionOp::Delete => "delete",
-        };
         table.row([
             format::utc(revision.timestamp),
             revision.uuid.to_string(),
-            operation.to_owned(),
+            operation(revision.op).to_owned(),
             revision.size.map_or_else(none, |size| size.to_string()),
             revision.content_type.unwrap_or_else(none),
             revision.superseded.map_or("current", superseded_by).to_owned(),
@@ -201,7 +207,7 @@ pub(crate) async fn previous(client: &Client, key: &str) -> Result<Uuid, Failure
     previous.ok_or_else(|| Failure::new(format!("the node has no earlier value of {key}")))
 }
 
-async fn version_or_previous(
+pub(crate) async fn version_or_previous(
     version: Option<&IdPrefix>,
     client: &Client,
     key: &str,
@@ -209,51 +215,5 @@ async fn version_or_previous(
     match version {
         Some(version) => version.version(client, key).await,
         None => previous(client, key).await,
-    }
-}
-
-impl Diff {
-    pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
-        let key = &self.key;
-        let current = client.get(key).await?;
-        let (before, after) = if let Some(other) = &self.other {
-            (DiffSide::new(key, &current)?, DiffSide::new(other, &client.get(other).await?)?)
-        } else {
-            let version = version_or_previous(self.revision.as_ref(), &client, key).await?;
-            let old = client.get_revision(key, version).await?;
-            (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
-        };
-        if self.remote.json {
-            return output::json(&serde_json::json!({ "equal": before.text == after.text }));
-        }
-        let diff = TextDiff::from_lines(&before.text, &after.text);
-        let diff = diff.unified_diff().header(&before.name, &after.name).to_string();
-        let diff = if output::is_terminal() { escaped_lines(&diff).to_string() } else { diff };
-        output::bytes(diff.as_bytes())
-    }
-}
-
-struct DiffSide {
-    name: String,
-    text: String,
-}
-
-impl DiffSide {
-    fn new(name: &str, stored: &Stored) -> Result<Self, Failure> {
-        let text = match &stored.value {
-            Value::Json(json) => kvs_types::json::pretty(json.get()) + "\n",
-            Value::Bytes { data, .. } => {
-                let text = format::readable(data).ok_or_else(|| {
-                    Failure::new(format!("{name} is not text: {}", format::excerpt(&stored.value)))
-                })?;
-                text.to_owned()
-            }
-        };
-        Ok(Self { name: name.to_owned(), text })
-    }
-
-    fn version(key: &str, stored: &Stored) -> Result<Self, Failure> {
-        Self::new(&format!("{key} {}", format::short_id(stored.uuid)), stored)
     }
 }

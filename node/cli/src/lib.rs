@@ -8,6 +8,7 @@ pub mod format;
 mod id_prefix;
 pub mod local_nodes;
 pub mod output;
+mod past;
 pub mod remote;
 pub mod session;
 pub mod terminal;
@@ -19,12 +20,16 @@ pub mod systemd;
 
 pub mod copy;
 pub mod delete;
+pub mod diff;
 pub mod edit;
 pub mod get;
 pub mod history;
 pub mod list;
 pub mod metadata;
 pub mod put;
+pub mod retention;
+pub mod rollback;
+pub mod schema;
 pub mod watch;
 
 pub mod export;

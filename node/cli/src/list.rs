@@ -9,6 +9,7 @@ use kvs_client::{Client, ClientError, ListItem, ListOptions, TreeOptions, Value}
 use kvs_system::config::Environment;
 
 use crate::output::Table;
+use crate::past::{self, Time};
 use crate::remote::Remote;
 use crate::{CommandResult, format, output};
 
@@ -28,6 +29,10 @@ pub struct Ls {
     /// Also show size, time of writing, expiry, type and version
     #[arg(short, long)]
     long: bool,
+
+    /// List the keys as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    at: Option<Time>,
 
     #[command(flatten)]
     remote: Remote,
@@ -50,6 +55,10 @@ pub struct Tree {
     #[arg(short, long, value_name = "SEGMENTS")]
     depth: Option<u32>,
 
+    /// Show the keys as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    at: Option<Time>,
+
     #[command(flatten)]
     remote: Remote,
 }
@@ -57,6 +66,10 @@ pub struct Tree {
 impl Ls {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
+        past::read_at(&client, &self.prefix, self.at, async |client| self.print(client).await).await
+    }
+
+    async fn print(&self, client: &Client) -> CommandResult {
         let options = ListOptions { metadata: self.long, ..ListOptions::default() };
         let prefix = self.prefix.trim_end_matches('/');
         let mut items = client.ls_all(prefix, options);
@@ -102,6 +115,10 @@ fn print_table(items: Vec<ListItem>) -> CommandResult {
 impl Tree {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
+        past::read_at(&client, &self.prefix, self.at, async |client| self.print(client).await).await
+    }
+
+    async fn print(&self, client: &Client) -> CommandResult {
         let prefix = self.prefix.trim_end_matches('/');
         let options = TreeOptions { depth: self.depth, ..TreeOptions::default() };
         let mut items = client.subtree_all(prefix, options);
@@ -112,7 +129,7 @@ impl Tree {
             return Ok(());
         }
         let mut folders: VecDeque<String> = match self.depth {
-            Some(depth) => folders_at(&client, prefix, depth).await?.into(),
+            Some(depth) => folders_at(client, prefix, depth).await?.into(),
             None => VecDeque::new(),
         };
         let mut printer = TreePrinter::default();

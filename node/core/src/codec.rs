@@ -8,6 +8,7 @@
 //! | *only in a row of `data`:* sequence | 8 | local commit sequence |
 //! | *only in a row of `data`:* revisions | 1 + 24 each | how many older versions are kept; timestamp and uuid of each, newest first |
 //! | *from format 4 on:* writes of fields | 1 + some | only if the version has them: the byte 3, then see `codec/fields.rs` |
+//! | *from format 4 on:* lineage | 1 + 0 to 24 | only if the version has one: see `codec/lineage.rs` |
 //! | flags | 1 | bits 0–1 body, then which optional parts follow |
 //! | timestamp, origin, its first start, uuid | 8, 16, 8, 16 | |
 //! | expires, owner, created | 8, 16, 8 | each only if its flag is set; created is the timestamp's otherwise |
@@ -25,6 +26,7 @@
 //! panic.
 
 mod fields;
+mod lineage;
 
 use std::num::NonZeroU8;
 use std::sync::Arc;
@@ -188,9 +190,13 @@ pub fn version_parts(value: &[u8]) -> Option<[&[u8]; 2]> {
     Some([&value[..1], value.get(10 + REVISION * kept..)?])
 }
 
-/// A peer's version can arrive before the record that raises the format, and must not lose the writes of its fields.
+/// A peer's version can arrive before the record that raises the format, and must not lose any of its parts.
 fn format_for(version: &Version, format: Format) -> Format {
-    if version.fields.is_some() { format.max(Format::Four) } else { format }
+    if version.fields.is_some() || version.lineage.is_some() {
+        format.max(Format::Four)
+    } else {
+        format
+    }
 }
 
 fn body_len(body: &Body) -> usize {
@@ -216,6 +222,7 @@ fn encode_version(version: &Version, format: Format, out: &mut Vec<u8>) {
 }
 
 fn encode_head<B>(version: &Version<B>, body_flags: u8, format: Format, out: &mut Vec<u8>) {
+    lineage::encode(version, out);
     let created = version.created_at != version.timestamp.millis();
     let replaced = (format >= Format::Three).then_some(&version.replaced);
     let replaced = replaced.filter(|replaced| !replaced.is_empty());
@@ -340,6 +347,7 @@ fn decode_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError> {
 }
 
 fn decode_plain_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError> {
+    let lineage = lineage::decode(reader)?;
     let flags = reader.u8()?;
     let body = match flags & flag::BODY {
         0 => BodyKind::Value,
@@ -375,6 +383,7 @@ fn decode_plain_head(reader: &mut Reader<'_>) -> Result<(u8, Head), DecodeError>
         expires_at,
         replaced,
         fields: None,
+        lineage: lineage.map(|with_owner| with_owner(owner)),
         body,
     };
     Ok((flags, head))

@@ -149,6 +149,7 @@ impl Conflict {
             expires_at: Some(timestamp.millis().after(KEPT)),
             replaced: VersionVector::default(),
             fields: None,
+            lineage: None,
             body: self.body(format),
         }
     }
@@ -222,6 +223,7 @@ mod tests {
             expires_at: None,
             replaced: VersionVector::default(),
             fields: None,
+            lineage: None,
             body,
         }
     }

@@ -11,7 +11,7 @@ use crate::format::Format;
 use crate::id::{NodeTag, UserId, VersionId};
 use crate::key::RecordId;
 use crate::merge::{MergeOutcome, Superseded, merge};
-use crate::version::{Absence, Body, Head, Origin, Version};
+use crate::version::{Absence, Body, Head, Lineage, Origin, Version};
 use crate::version_vector::VersionVector;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +93,8 @@ pub struct WriteContext<'a> {
     pub timestamp: Timestamp,
     /// This node.
     pub origin: Origin,
+    /// The user who makes the request.
+    pub user: Option<UserId>,
     /// Every node has everything up to here.
     pub purge_horizon: Timestamp,
     /// What the client knows and this node may lack: the write replaces that too.
@@ -102,6 +104,11 @@ pub struct WriteContext<'a> {
 }
 
 impl WriteContext<'_> {
+    fn lineage(&self, current: Option<&Head>) -> Option<Lineage> {
+        let previous = current.map(|head| head.timestamp);
+        (self.format >= Format::Four).then_some(Lineage { previous, author: self.user })
+    }
+
     /// What a new version replaces.
     fn replaced(&self, current: Option<&Head>) -> VersionVector {
         let mut replaced = self.known.clone();
@@ -270,6 +277,7 @@ fn put(
         expires_at,
         replaced: context.replaced(current),
         fields: None,
+        lineage: context.lineage(current),
         body,
     };
     commit(current, version)
@@ -298,6 +306,7 @@ fn delete(
         expires_at: None,
         replaced: context.replaced(current),
         fields: None,
+        lineage: context.lineage(current),
         body: Body::Tombstone,
     };
     commit(current, tombstone)

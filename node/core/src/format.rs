@@ -22,6 +22,7 @@ pub enum Format {
     /// Also has what the version replaced, by which a conflict is told from an overwrite.
     Three,
     /// Versions of metadata, users and groups list the last write of each field, so that fields merge separately.
+    /// Every version names its author and the version before it.
     Four,
 }
 

@@ -8,7 +8,8 @@
 //! 2. [`clock`]: the hybrid logical clock and its timestamps.
 //! 3. [`version`], [`mod@merge`]: versions of a record, and which of two wins; [`fields`]: records that merge field by
 //!    field; [`version_vector`], [`conflict`]: whether the loser was known to the winner.
-//! 4. [`decide`]: what a command does to a record.
+//! 4. [`decide`]: what a command does to a record. [`past`]: what a record was at an earlier time; [`retention`]: for
+//!    how long that is known; [`rules`]: where retention periods and schemas are stored.
 //! 5. [`mod@format`], [`codec`], [`value`]: the encoding of versions.
 //! 6. [`digest`], [`reconciliation`]: the digest tree, and how two nodes find their differences
 //!    with it.
@@ -40,8 +41,11 @@ pub mod fields;
 pub mod format;
 pub mod members;
 pub mod merge;
+pub mod past;
 pub mod rate_limit;
 pub mod reconciliation;
+pub mod retention;
+pub mod rules;
 pub mod seal;
 pub mod seen;
 pub mod session;
@@ -62,4 +66,4 @@ pub use format::Format;
 pub use kvs_types::*;
 pub use merge::{MergeOutcome, Rank, Superseded, merge};
 pub use value::{ContentType, Value};
-pub use version::{Absence, Body, BodyKind, Head, Origin, Version};
+pub use version::{Absence, Body, BodyKind, Head, Lineage, Origin, Version};

@@ -11,11 +11,11 @@ use crate::account::AccountPath;
 use crate::clock::{Timestamp, UnixMillis};
 use crate::decide::{Command, Condition, Expiry};
 use crate::fields::{self, Edited, Field};
-use crate::flags::flags;
 use crate::id::{NodeId, VersionId};
 use crate::key::{Kind, RecordId};
 use crate::merge::Rank;
 use crate::metadata::Meta;
+use crate::rules::RuleKind;
 use crate::version::{Body, Version};
 use crate::wire::EncodedVersion;
 
@@ -103,13 +103,13 @@ impl MergeBatch {
     }
 }
 
-/// Whether a record is merged at all: keys, metadata and accounts are, but not what nodes write by themselves. Tokens and
+/// Whether a record is merged at all: keys, metadata, rules and accounts are, but not what nodes write by themselves. Tokens and
 /// their signing keys are only valid with the cluster file that they were made with.
 pub fn is_merged(record: &RecordId, version: &Version, has_same_cluster_file: bool) -> bool {
     match AccountPath::parse(&record.key) {
         Some(AccountPath::Token(_) | AccountPath::SigningKey(_)) if !has_same_cluster_file => false,
         Some(_) => version.timestamp > Timestamp::MIN.next(),
-        None => !record.key.is_system(),
+        None => !record.key.is_system() || RuleKind::of(&record.key).is_some(),
     }
 }
 
@@ -225,15 +225,7 @@ fn creation(version: &Version) -> Option<Rank> {
 
 /// A version that an earlier merge wrote has the id of the original, and expires a moment later.
 fn is_equal(ours: &Version, theirs: &Version) -> bool {
-    let has_same_body = match (&ours.body, &theirs.body) {
-        (Body::Value(one), Body::Value(other)) => {
-            one.content_type == other.content_type
-                && flags(ours.uuid) == flags(theirs.uuid)
-                && one.bytes().ok() == other.bytes().ok()
-        }
-        (one, other) => one == other,
-    };
-    ours.uuid == theirs.uuid || has_same_body && ours.expires_at == theirs.expires_at
+    ours.uuid == theirs.uuid || ours.has_content_of(theirs)
 }
 
 /// Writes a version anew, unless another one than `replaced` is there by then.

@@ -6,6 +6,7 @@ use thiserror::Error;
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::fields::FieldWrites;
+use crate::flags::flags;
 use crate::id::{NodeId, NodeTag, UserId, VersionId};
 use crate::merge::Rank;
 use crate::metadata::Meta;
@@ -35,7 +36,18 @@ pub struct Version<B = Body> {
     pub replaced: VersionVector,
     /// The last write of each field, if they merge separately. Nothing for a write of the whole record.
     pub fields: Option<Arc<FieldWrites>>,
+    /// Nothing before format 4.
+    pub lineage: Option<Lineage>,
     pub body: B,
+}
+
+/// How a version came about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lineage {
+    /// The timestamp of the version that its origin had before. It shows where a [history](crate::past) has gaps.
+    pub previous: Option<Timestamp>,
+    /// The user who wrote this version.
+    pub author: Option<UserId>,
 }
 
 /// A version without the bytes of its body: enough for every decision.
@@ -118,6 +130,7 @@ impl<B> Version<B> {
             expires_at: self.expires_at,
             replaced: self.replaced,
             fields: self.fields,
+            lineage: self.lineage,
             body,
         }
     }
@@ -127,6 +140,19 @@ impl Version<Body> {
     /// See [`Head::absence`].
     pub fn absence(&self, now: UnixMillis) -> Option<Absence> {
         self.absence_of(self.body.kind(), now)
+    }
+
+    /// Whether both have the same bytes, type, flags and expiry, or the same metadata.
+    pub fn has_content_of(&self, other: &Self) -> bool {
+        let has_same_body = match (&self.body, &other.body) {
+            (Body::Value(own), Body::Value(value)) => {
+                own.content_type == value.content_type
+                    && flags(self.uuid) == flags(other.uuid)
+                    && (own == value || own.bytes().ok() == value.bytes().ok())
+            }
+            (own, body) => own == body,
+        };
+        has_same_body && self.expires_at == other.expires_at
     }
 
     pub fn head(&self) -> Head {
@@ -139,6 +165,7 @@ impl Version<Body> {
             expires_at: self.expires_at,
             replaced: self.replaced.clone(),
             fields: self.fields.clone(),
+            lineage: self.lineage,
             body: self.body.kind(),
         }
     }

@@ -9,7 +9,10 @@ const GROUPS: [(&str, &[&str]); 8] = [
         "Read and write keys",
         &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "stat", "watch", "ui"],
     ),
-    ("Work with older versions", &["history", "diff", "restore", "conflicts"]),
+    (
+        "Prevent and undo mistakes",
+        &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts"],
+    ),
     ("Pass keys to programs", &["env", "render"]),
     ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "audit"]),
     ("Move and back up data", &["export", "import", "backup"]),

@@ -13,6 +13,7 @@ use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::schemas::Schemas;
 use super::{Database, tasks};
 use crate::audit::Audit;
 use crate::auth::Authenticator;
@@ -70,12 +71,13 @@ impl Opened {
         let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.now())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
+        let schemas = Arc::new(Schemas::load(&*store)?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
             digest: digest.clone(),
             tail: tail.clone(),
-            observers: vec![metadata.clone(), authenticator.clone()],
+            observers: vec![metadata.clone(), authenticator.clone(), schemas.clone()],
             applier: applier(&state, &settings, &*store)?,
             clock: clock.clone(),
             durability: durability(&settings),
@@ -105,6 +107,7 @@ impl Opened {
             purge_horizon: AtomicU64::new(state.purge_horizon.bits()),
             authenticator,
             metadata,
+            schemas,
             draining: CancellationToken::new(),
             wants_new_settings: AtomicBool::new(false),
             ending_streams: finishing_requests.child_token(),
@@ -113,6 +116,7 @@ impl Opened {
             failure: SetOnce::new(),
             tasks: TaskTracker::new(),
         });
+        database.spawn(tasks::prune(database.clone()));
         database.spawn(tasks::scrub(database.clone()));
         database.spawn(tasks::reopen_failed_store(database.clone()));
         database.spawn(tasks::reclaim_space(database.clone()));

@@ -9,7 +9,8 @@ use kvs_system::time::monotonic;
 use tokio::time::MissedTickBehavior;
 
 use super::Database;
-use crate::storage::writer::{ScrubPosition, Scrubbed, SubmitError};
+use crate::storage::local;
+use crate::storage::writer::{Pruning, ScrubPosition, Scrubbed, SubmitError};
 
 /// The shortest and the longest pause between scrubs, each of 16 leaves and 64 rows.
 const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
@@ -22,6 +23,8 @@ const CHECK_STORE_EVERY: Duration = Duration::from_millis(250);
 /// Interval between attempts to free space on a nearly full disk.
 const RECLAIM_EVERY: Duration = Duration::from_secs(5);
 const PURGE_EVERY: Duration = Duration::from_secs(10);
+/// The pause after a pass over all retained versions is this many times as long as the pass.
+const PRUNE_PAUSE_FACTOR: u32 = 100;
 
 /// Restarts the node within its process when its store refuses writes. Reopening the store helps if the cause has
 /// passed.
@@ -100,6 +103,41 @@ async fn scrub_part(
         Ok(Err(error)) => Err(error.into()),
         Ok(Ok(None)) | Err(_) => database.writer.scrub(at.clone()).await,
     }
+}
+
+/// Deletes versions whose retention period has ended.
+pub(crate) async fn prune(database: Arc<Database>) {
+    let passes = async {
+        let mut next_pass = monotonic();
+        loop {
+            tokio::time::sleep(PURGE_EVERY).await;
+            let began = monotonic();
+            if began < next_pass && !database.is_disk_full() {
+                continue;
+            }
+            if let Err(error) = prune_all(&database).await {
+                static FAILURES: LogThrottle<()> = LogThrottle::new();
+                if let Some(withheld) = FAILURES.admit(()) {
+                    tracing::warn!(%error, withheld, "cannot delete versions whose retention has ended");
+                }
+            }
+            next_pass = began + began.elapsed() * PRUNE_PAUSE_FACTOR;
+        }
+    };
+    database.ending_tasks.run_until_cancelled(passes).await;
+}
+
+async fn prune_all(database: &Database) -> Result<(), SubmitError> {
+    let store = database.store.clone();
+    let reading = tokio::task::spawn_blocking(move || local::retentions(&*store));
+    let retentions = reading.await.map_err(|_stopped| SubmitError::Stopping)??;
+    for (prefix, retention) in retentions.iter().collect::<Vec<_>>() {
+        let mut next = Some(Pruning::new(prefix, retention.period.is_zero()));
+        while let Some(at) = next {
+            next = database.writer.prune(at).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Purges tombstones of a node without a cluster once they are older than `tombstone_retention`. No other node could

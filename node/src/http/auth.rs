@@ -7,7 +7,7 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri};
 use kvs_core::access::AccessSettings;
 use kvs_core::token::TokenError;
-use kvs_core::{Key, Right};
+use kvs_core::{Key, Prefix, Right};
 
 use super::client_address::{ClientAddress, Transport};
 use super::{Access, Denial, Endpoint, Problem, Route, csrf, rate_limit};
@@ -230,7 +230,7 @@ fn check_access(
     }
 }
 
-fn check_admin_right(caller: &Caller, right: Right) -> Result<(), Denial> {
+pub(super) fn check_admin_right(caller: &Caller, right: Right) -> Result<(), Denial> {
     if caller.permits(right) {
         Ok(())
     } else if caller.is_anonymous() {
@@ -248,6 +248,17 @@ pub(super) fn check_rights_on(caller: &Caller, rights: &[Right], key: &Key) -> R
         Some(right) => Err(Denial::ScopeOn(*right, key.clone())),
         None => Ok(()),
     }
+}
+
+/// Checks whether the caller's scopes let it read any key at or below a prefix.
+pub(super) fn check_reads_within(caller: &Caller, prefix: &Prefix) -> Result<(), Denial> {
+    if let Prefix::Under(key) = prefix
+        && let Some(mut readable) = caller.prefixes_without(key)
+        && !readable.any(|path| prefix.overlaps(path))
+    {
+        return Err(Denial::ScopeOn(Right::Read, key.clone()));
+    }
+    Ok(())
 }
 
 /// Updates the rights of a caller whose request has been open for a while.

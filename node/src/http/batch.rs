@@ -15,7 +15,7 @@ use utoipa::openapi::path::OperationBuilder;
 use super::acks::{self, AckParameters, Acks};
 use super::key_access::{self, WriteNeeds};
 use super::openapi::describe::Describe as _;
-use super::{Call, HandlerResult, Problem, dispatch, json_body, kv, rate_limit, value};
+use super::{Call, HandlerResult, Problem, dispatch, json_body, kv, rate_limit, schemas, value};
 use crate::database::Attempts;
 use crate::storage::writer::{Write, WriteError, WriteResult};
 use parse::{Change, Operation};
@@ -182,6 +182,7 @@ async fn prepare(call: &Call, key: &Key, change: &Change) -> Result<Write, Probl
             };
             let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(condition) };
             let guard = key_access::check_put(call, key, needs).await?;
+            schemas::enforce(call, key, body).await?;
             let (body, condition) = (body.clone(), condition.clone());
             let expiry = ttl.map_or(Expiry::Never, Expiry::After);
             let author = call.caller.user();

@@ -8,7 +8,6 @@ mod watcher;
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use kvs_client::{Change as ChangeView, JSON_CONTENT_TYPE, Page as PageView};
 use kvs_core::{Prefix, UnixMillis};
 use utoipa::openapi::RefOr;
@@ -155,8 +154,8 @@ fn take_wait(query: &mut Query) -> Result<Duration, Problem> {
 
 /// Takes the parameters `since` and `until`; `None` if neither is given.
 fn take_range(query: &mut Query) -> Result<Option<TimeRange>, Problem> {
-    let since = take_instant(query, "since")?;
-    let until = take_instant(query, "until")?;
+    let since = query.take_time("since")?;
+    let until = query.take_time("until")?;
     if since.is_none() && until.is_none() {
         return Ok(None);
     }
@@ -166,24 +165,6 @@ fn take_range(query: &mut Query) -> Result<Option<TimeRange>, Problem> {
         return Err(Problem::query("until", "must not be before since"));
     }
     Ok(Some(TimeRange { since, until }))
-}
-
-fn take_instant(query: &mut Query, name: &str) -> Result<Option<UnixMillis>, Problem> {
-    let Some(text) = query.take(name) else { return Ok(None) };
-    let malformed = || {
-        let allowed = "must be Unix milliseconds, or a time such as 2026-01-31T12:00:00Z";
-        Problem::query(name, allowed)
-    };
-    parse_instant(&text).map(Some).ok_or_else(malformed)
-}
-
-fn parse_instant(text: &str) -> Option<UnixMillis> {
-    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return text.parse().ok().map(UnixMillis);
-    }
-    // In a query, the plus sign of an offset was decoded to a space.
-    let time: Timestamp = text.replace(' ', "+").parse().ok()?;
-    u64::try_from(time.as_millisecond()).ok().map(UnixMillis)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use super::listing::tree::MAX_DEPTH;
 use super::openapi::describe::{
     Describe as _, anything, bytes, one_of, response_with, text, with_header,
 };
+use super::past::{self, ListTime};
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem};
 use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
@@ -53,15 +54,15 @@ pub(super) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
             return Err(Problem::query("as", format!("must be one of {}", NAMES.join(", "))));
         }
     };
-    call.query.finish(&["as", "dialect"])?;
+    let time = ListTime::take(&mut call)?;
+    call.query.finish(&["as", "dialect", "at", "skip_unknown"])?;
     let limit = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: PAGE, depth: MAX_DEPTH, own: true, bytes: limit };
     let mut after = None;
     loop {
-        let prefix = prefix.clone();
-        let read = call.view(move |view| {
-            let page = view.tree(&prefix, after.as_ref(), bounds)?;
-            let next = export.add(&prefix, page, limit)?;
+        let read = time.view(&call, prefix.clone(), move |view, prefix| {
+            let page = view.tree(prefix, after.as_ref(), bounds)?;
+            let next = export.add(prefix, page, limit)?;
             Ok((export, next))
         });
         (export, after) = read.await?;
@@ -96,7 +97,7 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
     let file = response_with("The file.", &bodies);
     let file = with_header(file, "kvs-left-out", "The number of keys that the format cannot hold.");
     let reasons = "The first of them with the reasons, percent-encoded and separated by commas.";
-    operation
+    past::describe_list(operation)
         .summary(Some("Returns a key and all keys below it as one file, as `kvs export` does"))
         .query("as", one_of(&NAMES), formats)
         .query(

@@ -27,21 +27,29 @@ pub(super) async fn list(mut call: Call, key: Key) -> HandlerResult {
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     call.query.finish(&["limit", "after"])?;
-    let revisions = revisions(&call, key.clone()).await?;
-    if revisions.is_empty() {
+    check_enabled(&call)?;
+    let (of_key, oldest) = (key.clone(), call.node.database().oldest_revision());
+    let reading = call.view(move |view| {
+        let (mut page, mut last) = (None, None::<RevisionCursor>);
+        let up_to = after.map_or(Timestamp::MAX, |after| after.timestamp);
+        view.visit_history(&of_key, oldest, up_to, |revision| {
+            let page = page.get_or_insert(Page { items: Vec::new(), next: None });
+            let cursor = RevisionCursor::of(&revision.version);
+            if page.items.len() == limit {
+                page.next = last.map(|last| last.to_text());
+            } else if after.is_none_or(|after| cursor < after) {
+                page.items.push(item(&revision, view.now));
+                last = Some(cursor);
+            }
+            page.next.is_none()
+        })?;
+        Ok(page)
+    });
+    let Some(page) = reading.await? else {
         denial::record_if_hidden(&call, &key).await;
         return Err(Problem::Absent(Absence::NeverWritten));
-    }
-    let is_older = |revision: &&Revision| {
-        after.is_none_or(|after| RevisionCursor::of(&revision.version) < after)
     };
-    let mut rest = revisions.iter().filter(is_older).peekable();
-    let page: Vec<_> = rest.by_ref().take(limit).collect();
-    let last = page.last().filter(|_| rest.peek().is_some());
-    let next = last.map(|revision| RevisionCursor::of(&revision.version).to_text());
-    let now = call.node.database().now();
-    let items = page.into_iter().map(|revision| view(revision, now)).collect();
-    json(&Page { items, next })
+    json(&page)
 }
 
 pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
@@ -69,7 +77,10 @@ pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
         let reason = format!("revision {uuid} has no value to restore: it is {absence}");
         return Err(Problem::Content(reason));
     }
-    let expiry = Expiry::Keep(call.node.database().default_ttl(&key).await?);
+    // A deleted value comes back with the lifetime that it has left.
+    let database = call.node.database();
+    let left = version.expires_at.map(|at| at.since(database.now()));
+    let expiry = Expiry::Keep(left.or(database.default_ttl(&key).await?));
     let restored = Some(RestoredRevision { owner: version.owner });
     let needs = WriteNeeds { restored, ..WriteNeeds::for_condition(&condition) };
     let new_id = consul::with_flags(value::new_version_id(), consul::flags(version.uuid));
@@ -88,9 +99,8 @@ pub(super) fn describe_restore(operation: OperationBuilder) -> OperationBuilder 
 
 /// A retained version of a key, which may be a tombstone.
 pub(super) async fn revision(call: &Call, key: Key, uuid: VersionId) -> Result<Version, Problem> {
-    let has_id = |revision: &Revision| revision.version.uuid == uuid;
     if call.node.database().settings().revision_history_enabled
-        && let Some(found) = revisions(call, key.clone()).await?.into_iter().find(has_id)
+        && let Some(found) = find(&call.caller, call, key.clone(), uuid).await?
     {
         return Ok(found.version);
     }
@@ -101,33 +111,35 @@ pub(super) async fn revision(call: &Call, key: Key, uuid: VersionId) -> Result<V
     }
     check_enabled(call)?;
     if !call.caller.is_unrestricted()
-        && revisions_for(&Caller::local_admin(), call, key.clone()).await?.iter().any(has_id)
+        && find(&Caller::local_admin(), call, key.clone(), uuid).await?.is_some()
     {
         denial::record_hidden(call, &key, Right::Read);
     }
     Err(Problem::NoRevision(uuid))
 }
 
-/// The retained versions of a key that the caller may read, newest first.
-async fn revisions(call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
-    revisions_for(&call.caller, call, key).await
-}
-
-fn check_enabled(call: &Call) -> Result<(), Problem> {
+pub(super) fn check_enabled(call: &Call) -> Result<(), Problem> {
     let is_enabled = call.node.database().settings().revision_history_enabled;
     is_enabled.then_some(()).ok_or(Problem::SwitchedOff { switch: "revision_history_enabled" })
 }
 
-async fn revisions_for(caller: &Caller, call: &Call, key: Key) -> Result<Vec<Revision>, Problem> {
-    check_enabled(call)?;
+async fn find(
+    caller: &Caller,
+    call: &Call,
+    key: Key,
+    uuid: VersionId,
+) -> Result<Option<Revision>, Problem> {
     let oldest = call.node.database().oldest_revision();
-    let (history, shown) =
-        call.node.database().view_and_note(caller, move |view| view.history(&key, oldest)).await?;
+    let (found, shown) = call
+        .node
+        .database()
+        .view_and_note(caller, move |view| view.revision(&key, uuid, oldest))
+        .await?;
     call.session.merge(&shown);
-    Ok(history)
+    Ok(found)
 }
 
-fn view(revision: &Revision, now: UnixMillis) -> api::Revision {
+fn item(revision: &Revision, now: UnixMillis) -> api::Revision {
     let Revision { version, superseded } = revision;
     let value = match &version.body {
         Body::Value(value) => Some(value),
@@ -155,9 +167,9 @@ pub(super) fn reason(reason: Superseded) -> api::Superseded {
 
 /// The last revision on a page. The next page continues with older ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct RevisionCursor {
-    timestamp: Timestamp,
-    uuid: VersionId,
+pub(super) struct RevisionCursor {
+    pub(super) timestamp: Timestamp,
+    pub(super) uuid: VersionId,
 }
 
 impl RevisionCursor {

@@ -5,7 +5,8 @@
 //! 1. `node/cli/src/put.rs` reads the arguments, and `put_with` of the client crate sends `PUT /kv/KEY`.
 //! 2. `server/connection.rs` receives the request. `http/dispatch.rs` finds its route, authenticates the caller, and
 //!    applies rate limits.
-//! 3. [`write`] reads the value and the conditions, and `key_access.rs` checks the caller's permissions.
+//! 3. [`write`] reads the value and the conditions, `key_access.rs` checks the caller's permissions, and `schemas.rs`
+//!    the value.
 //! 4. The write is queued for the writer's thread (`writer/worker.rs`), which commits all queued ones as one batch. For
 //!    each, `node/core/src/decide.rs` decides what it does to the key, and `writer/apply/staging.rs` adds the rows.
 //! 5. Once the batch is on disk, the client gets its response; with `?acks=`, once other nodes have the write too.
@@ -38,7 +39,7 @@ use super::openapi::describe::{
     with_header,
 };
 use super::value::{self, Shape};
-use super::{Call, HandlerResult, Problem, denial, history, json_body, response};
+use super::{Call, HandlerResult, Problem, denial, history, json_body, past, response, schemas};
 use crate::database::Attempts;
 use crate::storage::writer::{Applied, Receipt, Write, WriteError};
 
@@ -47,10 +48,13 @@ const MERGE_PATCH: &str = "application/merge-patch+json";
 pub(super) async fn read(mut call: Call, key: Key) -> HandlerResult {
     let shape = if call.query.take_switch("raw")? { Shape::Raw } else { Shape::Envelope };
     let revision = call.query.take("revision");
-    call.query.finish(&["raw", "revision"])?;
-    let version = match revision {
-        None => current(&call, &key).await?,
-        Some(text) => read_revision(&call, key, &text).await?,
+    let moment = past::take_moment(&mut call, "at")?;
+    call.query.finish(&["raw", "revision", "at"])?;
+    // Boxed: the rare cases would otherwise enlarge the future of every read.
+    let version = match (revision, moment) {
+        (None, None) => current(&call, &key).await?,
+        (None, Some(moment)) => Box::pin(past::value(&call, key, moment)).await?,
+        (Some(text), _) => Box::pin(read_revision(&call, key, &text)).await?,
     };
     value::response(&call, &version, shape)
 }
@@ -72,13 +76,13 @@ pub(super) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
     ];
     let found = "The value with its version. With `raw`, only the stored bytes, with their \
                  content type.";
-    operation
+    past::describe_value(operation)
         .summary(Some("Reads a key"))
         .query("raw", switch(), "Return only the stored bytes.")
         .query(
             "revision",
             text_like(UUID),
-            "Return this version, one of those that `_history` lists.",
+            "Return this version, one of those that `_history` lists. It takes precedence over `at`.",
         )
         .header("If-None-Match", text(), "Return 304 if the version has one of these tags.")
         .header(
@@ -133,7 +137,7 @@ pub(super) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
         .takes(&[(JSON, anything()), ("application/octet-stream", bytes().into())], what)
         .answers_with(201, written("The key was created."))
         .answers_with(200, written("The key was overwritten."))
-        .refuses(&[412])
+        .refuses(&[412, 422])
 }
 
 /// Applies a merge patch (RFC 7396).
@@ -160,6 +164,7 @@ async fn write_patched(call: &Call, key: &Key, condition: &Condition) -> Result<
         }
         let unchanged = Condition::Is(vec![version.uuid]);
         let patched = Body::Value(patched(call, version).await?);
+        schemas::enforce(call, key, &patched).await?;
         let command = Command::Put {
             body: patched,
             expiry: Expiry::Keep(None),
@@ -283,6 +288,7 @@ pub(super) async fn put_authorized(
     let mut attempts = call.node.database().attempts();
     loop {
         let guard = key_access::check_put(call, key, needs).await?;
+        schemas::enforce(call, key, &put.body).await?;
         let command = Command::Put {
             body: put.body.clone(),
             expiry: put.expiry,

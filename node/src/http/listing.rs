@@ -10,6 +10,7 @@ use utoipa::openapi::path::OperationBuilder;
 
 use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, count, switch, text};
+use super::past::{self, ListTime};
 use super::response::{ListBody, with_type};
 use super::{Call, HandlerResult, Problem};
 use crate::storage::records::{
@@ -29,20 +30,21 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let part = call.query.take("match").unwrap_or_default();
     let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
-    let known = ["limit", "after", "metadata", "match", "recurse"];
+    let time = ListTime::take(&mut call)?;
+    let known = ["limit", "after", "metadata", "match", "recurse", "at", "skip_unknown"];
     let body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish(&known)?;
-        let body = call.view(move |view| {
-            let page = view.search(&prefix, &part, after.as_ref(), limit)?;
+        let body = time.view(&call, prefix, move |view, prefix| {
+            let page = view.search(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, SearchPosition::after, metadata, answer_size, &cursors))
         });
         body.await?
     } else {
         let after = take_after(&mut call, &prefix)?;
         call.query.finish(&known)?;
-        let body = call.view(move |view| {
-            let page = view.children(&prefix, &part, after.as_ref(), limit)?;
+        let body = time.view(&call, prefix, move |view, prefix| {
+            let page = view.children(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, ListPosition::past, metadata, answer_size, &cursors))
         });
         body.await?
@@ -51,7 +53,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
 }
 
 pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
-    operation
+    past::describe_list(operation)
         .summary(Some("Lists the direct children of a prefix, in order"))
         .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
         .query("after", text(), AFTER)
@@ -70,7 +72,10 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 }
 
 /// Takes the parameter `after`, which must be a cursor of a list of this prefix.
-fn take_after(call: &mut Call, prefix: &Prefix) -> Result<Option<ListPosition>, Problem> {
+pub(super) fn take_after(
+    call: &mut Call,
+    prefix: &Prefix,
+) -> Result<Option<ListPosition>, Problem> {
     take_position(call, |position: &ListPosition| position.lies_in(prefix))
 }
 

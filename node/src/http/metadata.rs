@@ -220,6 +220,23 @@ impl Update {
         let inherited = differing(&own, applies).filter(|field| !written.contains(field)).collect();
         Self { before, after, edited: Edited { written, inherited, above } }
     }
+
+    /// Writes the metadata, or deletes its record if all fields are cleared.
+    fn command(self, condition: Condition, author: Option<UserId>) -> Command {
+        let uuid = value::new_version_id();
+        let command = if self.after.is_empty() {
+            Command::Delete { condition, uuid }
+        } else {
+            Command::Put {
+                body: Body::Meta(self.after),
+                expiry: Expiry::Never,
+                condition,
+                uuid,
+                author,
+            }
+        };
+        command.editing(self.edited)
+    }
 }
 
 fn differing(before: &Meta, after: &Meta) -> impl Iterator<Item = MetaField> + use<> {
@@ -278,6 +295,27 @@ async fn set(mut call: Call, key: Key, change: impl Fn(&KeyMetadata) -> Update) 
     Ok(acks.wait(call, response(call, &metadata)?).await)
 }
 
+/// The command that gives a key the metadata of an earlier version, or none, if the caller may do that.
+pub(super) async fn command_to_restore(
+    call: &Call,
+    key: &Key,
+    earlier: Option<Version>,
+    condition: Condition,
+) -> Result<Command, Problem> {
+    let current = metadata(call, key.clone()).await?;
+    let [before, after] =
+        [&current.own, &earlier].map(|own| own.as_ref().map(meta_of).unwrap_or_default());
+    let written = differing(&before, &after).collect();
+    let mut update = Update::new(&current, before, after, written);
+    // A mode that was inherited must remain limited by the one above.
+    let Edited { written, inherited, .. } = &mut update.edited;
+    inherited.extend(written.extract_if(.., |field| {
+        earlier.as_ref().is_some_and(|earlier| fields::is_inherited(earlier, *field))
+    }));
+    check_permission(call, key, &update).await?;
+    Ok(update.command(condition, earlier.and_then(|earlier| earlier.owner)))
+}
+
 /// Checks whether the caller may make this update.
 async fn check_permission(call: &Call, key: &Key, update: &Update) -> Result<(), Problem> {
     if call.caller.is_unrestricted() {
@@ -302,7 +340,6 @@ async fn check_permission(call: &Call, key: &Key, update: &Update) -> Result<(),
         .map_err(|problem| key_access::hide_key(call, key, &acl, problem))
 }
 
-/// Writes metadata, or deletes the record if all fields are cleared.
 async fn store(
     call: &Call,
     attempts: &Attempts<'_>,
@@ -310,22 +347,8 @@ async fn store(
     update: Update,
     condition: Condition,
 ) -> Result<Result<(), Rejection>, Problem> {
-    let uuid = value::new_version_id();
-    let author = call.caller.user();
-    let command = if update.after.is_empty() {
-        Command::Delete { condition, uuid }
-    } else {
-        Command::Put {
-            body: Body::Meta(update.after),
-            expiry: Expiry::Never,
-            condition,
-            uuid,
-            author,
-        }
-    };
-    match kv::submit(call, attempts, Write { record, command: command.editing(update.edited) })
-        .await?
-    {
+    let command = update.command(condition, call.caller.user());
+    match kv::submit(call, attempts, Write { record, command }).await? {
         Err(Rejection::Absent(_)) => Ok(Ok(())),
         result => Ok(result.map(drop)),
     }

@@ -228,6 +228,13 @@ fn components() -> Components {
     schema::<api::Page<api::TreeItem>>(&mut schemas);
     schema::<api::Page<api::Change>>(&mut schemas);
     schema::<api::Page<api::Conflict>>(&mut schemas);
+    schema::<api::Page<api::RecentVersion>>(&mut schemas);
+    schema::<api::RollbackPage>(&mut schemas);
+    schema::<api::Page<api::Retention>>(&mut schemas);
+    schema::<api::RetentionRequest>(&mut schemas);
+    schema::<api::Page<api::SchemaItem>>(&mut schemas);
+    schema::<api::Page<api::Violation>>(&mut schemas);
+    schema::<api::Validation>(&mut schemas);
     schema::<api::NestedTree>(&mut schemas);
     schema::<api::More>(&mut schemas);
     schema::<api::Reset>(&mut schemas);

@@ -71,6 +71,16 @@ pub enum Problem {
     Absent(Absence),
     #[error("this key has no revision {0}, or not any more")]
     NoRevision(VersionId),
+    #[error("{0}")]
+    PastUnknown(String),
+    #[error("{0}")]
+    SchemaViolated(Box<kvs_client::Violation>),
+    #[error("there is no {0} for exactly this path")]
+    NoRule(&'static str),
+    #[error("{0} need data format 4; run `kvs cluster upgrade` first")]
+    NeedsUpgrade(&'static str),
+    #[error("the backup is being unpacked; try again in a moment")]
+    Unpacking,
     #[error("there is no backup {0:?}")]
     NoBackup(String),
     /// A proof needs an archive of the audit log that was removed.
@@ -325,6 +335,15 @@ impl Problem {
             Self::TooSlow(_) => info(S::REQUEST_TIMEOUT, "too-slow", "Too slow"),
             Self::Absent(_) => info(S::NOT_FOUND, "key-absent", "No such key"),
             Self::NoRevision(_) => info(S::NOT_FOUND, "revision-absent", "No such revision"),
+            Self::PastUnknown(_) => info(S::CONFLICT, "past-unknown", "Past not known"),
+            Self::SchemaViolated(_) => {
+                info(S::UNPROCESSABLE_ENTITY, "schema-violated", "Schema violated")
+            }
+            Self::NoRule(_) => info(S::NOT_FOUND, "rule-absent", "No such rule"),
+            Self::NeedsUpgrade(_) => info(S::CONFLICT, "upgrade-needed", "Upgrade needed"),
+            Self::Unpacking => {
+                info(S::SERVICE_UNAVAILABLE, "backup-unpacking", "Backup being unpacked")
+            }
             Self::NoBackup(_) => info(S::NOT_FOUND, "backup-absent", "No such backup"),
             Self::NoArchive(_) => info(S::NOT_FOUND, "archive-absent", "No such archive"),
             Self::Backup(BeginError::Busy(_)) => {

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use jiff::Timestamp;
+use kvs_core::UnixMillis;
 use percent_encoding::percent_decode_str;
 
 use super::Problem;
@@ -78,6 +80,14 @@ impl Query {
         text.parse().map(Some).map_err(invalid)
     }
 
+    /// Takes a time in Unix milliseconds or RFC 3339.
+    pub fn take_time(&mut self, name: &str) -> Result<Option<UnixMillis>, Problem> {
+        let allowed = "must be Unix milliseconds, or a time such as 2026-01-31T12:00:00Z";
+        self.take(name)
+            .map(|text| parse_time(&text).ok_or_else(|| Problem::query(name, allowed)))
+            .transpose()
+    }
+
     /// Checks that no parameters are left. `known` lists those of the route for the error.
     pub fn finish(&self, known: &[&str]) -> Result<(), Problem> {
         let Some((name, _)) = self.0.first() else { return Ok(()) };
@@ -87,6 +97,15 @@ impl Query {
         };
         Err(Problem::query(name, reason))
     }
+}
+
+fn parse_time(text: &str) -> Option<UnixMillis> {
+    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return text.parse().ok().map(UnixMillis);
+    }
+    // In a query, the plus sign of an offset was decoded to a space.
+    let time: Timestamp = text.replace(' ', "+").parse().ok()?;
+    u64::try_from(time.as_millisecond()).ok().map(UnixMillis)
 }
 
 fn decode(text: &str, part: &str) -> Result<String, Problem> {

@@ -8,13 +8,14 @@ use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
     console, consul, docs, export, health, history, import, kv, listing, metadata, metrics,
-    openapi, sign_in, transfer,
+    openapi, recent, retention, rollback, schemas, sign_in, transfer,
 };
 
 const READ: Access = Access::Keys(&[Right::Read]);
 const WRITE: Access = Access::Keys(&[Right::Write]);
 const READ_WRITE: Access = Access::Keys(&[Right::Read, Right::Write]);
 const DELETE: Access = Access::Keys(&[Right::Delete]);
+const RULES: Access = Access::Keys(&[Right::UpdateResources]);
 const CLUSTER: Access = Access::Admin(Right::UpdateCluster);
 
 /// All routes of the API.
@@ -78,6 +79,53 @@ pub static ROUTES: &[Route] = &[
     Route::get("list_conflicts", "/kv/{prefix}/_conflicts", Endpoint::Prefix(&conflicts::list))
         .access(READ)
         .describe(conflicts::describe),
+    Route::get("list_recent", "/kv/{prefix}/_recent", Endpoint::Prefix(&recent::list))
+        .access(READ)
+        .describe(recent::describe),
+    Route::get("preview_rollback", "/kv/{prefix}/_rollback", Endpoint::Prefix(&rollback::preview))
+        .access(READ)
+        .describe(rollback::describe_preview),
+    Route::post("rollback", "/kv/{prefix}/_rollback", Endpoint::Prefix(&rollback::execute))
+        .access(READ_WRITE)
+        .describe(rollback::describe_execute),
+    Route::get("list_retentions", "/kv/{prefix}/_retention", Endpoint::Prefix(&retention::list))
+        .access(READ)
+        .describe(retention::describe_list),
+    Route::put("set_retention", "/kv/{prefix}/_retention", Endpoint::Prefix(&retention::set))
+        .access(RULES)
+        .body(BodyRule::Value)
+        .describe(retention::describe_set),
+    Route::delete(
+        "delete_retention",
+        "/kv/{prefix}/_retention",
+        Endpoint::Prefix(&retention::delete),
+    )
+    .access(RULES)
+    .describe(retention::describe_delete),
+    Route::get("list_schemas", "/kv/{prefix}/_schemas", Endpoint::Prefix(&schemas::list))
+        .access(READ)
+        .describe(schemas::describe_list),
+    Route::get("read_schema", "/kv/{prefix}/_schema", Endpoint::Prefix(&schemas::read))
+        .access(READ)
+        .describe(schemas::describe_read),
+    Route::put("set_schema", "/kv/{prefix}/_schema", Endpoint::Prefix(&schemas::set))
+        .access(RULES)
+        .body(BodyRule::Value)
+        .describe(schemas::describe_set),
+    Route::delete("delete_schema", "/kv/{prefix}/_schema", Endpoint::Prefix(&schemas::delete))
+        .access(RULES)
+        .describe(schemas::describe_delete),
+    Route::get(
+        "list_violations",
+        "/kv/{prefix}/_violations",
+        Endpoint::Prefix(&schemas::violations),
+    )
+    .access(READ)
+    .describe(schemas::describe_violations),
+    Route::post("validate_value", "/kv/{key}/_validate", Endpoint::Key(&schemas::validate))
+        .access(READ)
+        .body(BodyRule::Value)
+        .describe(schemas::describe_validate),
     Route::get("consul_read", "/v1/kv/{key}", Endpoint::ConsulKey(&consul::read))
         .access(READ)
         .describe(consul::describe::read),

@@ -10,6 +10,7 @@ pub mod start_over;
 use std::path::Path;
 
 use kvs_core::digest::DigestKey;
+use kvs_core::retention::Retentions;
 use kvs_core::seen::{Interval, Seen};
 use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
@@ -107,6 +108,7 @@ pub struct LocalState {
     pub purge_horizon: Timestamp,
     /// The format that versions are written in.
     pub format: Format,
+    pub retentions: Retentions,
 }
 
 /// Written by a clean stop.
@@ -191,6 +193,14 @@ pub fn purge_horizon(store: &dyn Read) -> Result<Option<Timestamp>, StoreError> 
     Ok(read_number(store, local::PURGE_HORIZON)?.map(Timestamp::from_bits))
 }
 
+pub fn retentions(store: &dyn Read) -> Result<Retentions, StoreError> {
+    Ok(read_json(store, local::RETENTIONS)?.unwrap_or_default())
+}
+
+pub fn retentions_row(retentions: &Retentions) -> OwnedRow {
+    json_row(local::RETENTIONS.to_vec(), retentions)
+}
+
 pub fn purge_horizon_row(horizon: Timestamp) -> OwnedRow {
     (local::PURGE_HORIZON.to_vec(), horizon.bits().to_be_bytes().to_vec())
 }
@@ -229,6 +239,7 @@ fn read_or_create(
         next_sequence: survived + 1,
         purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN),
         format: read_format(store, newest)?,
+        retentions: retentions(store)?,
     };
     let (name, format) = format_row(state.format);
     batch.put(Column::Local, &name, &format);

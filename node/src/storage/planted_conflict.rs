@@ -136,6 +136,7 @@ impl Site {
             expires_at: None,
             replaced: VersionVector::default(),
             fields: None,
+            lineage: None,
             body: Body::Value(Value::plain(ContentType::JSON, json)),
         }
     }

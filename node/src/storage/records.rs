@@ -8,12 +8,17 @@ mod changes_received;
 mod changes_shared;
 mod changes_since;
 mod conflicts;
+mod history;
 mod listing;
 mod meta_keys;
 mod page;
+mod past;
+mod past_store;
+mod recent;
 mod search;
 mod subtree;
 mod text_prefix;
+mod timeline;
 
 use std::cell::RefCell;
 use std::fmt;
@@ -21,9 +26,7 @@ use std::fmt;
 use bytes::Bytes;
 use kvs_core::codec::{self, LocalFields};
 use kvs_core::session::Session;
-use kvs_core::{
-    Absence, Body, Head, Key, Meta, RecordId, Superseded, Timestamp, UnixMillis, Version, VersionId,
-};
+use kvs_core::{Absence, Body, Head, Key, Meta, RecordId, UnixMillis, Version};
 
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
@@ -32,12 +35,17 @@ pub use changes_present::Present;
 pub use changes_shared::{SharedChange, SharedProgress};
 pub use changes_since::Changes;
 pub use conflicts::ConflictPosition;
+pub use history::Revision;
 pub use listing::{Child, Entry, ListPosition, Summary, TreeBounds};
 pub use meta_keys::MetaKeys;
 pub use page::{BadCursor, Cursor, Page};
+pub use past::{Comparison, Moment, RecordPosition, Source};
+pub use past_store::Gaps;
+pub use recent::Recent;
 pub use search::SearchPosition;
 
 use crate::storage::caller::Caller;
+use crate::storage::store::rows::record_of;
 use crate::storage::store::{Column, Read, StoreError, rows};
 
 /// The records that a caller may read, at one instant of wall time.
@@ -54,14 +62,6 @@ pub struct View<'a> {
     pub scan_keys: usize,
     /// What the caller was shown, deleted keys included: another node must not answer with something older.
     pub shown: &'a RefCell<Session>,
-}
-
-/// A version of a value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revision {
-    pub version: Version,
-    /// Why it is not the newest version. `None` if it is.
-    pub superseded: Option<Superseded>,
 }
 
 impl fmt::Debug for View<'_> {
@@ -123,36 +123,6 @@ impl View<'_> {
             _ => None,
         }))
     }
-
-    /// The newest version of a value, as [`Self::newest`], then the older ones, newest first. Without those from before
-    /// `oldest`, and those that the caller may not read by the current metadata.
-    pub fn history(&self, key: &Key, oldest: UnixMillis) -> Result<Vec<Revision>, StoreError> {
-        let Some((_, version)) = self.newest(key)? else { return Ok(Vec::new()) };
-        let acl = self.acl_context(key, Some(version.head()))?;
-        let mut history = vec![Revision { version, superseded: None }];
-        let (start, end) = rows::revisions_of(key);
-        let mut revisions = self.read.scan(Column::Revisions, &start, &end);
-        while let Some((row_key, value)) = revisions.next()? {
-            let (reason, version) = rows::read_revision(row_key, value.to_vec())?;
-            if version.timestamp >= Timestamp::at(oldest)
-                && self.may_read_revision(key, &acl, &version)
-            {
-                history.push(Revision { version, superseded: Some(reason) });
-            }
-        }
-        Ok(history)
-    }
-
-    /// A version of a value, from its [`Self::history`].
-    pub fn revision(
-        &self,
-        key: &Key,
-        uuid: VersionId,
-        oldest: UnixMillis,
-    ) -> Result<Option<Revision>, StoreError> {
-        let history = self.history(key, oldest)?;
-        Ok(history.into_iter().find(|revision| revision.version.uuid == uuid))
-    }
 }
 
 fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
@@ -180,13 +150,6 @@ pub fn live(newest: Option<(LocalFields, Version)>, now: UnixMillis) -> Result<V
         Some(absence) => Err(absence),
         None => Ok(version),
     }
-}
-
-/// Decodes a key of [`Column::Data`].
-fn record_of(row_key: &[u8]) -> Result<RecordId, StoreError> {
-    RecordId::decode(row_key).map_err(|_key| {
-        rows::damaged(Column::Data, row_key, kvs_core::codec::DecodeError::Field("the key"))
-    })
 }
 
 #[cfg(test)]

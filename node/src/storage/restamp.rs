@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use kvs_core::codec::{self, LocalFields, RevisionId};
 use kvs_core::digest::{DigestKey, VersionRef};
-use kvs_core::{
-    Format, HybridClock, Key, NodeId, RecordId, Timestamp, UnixMillis, Version, fields,
-};
+use kvs_core::{Format, HybridClock, NodeId, RecordId, Timestamp, UnixMillis, Version, fields};
 use thiserror::Error;
 
 use crate::storage::local::{self, LogFloor, cluster};
@@ -161,7 +159,7 @@ impl Repair<'_> {
             return Ok(());
         }
         rows::delete_index(batch, &row_key, &version.head(), local_fields.sequence);
-        let revisions = self.revisions(&record.key, &local_fields.revisions, batch)?;
+        let revisions = self.revisions(record, &local_fields.revisions, batch)?;
         let version = self.restamped(version);
         let local_fields = LocalFields { sequence: self.sequence, revisions };
         self.sequence += 1;
@@ -181,28 +179,36 @@ impl Repair<'_> {
     /// Gives older versions from the future new timestamps. They precede that of the current version.
     fn revisions(
         &mut self,
-        key: &Key,
+        record: &RecordId,
         listed: &[RevisionId],
         batch: &mut Batch,
     ) -> Result<Vec<RevisionId>, StoreError> {
-        let (ahead, mut kept): (Vec<_>, Vec<_>) =
-            listed.iter().copied().partition(|id| id.timestamp >= self.limit);
+        let mut kept: Vec<_> =
+            listed.iter().copied().filter(|id| id.timestamp < self.limit).collect();
+        // A prefix with a retention period has more revisions than the row lists.
+        let end = rows::revisions_up_to(record, self.limit.before());
+        let mut stored = self.store.scan(Column::Revisions, &rows::revisions_of(record).0, &end);
+        let mut ahead = Vec::new();
+        while let Some((row_key, _)) = stored.next()? {
+            ahead.push(rows::read_revision_key(row_key)?.1);
+        }
         // The new timestamps must be later than all others, which other nodes may have seen as the newest.
         if let Some(latest) = kept.first() {
             self.clock = HybridClock::after(self.clock.last().max(latest.timestamp));
         }
         for id in ahead.into_iter().rev() {
-            let row_key = rows::revision(key, id.timestamp, id.uuid);
+            let row_key = rows::revision(record, id.timestamp, id.uuid);
             let Some(value) = self.store.get(Column::Revisions, &row_key)? else { continue };
             let (reason, version) = rows::read_revision(&row_key, value)?;
             let version = self.restamped(version);
             let encoded = codec::encode(&version, self.format);
             let id = RevisionId { timestamp: version.timestamp, uuid: version.uuid };
             batch.delete(Column::Revisions, &row_key);
-            let row_key = rows::revision(key, id.timestamp, id.uuid);
+            let row_key = rows::revision(record, id.timestamp, id.uuid);
             rows::put_revision(batch, &row_key, reason, [&encoded, &[]]);
             kept.insert(0, id);
         }
+        kept.truncate(listed.len());
         Ok(kept)
     }
 

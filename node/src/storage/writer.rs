@@ -18,8 +18,8 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use apply::{
-    AcceptedVersion, Applied, Applier, Outcome, Purged, Receipt, RevisionLimits, ScrubPosition,
-    Scrubbed, Write, WriteError, WriteResult,
+    AcceptedVersion, Applied, Applier, Outcome, Pruning, Purged, Receipt, RevisionLimits,
+    ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
 };
 pub use recent::{LogPart, RecentWrites};
 
@@ -288,6 +288,13 @@ impl Writer {
     pub async fn scrub(&self, at: ScrubPosition) -> Result<(Scrubbed, ScrubPosition), SubmitError> {
         let (reply, response) = oneshot::channel();
         self.send(Request::Scrub { at, reply })?;
+        Ok(response.await.map_err(|_stopped| SubmitError::Stopping)??)
+    }
+
+    /// Deletes some versions whose retention period has ended, and returns where to continue.
+    pub async fn prune(&self, at: Pruning) -> Result<Option<Pruning>, SubmitError> {
+        let (reply, response) = oneshot::channel();
+        self.send(Request::Prune { at, reply })?;
         Ok(response.await.map_err(|_stopped| SubmitError::Stopping)??)
     }
 

@@ -17,3 +17,4 @@ mod released;
 mod run;
 mod texts;
 mod transfer;
+mod undo;

@@ -31,4 +31,5 @@ mod sites;
 mod stale_nodes;
 mod stores;
 mod tampering;
+mod undo;
 mod walkthrough;

@@ -11,6 +11,7 @@ mod issuer;
 mod kubernetes;
 mod matrix;
 mod modes;
+mod past;
 mod rates;
 mod sign_in;
 mod tokens;

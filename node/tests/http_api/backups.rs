@@ -4,7 +4,7 @@ use crate::harness::TestNode;
 use crate::wait;
 
 /// Waits until no backup is running, and returns the status.
-async fn finished(node: &TestNode) -> serde_json::Value {
+pub(crate) async fn finished(node: &TestNode) -> serde_json::Value {
     let ended = async || {
         let status = node.get("/api/backup/status").await.expect(200).json();
         status.get("running").is_none().then_some(status)

@@ -162,3 +162,13 @@ async fn without_revision_history_its_routes_name_the_setting() {
     node.get(&format!("/kv/a?revision={uuid}")).await.assert_problem(404, "switched-off", setting);
     restore(&node, "/kv/a", &uuid).await.assert_problem(404, "switched-off", setting);
 }
+
+#[tokio::test]
+async fn a_deleted_value_is_restored_with_its_expiry() {
+    let node = TestNode::start();
+    let first = node.put("/kv/a?ttl=1m", "1").await.uuid();
+    node.delete("/kv/a").await.expect(204);
+    node.advance(Duration::from_secs(10));
+    restore(&node, "/kv/a", &first).await.expect(200);
+    assert_eq!(node.get("/kv/a/_metadata").await.json()["expires"], START + 60_000);
+}

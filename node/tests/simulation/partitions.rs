@@ -144,6 +144,7 @@ fn versions(world: &mut World, count: usize, same_age: bool) -> Vec<Version> {
             expires_at: None,
             replaced: VersionVector::default(),
             fields: None,
+            lineage: None,
             body: Body::Value(Value::plain(ContentType::JSON, at.to_string().into())),
         }
     };

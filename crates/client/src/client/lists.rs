@@ -49,7 +49,7 @@ pub struct ChangesOptions {
 }
 
 impl PageOptions {
-    fn apply(&self, url: &mut Url) {
+    pub(super) fn apply(&self, url: &mut Url) {
         add_parameter(url, "limit", self.limit);
         add_parameter(url, "after", self.after.as_ref());
     }

@@ -76,6 +76,7 @@ fn version(
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: Body::Value(Value::plain(ContentType::JSON, body.into())),
     };
     Ok((RecordId::value(key), version))

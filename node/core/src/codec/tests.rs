@@ -4,6 +4,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::fields::{Edit, Field, FieldWrites};
+use crate::version::Lineage;
 
 fn uuid() -> impl Strategy<Value = Uuid> {
     any::<u128>().prop_map(Uuid::from_u128)
@@ -95,8 +96,21 @@ prop_compose! {
             expires_at: expires.map(UnixMillis),
             replaced: vector(replaced),
             fields: None,
+            lineage: None,
             body,
         }
+    }
+}
+
+prop_compose! {
+    fn version_with_lineage()(
+        version in version(),
+        previous in option::of(any::<u64>()),
+        author in option::of(uuid()),
+        is_by_owner in any::<bool>(),
+    ) -> Version {
+        let author = if is_by_owner { version.owner } else { author.map(UserId::new) };
+        Version { lineage: Some(Lineage { previous: previous.map(Timestamp::from_bits), author }), ..version }
     }
 }
 
@@ -110,7 +124,7 @@ prop_compose! {
 prop_compose! {
     fn version_with_fields()(
         version in version(),
-        latest in version(),
+        latest in version_with_lineage(),
         whole in option::of(version()),
         edits in prop::collection::vec((1u8..=9, version(), any::<u64>(), meta()), 0..4),
     ) -> Version {
@@ -136,9 +150,9 @@ proptest! {
     }
 
     #[test]
-    fn writes_of_fields_are_kept_whatever_format_is_asked_for(
+    fn lineage_and_writes_of_fields_are_kept_whatever_format_is_asked_for(
         local in local(),
-        version in version_with_fields(),
+        version in prop_oneof![version_with_lineage(), version_with_fields()],
         format in format(),
     ) {
         let value = Bytes::from(encode_row_value(&local, &version, format));
@@ -245,6 +259,7 @@ fn the_bytes_of_all_formats_are_stable() {
         expires_at: Some(UnixMillis(8)),
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: Body::Value(Value::plain(
             ContentType::parse("a/b").unwrap(),
             Bytes::from_static(b"hi"),

@@ -135,6 +135,7 @@ mod tests {
             expires_at: None,
             replaced: VersionVector::new(),
             fields: None,
+            lineage: None,
             body: BodyKind::Value,
         }
     }

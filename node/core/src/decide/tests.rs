@@ -16,6 +16,7 @@ fn context(now: u64) -> WriteContext<'static> {
     static NOTHING: VersionVector = VersionVector::new();
     let origin = Origin { node: NodeId::from_bytes([1; 16]), first_started: UnixMillis(5) };
     WriteContext {
+        user: None,
         now: UnixMillis(now),
         timestamp: Timestamp::at(UnixMillis(now)),
         origin,

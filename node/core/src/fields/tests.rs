@@ -59,6 +59,7 @@ impl Replicas {
         let head = self.current[at].as_ref().map(Version::head);
         let after = head.as_ref().map_or(Timestamp::MIN, |head| head.timestamp.next());
         let context = WriteContext {
+            user: None,
             now: UnixMillis(self.now),
             timestamp: after.max(Timestamp::at(UnixMillis(self.now))),
             origin: Origin { node: NodeId::from_bytes([number; 16]), first_started: UnixMillis(0) },

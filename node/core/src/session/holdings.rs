@@ -226,6 +226,7 @@ mod tests {
                 expires_at: None,
                 replaced: Session::new(),
                 fields: None,
+                lineage: None,
                 body: BodyKind::Value,
             };
             holdings(&[], 0, &[]).is_final_for(&writes(AWAY, 10).into(), &version)

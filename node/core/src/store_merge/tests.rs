@@ -17,6 +17,7 @@ fn version(millis: u64, body: Body) -> Version {
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body,
     }
 }

@@ -100,6 +100,7 @@ fn version(number: u64, bytes: usize) -> EncodedVersion {
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: Body::Value(crate::value::Value::plain(
             crate::value::ContentType::JSON,
             vec![b'7'; bytes.max(1)].into(),

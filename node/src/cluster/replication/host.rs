@@ -8,6 +8,7 @@ use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
 use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
 use kvs_core::members::{self, Member, MemberRecords, NodeRecord};
 use kvs_core::reconciliation::{IndexRow, Replica};
+use kvs_core::rules::RuleKind;
 use kvs_core::seen::Interval;
 use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
 use kvs_core::{
@@ -192,8 +193,16 @@ impl<C: Commit> Host for NodeHost<C> {
         revisions_since: UnixMillis,
         bytes: usize,
     ) -> Result<ScannedPage, SubmitError> {
-        let mut data = self.store.scan(Column::Data, from, &[0xff]);
         let mut sent = Vec::new();
+        if from.is_empty() {
+            // These come first, or the new node would drop the history of the keys before them.
+            let (start, end) = RuleKind::Retention.range();
+            let mut rules = self.store.scan(Column::Data, &start, &end);
+            while let Some((record, value)) = rules.next()? {
+                self.add_record(record, value, revisions_since, &mut sent)?;
+            }
+        }
+        let mut data = self.store.scan(Column::Data, from, &[0xff]);
         let mut size = 0;
         while let Some((record, value)) = data.next()? {
             if size >= bytes {
@@ -379,15 +388,20 @@ impl<C: Commit> NodeHost<C> {
         since: UnixMillis,
         mut room: usize,
     ) -> Result<Vec<Bytes>, StoreError> {
-        let recent = local.revisions.iter().filter(|revision| revision.timestamp.millis() >= since);
-        let Ok(record) = RecordId::decode(record) else { return Ok(Vec::new()) };
+        let (Ok(record), Some(last_listed)) = (RecordId::decode(record), local.revisions.last())
+        else {
+            return Ok(Vec::new());
+        };
+        // Unlisted metadata may be from before a purge, and its fields would be merged into the current version.
+        let oldest = if record.kind == Kind::Meta { last_listed.timestamp } else { Timestamp::MIN };
+        let end = rows::revisions_up_to(&record, oldest.max(Timestamp::at(since)).before());
+        let mut revisions =
+            self.store.scan(Column::Revisions, &rows::revisions_of(&record).0, &end);
         let mut found = Vec::new();
-        for revision in recent {
-            let key = rows::revision(&record.key, revision.timestamp, revision.uuid);
-            let Some(value) = self.store.get(Column::Revisions, &key)? else { continue };
-            let Some(left) = room.checked_sub(value.len()) else { break };
+        while let Some((row_key, value)) = revisions.next()? {
+            let Some(left) = room.checked_sub(row_key.len() + value.len()) else { break };
             room = left;
-            found.push(Bytes::from(value).slice(1..));
+            found.push(Bytes::copy_from_slice(value.get(1..).unwrap_or_default()));
         }
         Ok(found)
     }

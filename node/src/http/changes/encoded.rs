@@ -153,6 +153,7 @@ mod tests {
     /// A version of metadata whose only write is of one field, on a node of its own.
     fn written(field: Field, millis: u64) -> Version {
         let context = WriteContext {
+            user: None,
             now: UnixMillis(millis),
             timestamp: kvs_core::Timestamp::at(UnixMillis(millis)),
             origin: Origin { node: NodeId::new(Uuid::new_v4()), first_started: UnixMillis(0) },

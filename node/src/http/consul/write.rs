@@ -2,11 +2,14 @@
 
 use bytes::Bytes;
 use http::StatusCode;
+use kvs_core::codec::MAX_REVISIONS;
 use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash, with_flags};
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejection, UnixMillis};
+use kvs_core::{
+    Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejection, Timestamp, UnixMillis,
+};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
@@ -15,6 +18,7 @@ use crate::http::key_access::{self, WriteNeeds};
 use crate::http::query::Query;
 use crate::http::{Call, HandlerResult, Problem, kv, response, value};
 use crate::node::Node;
+use crate::storage::records::Revision;
 use crate::storage::writer::{Write, WriteError};
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
@@ -97,12 +101,21 @@ pub(in crate::http) async fn delete(mut call: Call, path: KeyPath) -> HandlerRes
 /// Likewise refuses to delete `a//b` if it was written as `a/b` since: that is how `consul_keys` corrects the path.
 async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Result<(), Problem> {
     let owned = key.clone();
-    let history = call.view(move |view| view.history(&owned, UnixMillis(0))).await?;
-    let values = history
-        .iter()
-        .take_while(|revision| revision.version.absence(call.node.database().now()).is_none());
-    let spellings: Vec<bool> =
-        values.map(|revision| has_double_slash(revision.version.uuid)).collect();
+    let reading = call.view(move |view| {
+        let mut spellings = Vec::new();
+        view.visit_history(
+            &owned,
+            UnixMillis(0),
+            Timestamp::MAX,
+            |Revision { version, .. }| {
+                let has_value = version.absence(view.now).is_none();
+                spellings.extend(has_value.then(|| has_double_slash(version.uuid)));
+                has_value && spellings.len() <= MAX_REVISIONS
+            },
+        )?;
+        Ok(spellings)
+    });
+    let spellings = reading.await?;
     if spellings.first() == Some(&!with_double_slash) && spellings.contains(&true) {
         return Err(ConsulError::DoubleSlash(key.to_string()).into());
     }

@@ -13,6 +13,7 @@ use crate::http::cursor_cipher::CursorCipher;
 use crate::http::openapi::describe::{
     Describe as _, count, one_of, reference, response_with, switch, text,
 };
+use crate::http::past::{self, ListTime};
 use crate::http::query::Query;
 use crate::http::response::{LIST_END, ListBody, with_type};
 use crate::http::{Call, HandlerResult, Problem};
@@ -44,13 +45,14 @@ pub(in crate::http) async fn read(mut call: Call, prefix: Prefix) -> HandlerResu
     let own = call.query.take_switch("self")?;
     let lines = call.accepts(LINES)?;
     let format = take_format(&mut call.query, lines)?;
-    call.query.finish(&["limit", "after", "depth", "self", "format"])?;
+    let time = ListTime::take(&mut call)?;
+    call.query.finish(&["limit", "after", "depth", "self", "format", "at", "skip_unknown"])?;
     let bytes = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
-    let body = call.view(move |view| {
-        let page = view.tree(&prefix, after.as_ref(), bounds)?;
-        write(&prefix, &page, format, bytes, &cursors)
+    let body = time.view(&call, prefix, move |view, prefix| {
+        let page = view.tree(prefix, after.as_ref(), bounds)?;
+        write(prefix, &page, format, bytes, &cursors)
     });
     let content_type = if format == Format::Lines { LINES } else { JSON_CONTENT_TYPE };
     Ok(with_type(content_type, body.await?))
@@ -64,7 +66,7 @@ pub(in crate::http) fn describe(operation: OperationBuilder) -> OperationBuilder
     let values = "The values, sorted by key. With `format=nested`, nested objects. With `Accept: \
                   application/x-ndjson`, one item per line with compact JSON; a last line with \
                   only `next` means that more follow.";
-    operation
+    past::describe_list(operation)
         .summary(Some("Reads all values below a prefix"))
         .query("limit", count(1, MAX_ITEMS), "The maximum number of values (default: 500).")
         .query("after", text(), AFTER)

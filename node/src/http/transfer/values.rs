@@ -1,14 +1,12 @@
 //! Copies and moves values.
 
-use std::time::Duration;
-
 use kvs_core::decide::{Condition, Expiry};
-use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, UnixMillis, Version, consul};
+use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, Version, consul};
 
 use super::{Pass, Transfer};
 use crate::http::acks::Acks;
 use crate::http::key_access::{self, WriteNeeds};
-use crate::http::{Problem, denial, dispatch, value};
+use crate::http::{Problem, denial, dispatch, schemas, value};
 use crate::storage::caller::Caller;
 use crate::storage::records::{Entry, Page, View};
 use crate::storage::writer::{Write, WriteError, WriteResult};
@@ -114,10 +112,10 @@ impl Transfer<'_> {
         let target = self.target(key)?;
         let condition = self.condition(&target, version).await?;
         let author = self.protect_value(key, &target, &version.head(), pass).await?;
-        let left = |at: UnixMillis| at.0.saturating_sub(call.node.database().now().0);
-        let ttl = version.expires_at.map(left).map(Duration::from_millis);
+        let ttl = version.expires_at.map(|at| at.since(call.node.database().now()));
         let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
         let guard = key_access::check_put(call, &target, needs).await?;
+        schemas::enforce(call, &target, &version.body).await?;
         let command = Command::Put {
             body: version.body.clone(),
             // Not the default of the new place, by which a value that was to stay would disappear.
@@ -138,7 +136,9 @@ impl Transfer<'_> {
         let existing = node.database().newest(&self.call.caller, target).await?;
         match existing.filter(|existing| existing.absence(node.database().now()).is_none()) {
             None => Ok(Condition::Absent),
-            Some(existing) if is_copy(&existing, version) => Ok(Condition::Is(vec![existing.uuid])),
+            Some(existing) if existing.has_content_of(version) => {
+                Ok(Condition::Is(vec![existing.uuid]))
+            }
             Some(_) => Err(Problem::TargetExists(format!("{target} has another value"))),
         }
     }
@@ -217,11 +217,4 @@ fn were_written(results: Vec<WriteResult>) -> Result<Vec<bool>, WriteError> {
         Err(error) => Err(error),
     });
     written.collect()
-}
-
-/// Whether nothing is lost if `version` replaces `existing`.
-fn is_copy(existing: &Version, version: &Version) -> bool {
-    existing.body == version.body
-        && existing.expires_at == version.expires_at
-        && consul::flags(existing.uuid) == consul::flags(version.uuid)
 }

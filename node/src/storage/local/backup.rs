@@ -14,7 +14,8 @@ use crate::storage::store::rows::{self, local};
 use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
-const IN_BACKUP: [&[u8]; 12] = [
+const IN_BACKUP: [&[u8]; 13] = [
+    local::RETENTIONS,
     local::FORMAT,
     local::IDENTITY,
     local::CLOCK,
@@ -30,7 +31,8 @@ const IN_BACKUP: [&[u8]; 12] = [
 ];
 
 /// Rows that describe the data, not the node.
-const DATA_ROWS: [&[u8]; 3] = [local::FORMAT, local::CLOCK, local::PURGE_HORIZON];
+const DATA_ROWS: [&[u8]; 4] =
+    [local::FORMAT, local::CLOCK, local::PURGE_HORIZON, local::RETENTIONS];
 
 /// The state of the node that the backup was made of.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use kvs_core::account::AccountPath;
 use kvs_core::conflict::{self, Conflict};
-use kvs_core::{Body, Key, Kind, Prefix, Right, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, Version, VersionId};
 
 use super::{Cursor, KeyFilter, Page, View, decode, live};
 use crate::storage::store::{Column, StoreError, rows};
@@ -110,8 +110,11 @@ impl View<'_> {
         if let Some(version) = current.filter(|version| version.uuid == conflict.winner.uuid) {
             return Ok(Some(version));
         }
-        let row_key =
-            rows::revision(&conflict.key, conflict.winner.timestamp, conflict.winner.uuid);
+        let row_key = rows::revision(
+            &RecordId::value(conflict.key.clone()),
+            conflict.winner.timestamp,
+            conflict.winner.uuid,
+        );
         let Some(value) = self.read.get(Column::Revisions, &row_key)? else { return Ok(None) };
         Ok(Some(rows::read_revision(&row_key, value)?.1))
     }

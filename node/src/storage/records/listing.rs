@@ -190,10 +190,7 @@ impl View<'_> {
 
 /// The row of the prefix's own value, which sorts right before everything below it.
 pub(super) fn own_row(prefix: &Prefix) -> Vec<u8> {
-    match prefix {
-        Prefix::Root => prefix.range(Kind::Value).0,
-        Prefix::Under(key) => RecordId::value(key.clone()).encode(),
-    }
+    prefix.range_with_own(Kind::Value).0
 }
 
 fn size(version: &Version) -> usize {

@@ -1,9 +1,10 @@
+mod past;
 mod since;
 
 use std::path::Path;
 
 use kvs_core::version_vector::VersionVector;
-use kvs_core::{Command, ContentType, Expiry, NodeId, Origin, Prefix, Value, VersionId};
+use kvs_core::{Command, ContentType, Expiry, NodeId, Origin, Prefix, Timestamp, Value, VersionId};
 use proptest::prelude::*;
 use uuid::Uuid;
 
@@ -315,6 +316,7 @@ fn a_value_that_arrives_after_its_expiry_is_told_as_expired() {
         expires_at: Some(UnixMillis(expires_at)),
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: Body::Value(Value::plain(ContentType::JSON, "1".into())),
     };
     for (key, expires_at) in [("late", 3_000), ("soon", 6_000)] {
@@ -357,12 +359,21 @@ fn the_history_begins_with_the_newest_version() {
         fixture.now += 10;
     }
     let key = Key::client("a").unwrap();
-    let history = fixture.view().history(&key, UnixMillis(0)).unwrap();
+    let since = |oldest| {
+        let mut history = Vec::new();
+        let visit = |revision| {
+            history.push(revision);
+            true
+        };
+        fixture.view().visit_history(&key, UnixMillis(oldest), Timestamp::MAX, visit).unwrap();
+        history
+    };
+    let history = since(0);
     let timestamps: Vec<_> =
         history.iter().map(|revision| revision.version.timestamp.millis().0).collect();
     assert_eq!(timestamps, [1_020, 1_010, 1_000]);
     assert_eq!(history[0].superseded, None);
-    let newer = fixture.view().history(&key, UnixMillis(1_010)).unwrap();
+    let newer = since(1_010);
     assert_eq!(newer.len(), 2);
     let uuid = history[2].version.uuid;
     let found = fixture.view().revision(&key, uuid, UnixMillis(0)).unwrap().unwrap();

@@ -1,6 +1,6 @@
 use kvs_core::fields::{Edited, Field};
 use kvs_core::version_vector::VersionVector;
-use kvs_core::{Body, Command, ContentType, Meta, Mode, Origin, Value, VersionId};
+use kvs_core::{Body, Command, ContentType, Key, Meta, Mode, Origin, Value, VersionId};
 use uuid::Uuid;
 
 use super::*;
@@ -80,7 +80,7 @@ fn versions_and_clock_from_the_future_get_the_current_time_in_the_same_order() {
     assert_eq!((a.timestamp.millis(), a.uuid, a.body.clone()), (NOW, uuid, value("3")));
     let [older] = local.revisions.as_slice() else { panic!("{local:?}") };
     assert!(older.timestamp < a.timestamp && older.timestamp.millis() == NOW);
-    let kept = rows::revision(&record("a").key, older.timestamp, older.uuid);
+    let kept = rows::revision(&record("a"), older.timestamp, older.uuid);
     assert!(fixture.store.get(Column::Revisions, &kept).unwrap().is_some());
     assert_eq!(fixture.count(Column::Revisions), 1);
     assert_eq!((fixture.count(Column::ByTime), fixture.count(Column::Log)), (3, 3));
@@ -163,6 +163,7 @@ fn versions_of_other_nodes_are_not_changed() {
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: value("1"),
     };
     let write = Write { record: record("a"), command: Command::Merge(version) };

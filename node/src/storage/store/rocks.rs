@@ -304,8 +304,11 @@ impl Store for RocksStore {
             };
             Column::ALL.into_iter().filter_map(of).sum()
         };
+        // With the write-ahead log, which has all data of a young store.
+        let files = std::fs::read_dir(self.db.path()).into_iter().flatten();
         vec![
             ("files", sum(properties::LIVE_SST_FILES_SIZE)),
+            ("directory", files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()),
             ("write_buffers", sum(properties::SIZE_ALL_MEM_TABLES)),
             ("table_readers", sum(properties::ESTIMATE_TABLE_READERS_MEM)),
             ("block_cache", self.block_cache.get_usage() as u64),

@@ -1,9 +1,9 @@
 //! The columns, and the format of their rows. Integers in keys are big-endian, so that keys sort by them.
 
-use kvs_core::codec::{self, DecodeError};
+use kvs_core::codec::{self, DecodeError, RevisionId};
 use kvs_core::digest::{TreePosition, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Head, Key, RecordId, Superseded, Timestamp, Version, VersionId};
+use kvs_core::{Head, Kind, RecordId, Superseded, Timestamp, Version, VersionId};
 
 use super::{Batch, StoreError};
 
@@ -19,7 +19,7 @@ pub enum Column {
     /// Time from which the record is absent, record → nothing. That is its deletion, or its expiry, which may be in the
     /// future. Expiry itself writes nothing: an expired value serves as its own tombstone.
     ByAbsenceTime,
-    /// Key, inverted timestamp, version id → an older version, and why it was superseded.
+    /// Record, inverted timestamp, version id → an older version, and why it was superseded.
     Revisions,
     /// Position in the digest tree, record → timestamp and id of the current version.
     DigestIndex,
@@ -72,6 +72,12 @@ impl Column {
     }
 }
 
+/// Reads a key of [`Column::Data`].
+pub fn record_of(row_key: &[u8]) -> Result<RecordId, StoreError> {
+    RecordId::decode(row_key)
+        .map_err(|_key| damaged(Column::Data, row_key, DecodeError::Field("the key")))
+}
+
 /// Key in [`Column::Log`].
 pub fn log(sequence: u64) -> [u8; 8] {
     sequence.to_be_bytes()
@@ -115,25 +121,59 @@ pub(crate) fn put_digest_index(
     batch.put_parts(Column::DigestIndex, &key, &[&version.to_bytes()]);
 }
 
-/// The half-open range of a key's rows in [`Column::Revisions`].
-pub fn revisions_of(key: &Key) -> (Vec<u8>, Vec<u8>) {
-    let mut start = Vec::new();
-    key.encode_into(&mut start);
-    let mut end = start.clone();
-    // Keys end in a NUL; 0x01 in its place sorts after every timestamp.
-    if let Some(last) = end.last_mut() {
-        *last += 1;
+/// Where the rows of [`Column::Revisions`] begin that belong to a position in [`Column::Data`] among records of `kind`.
+///
+/// Those of values lack the byte of their kind, as in earlier releases. Those of metadata sort before them, since no key
+/// begins with a control character.
+pub fn revisions_from(kind: Kind, position: &[u8]) -> &[u8] {
+    match (kind, position) {
+        (Kind::Meta, _) => position.min(&[Kind::Meta as u8 + 1]),
+        (Kind::Value, [first, key @ ..]) if *first == kind as u8 => key.max(b" "),
+        (Kind::Value, _) => &[u8::MAX],
     }
-    (start, end)
+}
+
+/// The half-open range of a record's rows in [`Column::Revisions`].
+pub fn revisions_of(record: &RecordId) -> (Vec<u8>, Vec<u8>) {
+    let start = revisions_from(record.kind, &record.encode()).to_vec();
+    (start.clone(), after_record(start))
+}
+
+/// The position after an encoded record, and after all rows that begin with it.
+pub fn after_record(mut record: Vec<u8>) -> Vec<u8> {
+    // Keys end in a NUL; 0x01 in its place sorts after every timestamp.
+    if let Some(last) = record.last_mut() {
+        *last = 1;
+    }
+    record
 }
 
 /// Key in [`Column::Revisions`]. The newest version sorts first.
-pub fn revision(key: &Key, timestamp: Timestamp, uuid: VersionId) -> Vec<u8> {
-    let mut row_key = Vec::with_capacity(key.as_str().len() + 1 + 8 + 16);
-    key.encode_into(&mut row_key);
+pub fn revision(record: &RecordId, timestamp: Timestamp, uuid: VersionId) -> Vec<u8> {
+    let mut row_key = Vec::with_capacity(record.key.as_str().len() + 2 + 8 + 16);
+    match record.kind {
+        Kind::Value => record.key.encode_into(&mut row_key),
+        Kind::Meta => record.encode_into(&mut row_key),
+    }
     row_key.extend((!timestamp.bits()).to_be_bytes());
     row_key.extend(uuid.as_bytes());
     row_key
+}
+
+/// Where the revisions of a record begin that are no later than `timestamp`.
+pub fn revisions_up_to(record: &RecordId, timestamp: Timestamp) -> Vec<u8> {
+    revision(record, timestamp, VersionId::from_bytes([0; 16]))
+}
+
+/// Reads a key of [`Column::Revisions`]: the encoded record, and the version.
+pub fn read_revision_key(row_key: &[u8]) -> Result<(Vec<u8>, RevisionId), StoreError> {
+    let malformed = || damaged(Column::Revisions, row_key, DecodeError::Field("the key"));
+    let (rest, uuid) = row_key.split_last_chunk().ok_or_else(malformed)?;
+    let (record, time) = rest.split_last_chunk().ok_or_else(malformed)?;
+    let timestamp = Timestamp::from_bits(!u64::from_be_bytes(*time));
+    let kind: &[u8] =
+        if record.starts_with(&[Kind::Meta as u8]) { &[] } else { &[Kind::Value as u8] };
+    Ok(([kind, record].concat(), RevisionId { timestamp, uuid: VersionId::from_bytes(*uuid) }))
 }
 
 /// Adds a row to [`Column::Revisions`]. Its value is the reason, then the encoded version, which comes in two parts.
@@ -220,6 +260,8 @@ pub mod local {
     pub const CLEAN: &[u8] = b"clean";
     /// Tombstones up to this timestamp were purged.
     pub const PURGE_HORIZON: &[u8] = b"horizon";
+    /// Which prefixes keep every version, and since when they do on this node.
+    pub const RETENTIONS: &[u8] = b"retentions";
     /// How far this node is in sync with the other members.
     pub const WATERMARKS: &[u8] = b"agreement";
     /// How much of its cluster's data a new node has copied.

@@ -4,10 +4,12 @@
 mod conflicts;
 mod outcome;
 mod purge;
+mod retention;
 mod scrub;
 mod staging;
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,6 +18,7 @@ use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
 use kvs_core::conflict::Conflict;
 use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
+use kvs_core::retention::Retentions;
 use kvs_core::seen::Interval;
 use kvs_core::version_vector::VersionVector;
 use kvs_core::{
@@ -27,6 +30,7 @@ pub use outcome::{
     AcceptedVersion, Applied, Outcome, Receipt, RevisionLimits, Write, WriteError, WriteResult,
 };
 pub use purge::Purged;
+pub use retention::Pruning;
 pub use scrub::{ScrubPosition, Scrubbed};
 
 use self::staging::Current;
@@ -57,6 +61,7 @@ pub struct Applier {
     digest_key: DigestKey,
     key_hasher: KeyHasher,
     revision_limits: RevisionLimits,
+    retentions: Arc<Retentions>,
     clock: HybridClock,
     /// The upper bound of all timestamps so far, as it is on disk. After a crash, the clock continues from there.
     clock_floor: Timestamp,
@@ -83,6 +88,7 @@ struct Group<'a> {
     /// Conflicts that have no records yet, by the record that they concern.
     conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
     outcome: Outcome,
+    retentions: Arc<Retentions>,
     audit: Option<Appender>,
     /// The author of the write that is being applied.
     author: Subject,
@@ -95,6 +101,7 @@ impl Applier {
             digest_key: state.identity.digest_key.clone(),
             key_hasher: KeyHasher::new(state.identity.digest_key.bytes()),
             revision_limits,
+            retentions: Arc::new(state.retentions.clone()),
             clock: HybridClock::after(state.clock_floor),
             clock_floor: state.clock_floor,
             next_sequence: state.next_sequence,
@@ -241,6 +248,7 @@ impl Applier {
             overlay: HashMap::new(),
             conflicts: BTreeMap::new(),
             outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
+            retentions: self.retentions.clone(),
             audit: self.audit.clone(),
             author: Subject::Node,
         }
@@ -253,6 +261,10 @@ impl Applier {
         mut group: Group<'_>,
         flush: Flush,
     ) -> Result<Outcome, StoreError> {
+        if !Arc::ptr_eq(&group.retentions, &self.retentions) {
+            let (name, value) = local::retentions_row(&group.retentions);
+            group.batch.put(Column::Local, &name, &value);
+        }
         if group.batch.is_empty() {
             return Ok(group.outcome);
         }
@@ -271,6 +283,7 @@ impl Applier {
         self.clock_floor = clock_floor;
         self.accepted = accepted;
         self.audit = group.audit;
+        self.retentions = group.retentions;
         Ok(group.outcome)
     }
 
@@ -329,6 +342,7 @@ impl Applier {
             now: group.now,
             timestamp,
             origin: self.origin,
+            user: if let Subject::User(user) = group.author { Some(user) } else { None },
             purge_horizon: self.purge_horizon,
             known: &known,
             format: self.format,

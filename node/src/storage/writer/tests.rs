@@ -59,6 +59,7 @@ fn merge(key: &str, json: Option<&str>) -> Write {
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body: json.map_or(Body::Tombstone, value),
     };
     Write { record: record(key), command: Command::Merge(version) }

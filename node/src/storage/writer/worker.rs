@@ -16,8 +16,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::pacing::Pacer;
 use super::{
-    Applier, Durability, Outcome, ScrubPosition, Scrubbed, Write, WriteResult, WriterMetrics,
-    WriterParts,
+    Applier, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteResult,
+    WriterMetrics, WriterParts,
 };
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::local::InitialState;
@@ -40,6 +40,10 @@ pub(super) enum Request {
         horizon: Timestamp,
         from: Vec<u8>,
         reply: oneshot::Sender<PurgeReply>,
+    },
+    Prune {
+        at: Pruning,
+        reply: oneshot::Sender<Result<Option<Pruning>, StoreError>>,
     },
     Scrub {
         at: ScrubPosition,
@@ -183,6 +187,10 @@ impl Worker {
             Request::Write(submission, reply) => self.write_group(submission, reply),
             Request::Purge { horizon, from, reply } => {
                 let _ = reply.send(self.purge(horizon, &from));
+            }
+            Request::Prune { at, reply } => {
+                let WriterParts { store, applier, clock, .. } = &mut self.parts;
+                let _ = reply.send(applier.prune(&**store, at, clock.now(), PURGE_STEP));
             }
             Request::Scrub { at, reply } => {
                 let WriterParts { store, digest, applier, .. } = &self.parts;

@@ -35,7 +35,8 @@ fn example(route: &Route, token: &str) -> Example {
         | "list_token_keys" | "whoami" | "list_backups" | "backup_status"
         | "list_audit_entries" | "audit_head" | "consul_read" | "consul_delete"
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
-        | "console" | "console_file" | "list_sign_ins" => (nothing(), 200),
+        | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
+        | "list_schemas" | "list_violations" | "read_schema" => (nothing(), 200),
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -45,6 +46,9 @@ fn example(route: &Route, token: &str) -> Example {
             });
             (("", code.to_string()), 401)
         }
+        "preview_rollback" | "rollback" => (("?to=1", String::new()), 200),
+        "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
+        "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
         "parse_file" => (("?from=env", "A=1".to_owned()), 200),
         "console_root" | "console_without_slash" => (nothing(), 302),
         "delete_value"
@@ -52,6 +56,8 @@ fn example(route: &Route, token: &str) -> Example {
         | "delete_group"
         | "add_group_member"
         | "remove_group_member"
+        | "delete_retention"
+        | "delete_schema"
         | "revoke_token" => (nothing(), 204),
         // The node has no cluster.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin"
@@ -155,6 +161,7 @@ fn expect_text(what: &str, route: &Route, answer: &Response, kind: &str) {
 async fn prepare(node: &SecuredNode) -> String {
     node.as_root("PUT /kv/home/x", "1").await;
     node.as_root("PUT /kv/home/x/_metadata", "{}").await.expect(200);
+    node.as_root("PUT /kv/home/_schema", "{}").await.expect(200);
     for (list, name) in [("users", "bob"), ("groups", "team")] {
         node.as_root(&format!("POST /api/{list}"), json!({ "name": name }).to_string()).await;
         node.as_root(&format!("DELETE /api/{list}/new"), "").await;
@@ -259,7 +266,11 @@ const BITS: [(&str, &[(char, u16)]); 12] = [
 ];
 
 /// Operations on many keys, which omit unreadable ones, or on none.
-const FILTERED: [&str; 7] = [
+const FILTERED: [&str; 11] = [
+    "list_recent",
+    "list_retentions",
+    "list_schemas",
+    "list_violations",
     "list_children",
     "read_tree",
     "export",
@@ -267,6 +278,18 @@ const FILTERED: [&str; 7] = [
     "list_conflicts",
     "consul_agent",
     "parse_file",
+];
+
+/// Operations that need a scope for their path, and whose status does not depend on modes.
+const SCOPED: [&str; 8] = [
+    "preview_rollback",
+    "rollback",
+    "set_retention",
+    "delete_retention",
+    "read_schema",
+    "set_schema",
+    "delete_schema",
+    "validate_value",
 ];
 
 /// Operations that create a key.
@@ -304,7 +327,9 @@ async fn each_cleared_mode_bit_denies_only_its_operations() {
     for route in ROUTES.iter().filter(|route| matches!(route.access, Access::Keys(_))) {
         let found = BITS.iter().find(|(operation, _)| *operation == route.operation);
         let Some((_, needed)) = found else {
-            assert!(FILTERED.contains(&route.operation), "{} has no row", route.operation);
+            let is_listed =
+                FILTERED.contains(&route.operation) || SCOPED.contains(&route.operation);
+            assert!(is_listed, "{} has no row", route.operation);
             continue;
         };
         for (at, bit) in ['c', 'd', 'w', 'r'].into_iter().enumerate() {

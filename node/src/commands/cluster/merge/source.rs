@@ -78,9 +78,11 @@ impl Source {
             let governing = self.metadata.governing_in(&self.store, &record.key)?;
             offer.governing =
                 governing.map(|(key, version)| encoded(&RecordId::meta(key), &version));
-            let (start, end) = rows::revisions_of(&record.key);
+            let (start, end) = rows::revisions_of(record);
             let mut revisions = self.store.scan(Column::Revisions, &start, &end);
-            while let Some((row_key, row)) = revisions.next()? {
+            while offer.earlier.len() < codec::MAX_REVISIONS
+                && let Some((row_key, row)) = revisions.next()?
+            {
                 offer.earlier.push(rows::read_revision(row_key, row.to_vec())?.1.uuid);
             }
         }

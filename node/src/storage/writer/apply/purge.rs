@@ -8,7 +8,8 @@
 //!    purge horizon (`node/core/src/watermarks.rs`). A node without a cluster only waits for `tombstone_retention`
 //!    (`purge_without_cluster` in `database/tasks.rs`).
 //! 3. When the horizon rises, the replication engine (`purge` in `node/core/src/engine.rs`) has the writer's thread
-//!    call [`Applier::purge`], which deletes all rows of the records before it.
+//!    call [`Applier::purge`], which deletes all rows of the records before it. A prefix with a retention period
+//!    keeps their history until that ends (`retention.rs`).
 //! 4. RocksDB frees their space when it next compacts these files; on a nearly full disk, the node has it do that at
 //!    once (`reclaim_space` in `database/tasks.rs`).
 
@@ -89,9 +90,9 @@ impl Applier {
             group.overlay.insert(key, Some(current));
             return Ok(());
         }
+        self.purge_history(group, &record, &current)?;
         floor.raise(current.local_fields.sequence, timestamp);
         rows::delete_index(&mut group.batch, &key, &current.head, current.local_fields.sequence);
-        group.delete_revisions(&record, &current.local_fields);
         let item = self.digest_item(&key, &current.head);
         group.batch.delete(Column::DigestIndex, &rows::digest_index(item.position, &key));
         group.batch.delete(Column::Data, &key);

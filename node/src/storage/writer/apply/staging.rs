@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use kvs_core::codec::{self, LocalFields, RevisionId};
 use kvs_core::digest::{DigestItem, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Head, Kind, Rank, RecordId, Superseded, Version};
+use kvs_core::{Format, Head, Kind, Rank, RecordId, Superseded, Version};
 
 use super::{AcceptedVersion, Applier, Arrival, Group};
 use crate::storage::audit_log::EntryContent;
@@ -67,6 +67,7 @@ impl Applier {
         let value = codec::encode_row_value(&local_fields, version, self.format);
         group.batch.put(Column::Data, key, &value);
         self.follow_format(group, record, version);
+        self.follow_retention(group, record, version);
         Current { head, local_fields, value, last_received: None }
     }
 
@@ -138,6 +139,7 @@ impl Applier {
 
     /// Adds an older version to `revisions`, newest first, and deletes those beyond the limits. The row of
     /// the current version lists all revisions, so none of them is read. The list is local and not replicated.
+    /// Within a retention period, the others only leave the list.
     fn add_revision(
         &self,
         group: &mut Group<'_>,
@@ -147,21 +149,23 @@ impl Applier {
         reason: Superseded,
         encoded: Option<[&[u8]; 2]>,
     ) {
-        if record.kind != Kind::Value || record.key.is_system() {
+        // Earlier releases would never delete the revisions of metadata.
+        if record.kind == Kind::Meta && self.format < Format::Four || record.key.is_system() {
             return;
         }
         let at =
             revisions.partition_point(|kept| (kept.timestamp, kept.uuid) > (id.timestamp, id.uuid));
         revisions.insert(at, id);
         let kept = self.revision_limits.keeps(revisions, group.now);
-        if at < kept
+        let is_retained = self.retains(group, record);
+        if (at < kept || is_retained)
             && let Some(version) = encoded
         {
-            let key = rows::revision(&record.key, id.timestamp, id.uuid);
+            let key = rows::revision(record, id.timestamp, id.uuid);
             rows::put_revision(&mut group.batch, &key, reason, version);
         }
-        for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id) {
-            let key = rows::revision(&record.key, dropped.timestamp, dropped.uuid);
+        for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id && !is_retained) {
+            let key = rows::revision(record, dropped.timestamp, dropped.uuid);
             group.batch.delete(Column::Revisions, &key);
         }
     }
@@ -193,7 +197,7 @@ impl Group<'_> {
 
     pub(super) fn delete_revisions(&mut self, record: &RecordId, local_fields: &LocalFields) {
         for revision in &local_fields.revisions {
-            let key = rows::revision(&record.key, revision.timestamp, revision.uuid);
+            let key = rows::revision(record, revision.timestamp, revision.uuid);
             self.batch.delete(Column::Revisions, &key);
         }
     }

@@ -85,10 +85,10 @@ impl Fixture {
                 let time = rows::timed(timestamp, row);
                 assert!(self.store.get(Column::ByAbsenceTime, &time).unwrap().is_some());
             }
-            let key = RecordId::decode(row).unwrap().key;
+            let record = RecordId::decode(row).unwrap();
             for revision in &local.revisions {
                 revisions += 1;
-                let row = rows::revision(&key, revision.timestamp, revision.uuid);
+                let row = rows::revision(&record, revision.timestamp, revision.uuid);
                 let value = self.store.get(Column::Revisions, &row).unwrap().unwrap();
                 let (_, version) = rows::read_revision(&row, value).unwrap();
                 assert_eq!(version.uuid, revision.uuid);
@@ -160,7 +160,7 @@ fn the_number_of_revisions_is_limited_and_the_oldest_is_deleted_first() {
     assert_eq!((local.revisions.len(), text(&version)), (3, "5".to_owned()));
     fixture.check();
     let oldest = local.revisions[2];
-    let row = rows::revision(&record("k").key, oldest.timestamp, oldest.uuid);
+    let row = rows::revision(&record("k"), oldest.timestamp, oldest.uuid);
     let value = fixture.store.get(Column::Revisions, &row).unwrap().unwrap();
     let (reason, version) = rows::read_revision(&row, value).unwrap();
     assert_eq!((reason, text(&version)), (Superseded::Older, "2".to_owned()));

@@ -24,6 +24,7 @@ fn elsewhere(key: &Key, millis: u64, body: Body) -> Write {
         expires_at: None,
         replaced: VersionVector::default(),
         fields: None,
+        lineage: None,
         body,
     };
     Write { record: RecordId::value(key.clone()), command: Command::Merge(version) }

@@ -1,0 +1,132 @@
+//! `kvs diff`.
+
+use clap::Args;
+use kvs_client::{Client, Stored, Value};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped_lines;
+use serde::Serialize;
+use similar::TextDiff;
+
+use crate::history::version_or_previous;
+use crate::id_prefix::IdPrefix;
+use crate::past::{self, Time};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, format, output};
+
+/// Compare a value with an earlier version or another key.
+///
+/// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
+/// values are equal.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs diff home/room/lamp                        the last change
+  kvs diff home/room/lamp --revision 3f2b9c01    all changes since that version
+  kvs diff home --at '10m ago'                   all changes at and below a key since then
+  kvs diff home/room/lamp home/hall/lamp         two keys")]
+pub struct Diff {
+    /// Key, such as home/room/lamp
+    key: String,
+
+    /// Another key to compare with
+    #[arg(conflicts_with = "revision")]
+    other: Option<String>,
+
+    /// Version to compare with; `kvs history` lists them [default: the previous one]
+    #[arg(long, value_name = "VERSION")]
+    revision: Option<IdPrefix>,
+
+    /// Compare the key and all keys below it with their values as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["other", "revision"])]
+    at: Option<Time>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Diff {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.remote.client(environment)?;
+        let key = &self.key;
+        if let Some(at) = self.at {
+            let print = async |key: &str| self.print_since(&client, key, at).await;
+            return past::each_known_difference(&client, key.trim_end_matches('/'), at, print)
+                .await;
+        }
+        let current = client.get(key).await?;
+        let (before, after) = if let Some(other) = &self.other {
+            (DiffSide::new(key, &current)?, DiffSide::new(other, &client.get(other).await?)?)
+        } else {
+            let version = version_or_previous(self.revision.as_ref(), &client, key).await?;
+            let old = client.get_revision(key, version).await?;
+            (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
+        };
+        if self.remote.json {
+            return output::json(&serde_json::json!({ "equal": before.text == after.text }));
+        }
+        print_diff(&before, &after)
+    }
+
+    async fn print_since(&self, client: &Client, key: &str, Time(at): Time) -> CommandResult {
+        let read = async |client: &Client| match client.get(key).await {
+            Err(error) if error.absence().is_some() => Ok(None),
+            stored => stored.map(Some),
+        };
+        let (before, after) = (read(&client.at(at)).await?, read(client).await?);
+        if self.remote.json {
+            return output::json(&Difference { key, before, after });
+        }
+        let [before, after] = [before, after].map(|stored| match stored {
+            None => DiffSide { name: format!("{key} (absent)"), text: String::new() },
+            Some(stored) => DiffSide::version(key, &stored).unwrap_or_else(|_bytes| DiffSide {
+                name: key.to_owned(),
+                text: format::excerpt(&stored.value) + "\n",
+            }),
+        });
+        if before.text == after.text {
+            return output::line(format_args!(
+                "{} differs in its bytes, type, flags or expiry",
+                format::key(key)
+            ));
+        }
+        print_diff(&before, &after)
+    }
+}
+
+fn print_diff(before: &DiffSide, after: &DiffSide) -> CommandResult {
+    let diff = TextDiff::from_lines(&before.text, &after.text);
+    let diff = diff.unified_diff().header(&before.name, &after.name).to_string();
+    let diff = if output::is_terminal() { escaped_lines(&diff).to_string() } else { diff };
+    output::bytes(diff.as_bytes())
+}
+
+#[derive(Serialize)]
+struct Difference<'a> {
+    key: &'a str,
+    before: Option<Stored>,
+    after: Option<Stored>,
+}
+
+struct DiffSide {
+    name: String,
+    text: String,
+}
+
+impl DiffSide {
+    fn new(name: &str, stored: &Stored) -> Result<Self, Failure> {
+        let text = match &stored.value {
+            Value::Json(json) => kvs_types::json::pretty(json.get()) + "\n",
+            Value::Bytes { data, .. } => {
+                let text = format::readable(data).ok_or_else(|| {
+                    Failure::new(format!("{name} is not text: {}", format::excerpt(&stored.value)))
+                })?;
+                text.to_owned()
+            }
+        };
+        Ok(Self { name: name.to_owned(), text })
+    }
+
+    fn version(key: &str, stored: &Stored) -> Result<Self, Failure> {
+        Self::new(&format!("{key} {}", format::short_id(stored.uuid)), stored)
+    }
+}

@@ -1,0 +1,99 @@
+//! `kvs retention`.
+
+use clap::{Args, Subcommand};
+use kvs_config::Duration;
+use kvs_system::config::Environment;
+
+use crate::output::{self, Table};
+use crate::remote::Remote;
+use crate::{CommandResult, format, terminal};
+
+/// Keep every version of the keys of a prefix for a period.
+///
+/// Other keys keep three older versions, unless the setting `revisions` says otherwise.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs retention set shop 7d
+  kvs retention list")]
+pub struct Retentions {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the prefixes that have a period
+    List {
+        #[command(flatten)]
+        remote: Remote,
+    },
+    /// Set the period of a prefix
+    Set {
+        #[command(flatten)]
+        change: Change,
+
+        /// How long a version is kept after it was replaced, such as 7d
+        period: Duration,
+    },
+    /// End the period of a prefix, and delete the versions that only it has kept
+    #[command(visible_alias = "rm")]
+    Delete(Change),
+}
+
+#[derive(Debug, Args)]
+struct Change {
+    /// Key with all keys below it, or / for all keys
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    prefix: String,
+
+    /// Do not ask before older versions are deleted
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Retentions {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            Action::List { remote } => list(&remote, environment).await,
+            Action::Set { change, period } => change.run(Some(period), environment).await,
+            Action::Delete(change) => change.run(None, environment).await,
+        }
+    }
+}
+
+async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
+    let retentions = remote.client(environment)?.retentions("").await?;
+    if remote.json {
+        return retentions.iter().try_for_each(output::json);
+    }
+    let mut table = Table::new(["PERIOD", "PREFIX"]);
+    for retention in retentions {
+        let prefix = if retention.prefix.is_empty() { "/" } else { &retention.prefix };
+        table.row([retention.period.clone(), format::key(prefix).into_owned()]);
+    }
+    table.print()
+}
+
+impl Change {
+    async fn run(self, period: Option<Duration>, environment: &Environment) -> CommandResult {
+        let (client, prefix) = (self.remote.client(environment)?, self.prefix.trim_matches('/'));
+        let before =
+            client.retentions(prefix).await?.into_iter().find(|found| found.prefix == prefix);
+        if let Some(before) = before.filter(|before| before.period.parse().ok() > period) {
+            let question = format!(
+                "This deletes older versions that {} keeps for {}. Continue?",
+                format::prefix(prefix),
+                before.period
+            );
+            terminal::confirm(self.yes, &question)?;
+        }
+        match period {
+            Some(period) => Ok(client.set_retention(prefix, &period.to_string()).await?),
+            None => Ok(client.delete_retention(prefix).await?),
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! `kvs rollback`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use kvs_client::{Client, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackTarget};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped;
+
+use crate::acks::AckOptions;
+use crate::format::{self, counted, shell_word};
+use crate::past::{self, Time};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output, terminal};
+
+/// The keys of each action that are shown before the question.
+const SHOWN: u64 = 10;
+
+/// Return a key and all keys below it to an earlier time, or to a backup.
+///
+/// Shows what it would change, restore and delete, and asks. Writes values with their types, flags and expiries as new
+/// versions, so a rollback can itself be rolled back. After an interruption, run it again with the same time.
+///
+/// Leaves alone and names the keys that are written meanwhile, whose past the node does not know, or that you may not
+/// change; the exit code is then 1. Keys that you may not read are neither changed nor named.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs rollback shop --to '10m ago'
+  kvs rollback shop --to 2026-01-31T12:00:00Z --dry-run
+  kvs rollback shop --from-backup NAME     a name from kvs backup list")]
+pub struct Rollback {
+    /// Key to roll back with all keys below it, or / for all keys
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    prefix: String,
+
+    /// Time to return to, such as '10m ago' or 2026-01-31T12:00:00Z
+    #[arg(long, alias = "at", value_name = "TIME", required_unless_present = "from_backup")]
+    to: Option<Time>,
+
+    /// Backup to return to, in the node's backup folder or bucket
+    #[arg(long, value_name = "NAME", conflicts_with = "to")]
+    from_backup: Option<String>,
+
+    /// Also roll back owners, groups, modes and defaults
+    #[arg(long)]
+    metadata: bool,
+
+    /// List every key that differs, and write nothing
+    #[arg(long, short = 'n')]
+    dry_run: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    acks: AckOptions,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Rollback {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let client = self.acks.apply(self.remote.client(environment)?);
+        let (target, option) = self.target();
+        let mut options = RollbackOptions::preview(target);
+        options.metadata = self.metadata;
+        let preview = self.pass(&client, &mut options).await?;
+        let [change, restore, delete] = preview.writes();
+        self.print(&format!("{change} to change, {restore} to restore, {delete} to delete"))?;
+        if self.dry_run {
+            return preview.check();
+        }
+        if client.cut_off().is_some() {
+            output::notice(
+                "the node reaches no other, so it cannot roll back what they have accepted since",
+            );
+        }
+        let undo =
+            self.command(&format!("--to {}", format::utc(options.until.unwrap_or_default())));
+        if change + restore + delete > 0 {
+            preview.warning.iter().for_each(output::notice);
+            terminal::confirm(self.yes, &format!("Roll {} back?", format::prefix(self.path())))?;
+            // Before the first write, since the command may be killed, and '10m ago' is another time by then.
+            self.print(&format!(
+                "To continue after an interruption: {}\nTo undo: {undo}",
+                self.command(&option)
+            ))?;
+        } else if !self.yes {
+            // With --yes it goes on, so that --acks waits for the writes of an earlier run.
+            return preview.check();
+        }
+        options.preview = false;
+        let done = self.pass(&client, &mut options).await?;
+        let [changed, restored, deleted] = done.writes();
+        self.print(&format!("{changed} changed, {restored} restored, {deleted} deleted"))?;
+        if self.remote.json {
+            let summary = serde_json::json!({ "changed": changed, "restored": restored, "deleted": deleted, "undo_to": options.until });
+            output::even_if_closed(output::json(&summary))?;
+        }
+        done.check()
+    }
+
+    fn path(&self) -> &str {
+        self.prefix.trim_matches('/')
+    }
+
+    /// With the option that selects it for good.
+    fn target(&self) -> (RollbackTarget, String) {
+        if let Some(Time(time)) = self.to {
+            return (RollbackTarget::Time(time), format!("--to {}", format::utc(time)));
+        }
+        let name = self.from_backup.as_deref().unwrap_or_default().trim_end_matches(".tar.zst");
+        (RollbackTarget::Backup(name.to_owned()), format!("--from-backup {}", shell_word(name)))
+    }
+
+    fn command(&self, target: &str) -> String {
+        let metadata = if self.metadata { " --metadata" } else { "" };
+        format!("kvs rollback {} {target}{metadata}", shell_word(&self.prefix))
+    }
+
+    /// Goes through all keys once. A preview shows the first keys of each action, and the rollback those that it leaves
+    /// alone.
+    async fn pass(
+        &self,
+        client: &Client,
+        options: &mut RollbackOptions,
+    ) -> Result<Outcome, Failure> {
+        let (mut counts, is_preview) = (BTreeMap::new(), options.preview);
+        let progress = terminal::key_counter();
+        let passing = past::each_difference(client, self.path(), options, async |item| {
+            let count = counts.entry(item.action).or_default();
+            *count += 1;
+            progress.inc(1);
+            let is_shown = if is_preview {
+                self.dry_run || *count <= SHOWN && !self.remote.json
+            } else {
+                is_left_alone(item.action)
+            };
+            if is_shown { progress.suspend(|| self.print_item(&item)) } else { Ok(()) }
+        });
+        let warning = passing.await;
+        progress.finish_and_clear();
+        let warning = warning?;
+        for (action, count) in &counts {
+            if is_preview && !self.dry_run && *count > SHOWN {
+                self.print(&format!(
+                    "{:8} {} more, which --dry-run lists",
+                    words(*action).0,
+                    count - SHOWN
+                ))?;
+            }
+        }
+        Ok(Outcome { counts, warning })
+    }
+
+    fn print_item(&self, item: &RollbackItem) -> CommandResult {
+        if self.remote.json {
+            return output::even_if_closed(output::json(item));
+        }
+        let (word, reason) = words(item.action);
+        let of = if item.metadata { "metadata of " } else { "" };
+        let reason =
+            item.reason.as_deref().or(reason).map(|reason| format!(": {}", escaped(reason)));
+        self.print(&format!(
+            "{word:8} {of}{}{}",
+            format::key(&item.key),
+            reason.unwrap_or_default()
+        ))
+    }
+
+    fn print(&self, text: &str) -> CommandResult {
+        if self.remote.json { Ok(()) } else { output::even_if_closed(output::line(text)) }
+    }
+}
+
+/// The word for an action, and its usual reason.
+const fn words(action: Action) -> (&'static str, Option<&'static str>) {
+    match action {
+        Action::Change => ("change", None),
+        Action::Restore => ("restore", None),
+        Action::Delete => ("delete", None),
+        Action::Expired => ("expired", Some("its value of that time has expired")),
+        Action::Unknown => ("unknown", Some("this node does not know what it had then")),
+        Action::Changed => ("keep", Some("it was written after the rollback began")),
+        Action::Refused => ("refused", None),
+    }
+}
+
+const fn is_left_alone(action: Action) -> bool {
+    matches!(action, Action::Unknown | Action::Changed | Action::Refused)
+}
+
+struct Outcome {
+    counts: BTreeMap<Action, u64>,
+    warning: Option<String>,
+}
+
+impl Outcome {
+    fn writes(&self) -> [u64; 3] {
+        [Action::Change, Action::Restore, Action::Delete]
+            .map(|action| self.counts.get(&action).copied().unwrap_or_default())
+    }
+
+    fn check(self) -> CommandResult {
+        let left: u64 = self
+            .counts
+            .iter()
+            .filter(|(action, _)| is_left_alone(**action))
+            .map(|(_, count)| count)
+            .sum();
+        let lacks_past = self.warning.is_some() || self.counts.contains_key(&Action::Unknown);
+        let reasons = [
+            (left > 0).then(|| format!("the rollback leaves out {}", counted(left, "key"))),
+            self.warning,
+            lacks_past.then(|| "another node or a backup may know more".to_owned()),
+        ];
+        let reasons: Vec<String> = reasons.into_iter().flatten().collect();
+        if reasons.is_empty() { Ok(()) } else { Err(Failure::new(reasons.join("; "))) }
+    }
+}

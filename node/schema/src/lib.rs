@@ -1,0 +1,166 @@
+//! JSON Schemas for values: which keys a schema is for ([`KeyPattern`]), and whether a value meets it ([`Schema`]).
+//!
+//! The library `jsonschema` does the checks, but cannot limit them. It therefore reads values through [`metered`], which
+//! ends a check that exceeds its [`budget`].
+
+mod budget;
+mod key_pattern;
+mod metered;
+mod regex_size;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{PatternOptions, ValidationError, Validator};
+use serde_json::Value;
+use thiserror::Error;
+
+use self::budget::{Effort, Exceeded};
+pub use self::key_pattern::KeyPattern;
+use self::metered::{Metered, MeteredJson};
+
+/// The most bytes of a schema.
+pub const MAX_BYTES: usize = 256 << 10;
+/// The most characters and classes in all regular expressions of a schema, with their repetitions written out.
+const MAX_REGEX_SIZE: usize = 20_000;
+/// The most bytes of a value for [`Schema::check_quickly`].
+pub const QUICK_BYTES: usize = 16 << 10;
+/// The most characters of a place or a reason, which can quote the value and the schema.
+const MAX_TEXT: usize = 300;
+
+pub struct Schema {
+    validator: Validator<MeteredJson>,
+    /// Of its largest regular expression.
+    regex_size: usize,
+    is_for_text: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum InvalidSchema {
+    #[error("the schema has more than {MAX_BYTES} bytes, the most that is allowed")]
+    TooLarge,
+    #[error("the schema is not JSON: {0}")]
+    Json(String),
+    #[error(
+        "the patterns of the schema have more than {MAX_REGEX_SIZE} characters once their repetitions are written \
+         out; use maxLength instead of large counts"
+    )]
+    LargePatterns,
+    #[error(
+        "the schema refers to something that it does not contain, and nothing is fetched; put it into $defs: {0}"
+    )]
+    Reference(String),
+    #[error(
+        "the schema is invalid {0}; patterns cannot have lookaround or backreferences, or be very large"
+    )]
+    Pattern(Violation),
+    #[error("the schema is invalid {0}")]
+    Invalid(Violation),
+}
+
+/// Why a value does not meet a schema.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("at {}: {reason}", if place.is_empty() { "the top level" } else { place })]
+pub struct Violation {
+    /// A JSON Pointer.
+    pub place: String,
+    pub reason: String,
+}
+
+impl Schema {
+    pub fn compile(json: &[u8]) -> Result<Self, InvalidSchema> {
+        if json.len() > MAX_BYTES {
+            return Err(InvalidSchema::TooLarge);
+        }
+        let schema: Value =
+            serde_json::from_slice(json).map_err(|error| InvalidSchema::Json(error.to_string()))?;
+        let sizes = regex_size::of_all(&schema);
+        if sizes.iter().copied().fold(0, usize::saturating_add) > MAX_REGEX_SIZE {
+            return Err(InvalidSchema::LargePatterns);
+        }
+        let options = jsonschema::options_for::<MeteredJson>()
+            .offline()
+            .should_validate_formats(true)
+            .with_pattern_options(PatternOptions::regex());
+        let validator = options.build(&schema).map_err(|error| match error.kind() {
+            ValidationErrorKind::Referencing(_) => InvalidSchema::Reference(shortened(&error)),
+            ValidationErrorKind::Format { format } if format == "regex" => {
+                InvalidSchema::Pattern(Violation::of(&error))
+            }
+            _ => InvalidSchema::Invalid(Violation::of(&error)),
+        })?;
+        let types =
+            schema["type"].as_array().map_or(std::slice::from_ref(&schema["type"]), Vec::as_slice);
+        let is_for_text = types.iter().any(|name| name == "string") || schema["enum"].is_array();
+        Ok(Self { validator, regex_size: sizes.into_iter().max().unwrap_or(1), is_for_text })
+    }
+
+    /// Checks a value, which can take a second. One that takes longer is refused.
+    pub fn check(&self, content_type: &str, bytes: &[u8]) -> Result<(), Violation> {
+        let checked = self.check_with(Effort::Full, content_type, bytes);
+        checked.unwrap_or_else(|exceeded| Err(Violation::of_whole(&exceeded)))
+    }
+
+    /// The same for a thread that must not block. Returns nothing if the check needs [`Self::check`].
+    pub fn check_quickly(&self, content_type: &str, bytes: &[u8]) -> Option<Result<(), Violation>> {
+        self.check_with(Effort::Quick, content_type, bytes).ok()
+    }
+
+    fn check_with(
+        &self,
+        effort: Effort,
+        content_type: &str,
+        bytes: &[u8],
+    ) -> Result<Result<(), Violation>, Exceeded> {
+        budget::within(effort, self.regex_size, || {
+            let value = self.parse(content_type, bytes)?;
+            if self.validator.is_valid(Metered(&value)) {
+                return Ok(());
+            }
+            self.validator.validate(Metered(&value)).map_err(|error| Violation::of(&error))
+        })
+    }
+
+    /// Text counts as a string only if the schema asks for one. Clients of Consul send no type, so their malformed JSON
+    /// arrives as text, which a schema with nothing but `properties` would accept.
+    fn parse(&self, content_type: &str, bytes: &[u8]) -> Result<Value, Violation> {
+        let essence =
+            content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+        if essence == "application/json" || essence.ends_with("+json") {
+            return serde_json::from_slice(bytes).map_err(|error| Violation::of_whole(&error));
+        }
+        match str::from_utf8(bytes) {
+            Ok(text) if self.is_for_text && essence.starts_with("text/") => Ok(text.into()),
+            _ => Err(Violation::of_whole(&format_args!("the value is {essence}, not JSON"))),
+        }
+    }
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Schema").finish_non_exhaustive()
+    }
+}
+
+impl Violation {
+    pub fn of_whole(reason: &dyn fmt::Display) -> Self {
+        Self { place: String::new(), reason: shortened(reason) }
+    }
+
+    /// Never quotes the value, which may be a secret, while errors end in logs.
+    fn of(error: &ValidationError<'_>) -> Self {
+        Self {
+            place: shortened(error.instance_path()),
+            reason: shortened(&error.masked_with("the value")),
+        }
+    }
+}
+
+fn shortened(text: &dyn fmt::Display) -> String {
+    let text = text.to_string();
+    text.char_indices()
+        .nth(MAX_TEXT)
+        .map_or_else(|| text.clone(), |(end, _)| format!("{}…", &text[..end]))
+}

@@ -1,0 +1,118 @@
+//! `?at=`: reads of an earlier time.
+
+use kvs_core::{Absence, Format, Key, Prefix, RecordId, UnixMillis, Version};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::openapi::describe::{Describe as _, switch, text_like};
+use super::{Call, Problem, denial, history};
+use crate::storage::records::{Gaps, Moment, View};
+use crate::storage::store::StoreError;
+
+/// A time in the OpenAPI document. RFC 3339 is accepted, too.
+pub(super) const TIME: &str = "^[0-9]{1,15}$";
+/// The most unknown keys that an error names.
+const NAMED_KEYS: usize = 10;
+
+/// Takes a parameter with a time that has passed.
+pub(super) fn take_moment(call: &mut Call, name: &str) -> Result<Option<Moment>, Problem> {
+    let Some(at) = call.query.take_time(name)? else { return Ok(None) };
+    history::check_enabled(call)?;
+    let database = call.node.database();
+    if database.writer().format() < Format::Four {
+        return Err(Problem::NeedsUpgrade("reads of the past"));
+    }
+    let present = present(call);
+    if at > present {
+        return Err(Problem::PastUnknown(format!(
+            "{} is in the future; this node's time is {}",
+            utc(at),
+            utc(present)
+        )));
+    }
+    Ok(Some(Moment { at, oldest: database.oldest_revision() }))
+}
+
+/// No version on this node is later, also if it comes from a node whose clock is ahead.
+pub(super) fn present(call: &Call) -> UnixMillis {
+    let database = call.node.database();
+    database.now().max(database.writer().last_timestamp().millis())
+}
+
+/// The value that a key had.
+pub(super) async fn value(call: &Call, key: Key, moment: Moment) -> Result<Version, Problem> {
+    let record = RecordId::value(key.clone());
+    match call.view(move |view| view.past(&record, moment)).await? {
+        Ok(Some(version)) => {
+            version.absence(moment.at).map_or(Ok(version), |absence| Err(Problem::Absent(absence)))
+        }
+        Ok(None) => {
+            denial::record_if_hidden(call, &key).await;
+            Err(Problem::Absent(Absence::NeverWritten))
+        }
+        Err(_unknown) => Err(Problem::PastUnknown(describe_keys(&[key], moment))),
+    }
+}
+
+/// The time that a list, tree or export is of.
+#[derive(Clone, Copy)]
+pub(super) struct ListTime {
+    /// Nothing for the present.
+    moment: Option<Moment>,
+    skips_unknown: bool,
+}
+
+impl ListTime {
+    pub(super) fn take(call: &mut Call) -> Result<Self, Problem> {
+        Ok(Self {
+            moment: take_moment(call, "at")?,
+            skips_unknown: call.query.take_switch("skip_unknown")?,
+        })
+    }
+
+    /// As [`Call::view`], for the values of a prefix at this time.
+    pub(super) async fn view<T: Send + 'static>(
+        self,
+        call: &Call,
+        prefix: Prefix,
+        read: impl FnOnce(&View<'_>, &Prefix) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let Some(moment) = self.moment else {
+            return Ok(call.view(move |view| read(view, &prefix)).await?);
+        };
+        let (found, gaps) =
+            call.view(move |view| view.at(&prefix, moment, |past| read(past, &prefix))).await?;
+        if self.skips_unknown || gaps == Gaps::default() {
+            return Ok(found);
+        }
+        let missing =
+            gaps.complete_from.map_or_else(|| describe_keys(&gaps.keys, moment), describe_purged);
+        Err(Problem::PastUnknown(format!("{missing}; `skip_unknown` returns the other keys")))
+    }
+}
+
+fn describe_keys(keys: &[Key], moment: Moment) -> String {
+    let named: Vec<&str> = keys.iter().take(NAMED_KEYS).map(Key::as_str).collect();
+    let more = if keys.len() > NAMED_KEYS { " and others" } else { "" };
+    format!("this node does not know what {}{more} had at {}", named.join(", "), utc(moment.at))
+}
+
+pub(super) fn describe_purged(complete_from: UnixMillis) -> String {
+    format!(
+        "this node no longer knows the keys that were deleted or expired before {}",
+        utc(complete_from)
+    )
+}
+
+fn utc(time: UnixMillis) -> String {
+    kvs_cli::format::utc(time.0)
+}
+
+pub(super) fn describe_value(operation: OperationBuilder) -> OperationBuilder {
+    let about = "Read as of this time, in Unix milliseconds or RFC 3339. 409 names the keys that this node cannot know.";
+    operation.query("at", text_like(TIME), about).refuses(&[404, 409])
+}
+
+pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    let about = "With `at`, leave out the keys that this node cannot know. `GET _rollback` names all of them.";
+    describe_value(operation).query("skip_unknown", switch(), about)
+}

@@ -1,0 +1,164 @@
+//! `/kv/{prefix}/_rollback`: writes the keys of a prefix again as they were at an earlier time, or in a backup.
+//!
+//! Each request does one page, and the node remembers nothing between them. A key that is as it should be is not
+//! written, so a rollback can be repeated after any interruption. Metadata comes first, since it protects the values.
+
+mod step;
+
+use kvs_client::{RollbackAction, RollbackItem, RollbackPage};
+use kvs_core::{Kind, Prefix, Right, Timestamp, UnixMillis};
+use utoipa::openapi::path::OperationBuilder;
+
+use self::step::Step;
+use super::acks::{self, AckParameters, Acks};
+use super::cursor_cipher::CursorCipher;
+use super::openapi::describe::{Describe as _, switch, text, text_like};
+use super::response::json;
+use super::{Call, HandlerResult, Problem, auth, past, rate_limit};
+use crate::backup::BackupName;
+use crate::storage::records::{Comparison, RecordPosition, Source};
+use crate::storage::writer::{Write, WriteError};
+
+/// `GET`: the preview.
+pub(super) async fn preview(mut call: Call, prefix: Prefix) -> HandlerResult {
+    let (differences, mut page) = compare(&mut call, prefix).await?;
+    for difference in differences {
+        page.items.push(Step::plan(&call, difference, UnixMillis(page.until)).await?.item);
+    }
+    json(&page)
+}
+
+/// `POST`.
+pub(super) async fn execute(mut call: Call, prefix: Prefix) -> HandlerResult {
+    let acks = AckParameters::take(&mut call)?;
+    let (differences, mut page) = compare(&mut call, prefix).await?;
+    if differences.len() > 1 {
+        rate_limit::take_batch(&call, 0, differences.len() - 1)?;
+    }
+    // As on its own route, a default does not apply to metadata, which may be the one that refuses all writes.
+    let values: Vec<_> = differences
+        .iter()
+        .map(|found| &found.record)
+        .filter(|record| record.kind == Kind::Value)
+        .map(|record| &record.key)
+        .collect();
+    let acks = Acks::check(&call, acks, values.into_iter()).await?;
+    let mut writes = Vec::new();
+    for difference in differences {
+        let record = difference.record.clone();
+        let Step { item, command } = Step::plan(&call, difference, UnixMillis(page.until)).await?;
+        let kind = record.kind;
+        match command {
+            Some(Ok(command)) => writes.push((page.items.len(), Write { record, command })),
+            Some(Err(refusal)) => drop(call.record_denial(refusal, Some(&record.key))),
+            None => {}
+        }
+        page.items.push(item);
+        // Metadata decides what is allowed below it, and what is inherited there.
+        if kind == Kind::Meta {
+            call.session.note_rules();
+            write(&call, std::mem::take(&mut writes), &mut page.items).await?;
+        }
+    }
+    write(&call, writes, &mut page.items).await?;
+    Ok(acks.wait(&call, json(&page)?).await)
+}
+
+/// Each write comes with the index of its item.
+async fn write(
+    call: &Call,
+    writes: Vec<(usize, Write)>,
+    items: &mut [RollbackItem],
+) -> Result<(), Problem> {
+    if writes.is_empty() {
+        return Ok(());
+    }
+    let (indexes, writes): (Vec<_>, Vec<_>) = writes.into_iter().unzip();
+    let results = call.node.database().write_for(call.caller.subject(), writes).await?;
+    for (index, result) in indexes.into_iter().zip(results) {
+        match result {
+            Ok(_) => {}
+            Err(WriteError::Rejected(_)) => {
+                (items[index].action, items[index].reason) = (RollbackAction::Changed, None);
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Reads the records of a page, and returns them with a response that has no items yet.
+async fn compare(
+    call: &mut Call,
+    prefix: Prefix,
+) -> Result<(Vec<Comparison>, RollbackPage), Problem> {
+    // An empty result would look as if nothing had changed.
+    auth::check_reads_within(&call.caller, &prefix)?;
+    let (moment, backup) = (past::take_moment(call, "to")?, call.query.take("backup"));
+    let first = if call.query.take_switch("metadata")? { Kind::Meta } else { Kind::Value };
+    let cursors = CursorCipher::of(call);
+    let from = call
+        .query
+        .take("after")
+        .map_or(Ok(RecordPosition::first(first)), |text| cursors.read(&text))?;
+    let until = call.query.take_time("until")?;
+    call.query.finish(&["to", "backup", "metadata", "until", "after"])?;
+    let source = match (moment, backup) {
+        (Some(moment), None) => Source::History(moment),
+        (None, Some(name)) => open_backup(call, name).await?,
+        _ => return Err(Problem::Content("give either the parameter `to` or `backup`".to_owned())),
+    };
+    let until = if let Some(until) = until { until } else { begin(call).await? };
+    let limits = &call.node.database().settings().limits;
+    let (limit, bytes) = (limits.batch_items, limits.batch_size.as_len());
+    let reading = call.view(move |view| {
+        Ok((view.differences(&prefix, &source, &from, limit, bytes)?, view.complete_from(&prefix)?))
+    });
+    let (found, complete_from) = reading.await?;
+    let warning = moment
+        .filter(|moment| moment.at < complete_from)
+        .map(|_| past::describe_purged(complete_from));
+    let next = found.next.map(|next| cursors.write(&next));
+    Ok((found.items, RollbackPage { items: Vec::new(), until: until.0, warning, next }))
+}
+
+/// Returns a time that separates the writes so far from all further ones of this node.
+async fn begin(call: &Call) -> Result<UnixMillis, Problem> {
+    let (database, present) = (call.node.database(), past::present(call));
+    // A wall clock that is wrong must not reach the timestamps.
+    if super::dispatch::check_writable(&call.node).is_ok() {
+        database.writer().advance_clock(Timestamp::at(UnixMillis(present.0 + 1)).before()).await?;
+    }
+    Ok(present)
+}
+
+async fn open_backup(call: &Call, name: String) -> Result<Source, Problem> {
+    if !call.caller.is_unrestricted() {
+        auth::check_admin_right(&call.caller, Right::ReadBackups)?;
+    } else if !call.caller.is_local_admin() && !call.client.is_local() {
+        return Err(Problem::NotLocal);
+    }
+    let name = BackupName::parse(&name).ok_or(Problem::NoBackup(name))?;
+    let opened =
+        call.node.backups().open(call.node.database(), name).await.ok_or(Problem::Unpacking)?;
+    opened.map_err(|reason| Problem::Content(format!("the backup cannot be used: {reason}")))
+}
+
+pub(super) fn describe_preview(operation: OperationBuilder) -> OperationBuilder {
+    let backup = "Return to this backup of the node's backup storage instead. It requires `admin:backups:read`.";
+    operation
+        .summary(Some("Lists what a rollback of a prefix would do"))
+        .query("to", text_like(past::TIME), "The time to return to, in Unix milliseconds or RFC 3339.")
+        .query("backup", text(), backup)
+        .query("metadata", switch(), "Also roll back owners, groups, modes and defaults.")
+        .query("until", text_like(past::TIME), "Leave keys alone that were written after this time: the `until` of the first response.")
+        .query("after", text(), "Continue after this cursor, the `next` of the previous response.")
+        .answers::<RollbackPage>(200, "A page of the keys that differ. The work is complete once `next` is null.")
+        .refuses(&[404, 409, 422])
+}
+
+pub(super) fn describe_execute(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe(describe_preview(operation))
+        .summary(Some("Rolls a key and all keys below it back to an earlier time, or to a backup"))
+        .description(Some("Writes new versions, with the caller's permissions on each key. The request can be repeated after any error."))
+}

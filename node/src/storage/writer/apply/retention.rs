@@ -1,0 +1,173 @@
+//! Keeps every version below prefixes with a retention period, and deletes them after it.
+//!
+//! These versions are rows of [`Column::Revisions`] that no row of [`Column::Data`] lists, so a write costs the same
+//! however long the history of its key is.
+
+use std::sync::Arc;
+
+use kvs_core::rules::RuleKind;
+use kvs_core::{Kind, Prefix, RecordId, Superseded, Timestamp, UnixMillis, Version, codec};
+
+use super::staging::Current;
+use super::{Applier, Group};
+use crate::storage::store::{Batch, Column, Flush, Store, StoreError, rows};
+
+/// How far the deletion of the outdated versions of a prefix has come.
+#[derive(Clone, Debug)]
+pub struct Pruning {
+    prefix: Prefix,
+    kind: Kind,
+    /// The next position in [`Column::Data`].
+    from: Vec<u8>,
+    /// Whether the rule of the prefix was deleted before this began.
+    is_last: bool,
+}
+
+impl Pruning {
+    pub const fn new(prefix: Prefix, is_last: bool) -> Self {
+        Self { prefix, kind: Kind::Value, from: Vec::new(), is_last }
+    }
+}
+
+impl Applier {
+    pub(super) fn follow_retention(
+        &self,
+        group: &mut Group<'_>,
+        record: &RecordId,
+        version: &Version,
+    ) {
+        if RuleKind::of(&record.key) == Some(RuleKind::Retention) {
+            let now = group.now.max(self.purge_horizon.millis());
+            Arc::make_mut(&mut group.retentions).update(record, version, now);
+        }
+    }
+
+    pub(super) fn retains(&self, group: &Group<'_>, record: &RecordId) -> bool {
+        self.revision_limits.count > 0 && group.retentions.retains(record.key.as_str())
+    }
+
+    /// Deletes the history of a record that is purged, or adds its last version to it.
+    pub(super) fn purge_history(
+        &self,
+        group: &mut Group<'_>,
+        record: &RecordId,
+        current: &Current,
+    ) -> Result<(), StoreError> {
+        let (path, head) = (record.key.as_str(), &current.head);
+        if record.key.is_system() || group.retentions.period(path).is_none() {
+            group.delete_revisions(record, &current.local_fields);
+        } else if self.retains(group, record)
+            && let Some(version) = codec::version_parts(&current.value)
+        {
+            let row_key = rows::revision(record, head.timestamp, head.uuid);
+            rows::put_revision(&mut group.batch, &row_key, Superseded::Older, version);
+        } else {
+            let (start, end) = rows::revisions_of(record);
+            let mut revisions = group.store.scan(Column::Revisions, &start, &end);
+            while let Some((row_key, _)) = revisions.next()? {
+                group.batch.delete(Column::Revisions, row_key);
+            }
+            let ended = head.absent_from().unwrap_or(head.timestamp);
+            Arc::make_mut(&mut group.retentions).note_dropped(path, ended.millis());
+        }
+        Ok(())
+    }
+
+    /// Deletes versions that were replaced before their retention period. Looks at about `limit` rows, and returns where
+    /// to continue.
+    pub fn prune(
+        &mut self,
+        store: &dyn Store,
+        mut at: Pruning,
+        now: UnixMillis,
+        mut limit: usize,
+    ) -> Result<Option<Pruning>, StoreError> {
+        // A wall clock that jumps ahead must not erase the history. Nodes of a cluster do not advance this clock then.
+        let mut group = self.group(store, now.min(self.clock.last().millis()), Batch::default());
+        let (start, end) = at.prefix.range_with_own(at.kind);
+        let [start, end] =
+            [(&start).max(&at.from), &end].map(|row| rows::revisions_from(at.kind, row));
+        let mut revisions = store.scan(Column::Revisions, start, end);
+        while limit > 0
+            && let Some((row_key, _)) = revisions.next()?
+        {
+            (at.from, _) = rows::read_revision_key(row_key)?;
+            let deleted = match group.prune_record(&at.from, limit) {
+                Err(error) if error.is_damage() => 0,
+                deleted => deleted?,
+            };
+            if deleted < limit {
+                at.from = rows::after_record(at.from);
+                revisions.seek(rows::revisions_from(at.kind, &at.from));
+            }
+            limit = limit.saturating_sub(deleted + 1);
+        }
+        drop(revisions);
+        let next = match at.kind {
+            _ if limit == 0 => Some(at),
+            Kind::Value => Some(Pruning { kind: Kind::Meta, ..at }),
+            Kind::Meta if at.is_last => {
+                Arc::make_mut(&mut group.retentions).remove_ended(&at.prefix);
+                None
+            }
+            Kind::Meta => None,
+        };
+        self.commit(store, group, Flush::Later).map(|_| next)
+    }
+}
+
+impl Group<'_> {
+    /// Deletes up to `limit` outdated revisions of a record, and returns their number.
+    fn prune_record(&mut self, key: &[u8], limit: usize) -> Result<usize, StoreError> {
+        let record = rows::record_of(key)?;
+        let period = self.retentions.period(record.key.as_str()).unwrap_or_default();
+        let cutoff = self.now.before(period);
+        let up_to = if period.is_zero() { Timestamp::MAX } else { Timestamp::at(cutoff) };
+        let (start, (_, end)) =
+            (rows::revisions_up_to(&record, up_to), rows::revisions_of(&record));
+        let mut revisions = self.store.scan(Column::Revisions, &start, &end);
+        let Some((row_key, value)) = revisions.next()? else { return Ok(0) };
+        let (newest_key, (_, newest)) =
+            (row_key.to_vec(), rows::read_revision(row_key, value.to_vec())?);
+        let current = self.take_current(key)?;
+        let is_listed = |row_key: &[u8]| {
+            let (_, id) = rows::read_revision_key(row_key)?;
+            Ok::<_, StoreError>(
+                current.as_ref().is_some_and(|row| row.local_fields.revisions.contains(&id)),
+            )
+        };
+        let mut deleted = 0;
+        while deleted < limit
+            && let Some((row_key, _)) = revisions.next()?
+        {
+            if !is_listed(row_key)? {
+                self.batch.delete(Column::Revisions, row_key);
+                deleted += 1;
+            }
+        }
+        // The newest of them may have lasted into the period. It goes last: without a tombstone, an older value would
+        // seem to have lasted.
+        let has_ended = match &current {
+            Some(current) => current.head.timestamp <= up_to,
+            None if period.is_zero() => true,
+            None => {
+                newest.absence(cutoff).is_some() && !self.has_revisions_before(&record, &start)?
+            }
+        };
+        if deleted < limit && has_ended && !is_listed(&newest_key)? {
+            self.batch.delete(Column::Revisions, &newest_key);
+            deleted += 1;
+        }
+        if deleted > 0 {
+            // A value that has expired may have lasted beyond the last write of this node.
+            let expiry = newest.expires_at.filter(|_| has_ended && current.is_none());
+            let up_to = cutoff.max(expiry.unwrap_or_default());
+            Arc::make_mut(&mut self.retentions).note_dropped(record.key.as_str(), up_to);
+        }
+        Ok(deleted)
+    }
+
+    fn has_revisions_before(&self, record: &RecordId, end: &[u8]) -> Result<bool, StoreError> {
+        Ok(self.store.scan(Column::Revisions, &rows::revisions_of(record).0, end).next()?.is_some())
+    }
+}

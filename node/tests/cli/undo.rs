@@ -1,0 +1,58 @@
+//! `kvs rollback`, `--at`, `kvs retention` and `kvs schema`.
+
+use crate::support::{OneNode, stderr, stdout};
+
+/// A time after all writes so far, and before all further ones.
+fn now(node: &OneNode) -> String {
+    node.json(["rollback", "none", "--to", "1m ago", "--yes"])["undo_to"].to_string()
+}
+
+#[test]
+fn a_rollback_asks_first_and_fails_if_it_leaves_a_key_out() {
+    let node = OneNode::new();
+    node.run(["put", "a/busy", "0"]);
+    node.run(["put", "a/calm", "0"]);
+    let time = &now(&node);
+    for value in ["1", "2", "3", "4"] {
+        node.run(["put", "a/busy", value]);
+    }
+    node.run(["rm", "a/calm"]);
+    for command in ["ls", "tree", "export", "diff"] {
+        let partial = node.kvs([command, "a", "--at", time]).assert().code(1);
+        assert!(
+            stdout(&partial).contains("calm") && stderr(&partial).contains("left out a/busy"),
+            "{partial}"
+        );
+    }
+    let asked = node.kvs(["rollback", "a", "--to", time]).assert().code(2);
+    assert!(stdout(&asked).contains("restore  a/calm\n"), "{asked}");
+    node.kvs(["get", "a/calm"]).assert().code(1);
+    let done = node.kvs(["rollback", "a", "--to", time, "--yes"]).assert().code(1);
+    assert!(stdout(&done).contains("unknown  a/busy"), "{done}");
+    assert_eq!(
+        [node.run(["get", "a/busy"]), node.run(["get", "a/calm"])]
+            .map(|text| text.trim().to_owned()),
+        ["4", "0"]
+    );
+    node.kvs(["rollback", "", "--to", time, "--yes"]).assert().code(2);
+}
+
+#[test]
+fn a_retention_period_is_shortened_or_ended_only_after_a_confirmation() {
+    let node = OneNode::new();
+    node.run(["retention", "set", "a", "7d"]);
+    node.run(["retention", "set", "a", "8d"]);
+    node.kvs(["retention", "set", "a", "7m"]).assert().code(2);
+    node.kvs(["retention", "delete", "a"]).assert().code(2);
+    assert_eq!(node.json(["retention", "list"])["period"], "8d");
+}
+
+#[test]
+fn an_import_that_violates_a_schema_fails_and_names_the_key() {
+    let node = OneNode::new();
+    let schema = "\u{feff}{\r\n\"type\": \"integer\"}\r\n";
+    node.kvs(["schema", "set", "a", "-"]).write_stdin(schema).assert().success();
+    let records = "{\"key\":\"a/x\",\"data\":true}\n";
+    let refused = node.kvs(["import", "--from", "kvs"]).write_stdin(records).assert().code(1);
+    assert!(stderr(&refused).contains("a/x violates the schema of a"), "{refused}");
+}

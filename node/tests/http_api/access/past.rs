@@ -1,0 +1,95 @@
+//! The past, rollbacks and rules give nobody more than requests for single keys would.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::access::harness::{START, SecuredNode};
+use crate::rollback::actions;
+
+const ALL: [&str; 3] = ["read", "write", "delete"];
+const MINUTE: Duration = Duration::from_mins(1);
+const BEFORE: u64 = START + 30_000;
+
+#[tokio::test]
+async fn the_permissions_of_today_apply_to_each_key() {
+    let node = SecuredNode::start().await;
+    let (alice, bob) = (node.user("alice", &ALL).await, node.user("bob", &ALL).await);
+    for value in ["1", "2"] {
+        for (token, key) in [(&alice, "hers"), (&bob, "his"), (&bob, "secret")] {
+            node.call(token, &format!("PUT /kv/a/{key}"), value).await;
+        }
+        node.advance(MINUTE);
+    }
+    node.set("a/secret", json!({ "mode": "cdwr--------" })).await;
+    node.call(&alice, &format!("GET /kv/a/secret?at={BEFORE}"), "").await.expect(404);
+    for path in ["_ls?at", "_tree?at", "_export?at", "_recent?until", "_rollback?metadata&to"] {
+        let answer =
+            node.call(&alice, &format!("GET /kv/a/{path}={BEFORE}"), "").await.expect(200).text();
+        assert!(!answer.contains("secret") && !answer.contains("bob"), "{answer}");
+    }
+    let done = node.call(&alice, &format!("POST /kv/a/_rollback?to={BEFORE}"), "").await;
+    assert_eq!(actions(&done.json()), ["change a/hers", "refused a/his"]);
+    assert_eq!(
+        node.as_root("GET /kv/a/_export", "").await.json(),
+        json!({ "hers": 1, "his": 2, "secret": 2 })
+    );
+    node.call(&alice, "GET /kv/a/_rollback?backup=any", "")
+        .await
+        .assert_problem(403, "scope-missing");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_deleted_key_returns_to_its_owner_and_each_version_names_its_author() {
+    let node = SecuredNode::start().await;
+    let alice = node.user("alice", &ALL).await;
+    node.call(&alice, "PUT /kv/a", "1").await.expect(201);
+    node.advance(MINUTE);
+    node.by_socket("DELETE /kv/a", "").await.expect(204);
+    node.as_root(&format!("POST /kv/_rollback?to={BEFORE}"), "").await.expect(200);
+    node.call(&alice, "PUT /kv/a", "2").await.expect(200);
+    let recent = node.as_root("GET /kv/_recent", "").await.json();
+    let authors: Vec<_> = recent["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item["author_name"].as_str())
+        .collect();
+    assert_eq!(authors, [Some("alice"), Some("root"), None, Some("alice")]);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_next_owner_of_a_private_key_does_not_see_its_past() {
+    let node = SecuredNode::start().await;
+    let (alice, bob) = (node.user("alice", &ALL).await, node.user("bob", &ALL).await);
+    node.set("a", json!({ "mode": "cdwr----c---" })).await;
+    node.call(&alice, "PUT /kv/a/x", "1").await.expect(201);
+    node.advance(MINUTE);
+    node.call(&alice, "DELETE /kv/a/x", "").await.expect(204);
+    node.call(&bob, "PUT /kv/a/x", "2").await.expect(201);
+    node.call(&bob, &format!("GET /kv/a/x?at={BEFORE}"), "").await.expect(409);
+    let done = node.call(&bob, &format!("POST /kv/a/_rollback?to={BEFORE}"), "").await;
+    assert_eq!(actions(&done.json()), ["unknown a/x"]);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn rules_are_set_and_listed_only_within_the_scopes_and_outlast_a_restart() {
+    let node = SecuredNode::start().await;
+    let team = node.user("team", &["read:a", "admin:resources:update:a"]).await;
+    for (path, status) in [("a/*/", 200), ("a*/", 403), ("*/x/", 403), ("", 403)] {
+        node.call(&team, &format!("PUT /kv/{path}_schema"), "false").await.expect(status);
+    }
+    node.call(&team, "PUT /kv/_retention", r#"{"period":"1d"}"#).await.expect(403);
+    node.as_root("PUT /kv/ab/_schema", "false").await.expect(200);
+    let node = node.restarted().await;
+    let listed = node.call(&team, "GET /kv/_schemas", "").await.json();
+    assert_eq!(
+        (&listed["items"][0]["pattern"], &listed["items"][1]),
+        (&json!("a/*"), &json!(null))
+    );
+    node.by_socket("PUT /kv/a/x", "1").await.assert_problem(422, "schema-violated");
+    node.stop().await;
+}
