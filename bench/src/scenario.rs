@@ -27,7 +27,9 @@ mod lists;
 mod majority;
 mod overwrites;
 mod repair;
+mod rollback;
 mod rounds;
+mod schema;
 mod sessions;
 mod sites;
 mod throughput;
@@ -86,6 +88,10 @@ pub enum Scenario {
     Sites,
     /// Duration of an import, an initial sync and a restore
     Bulk,
+    /// Duration of a rollback on three nodes, beside that of the import
+    Rollback,
+    /// Durable puts with and without a JSON Schema
+    Schema,
     /// Bytes written to disk, and latency, during an hour of overwrites
     Overwrites,
 }
@@ -142,6 +148,8 @@ impl Scenario {
             Self::ClusterBootstrap => bootstrap::measure(options, products).await,
             Self::Sites => sites::measure(options, products).await,
             Self::Bulk => bulk::measure(options, products).await,
+            Self::Rollback => rollback::measure(options).await,
+            Self::Schema => schema::measure(options).await,
             Self::Overwrites => overwrites::measure(options, products).await,
         }
     }

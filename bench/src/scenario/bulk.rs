@@ -30,15 +30,15 @@ pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Sec
     let mut section = Section::new("Import, initial sync and restore", method);
     let folder = tempfile::tempdir_in(options.disk.canonicalize()?)?;
     let file = folder.path().join("keys.ndjson");
-    write_records(&file, keys)?;
+    write_records(&file, keys, SEED)?;
     for place in turns(options.rounds, builds.len()) {
         one_turn(options, builds[place], &file, &mut section).await?;
     }
     Ok(section)
 }
 
-fn write_records(path: &Path, keys: u64) -> io::Result<()> {
-    let (values, mut rng) = (ValuePool::new(VALUE_SIZE, SEED), SmallRng::seed_from_u64(SEED));
+pub(super) fn write_records(path: &Path, keys: u64, seed: u64) -> io::Result<()> {
+    let (values, mut rng) = (ValuePool::new(VALUE_SIZE, seed), SmallRng::seed_from_u64(seed));
     let mut file = BufWriter::new(File::create(path)?);
     for key in (0..keys).map(key_name) {
         let value = values.draw(&mut rng);
@@ -57,12 +57,9 @@ async fn one_turn(
         section.add(build, name, Unit::Seconds, start.elapsed().as_secs_f64());
     };
     let mut full = Server::start(build, options).await?;
-    let server = format!("http://{}", full.endpoint().address);
-    let token = full.endpoint().token.context("the node has no user")?;
 
     let start = Instant::now();
-    full.command(&["import", &file.to_string_lossy(), "--server", &server, "--token", token])
-        .await?;
+    full.command_as_user(&["import", &file.to_string_lossy()]).await?;
     add("Import", start);
 
     let start = Instant::now();

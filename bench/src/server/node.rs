@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use hyper::{Method, StatusCode};
 
 use super::{Ports, Product, START_TIMEOUT, Server, TIMEOUT, command, free_ports, retry};
@@ -102,6 +102,13 @@ impl Server {
         let message = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "kvs {} failed: {}", arguments[0], message.trim());
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    }
+
+    /// The same over HTTP, with the token of an ordinary client.
+    pub async fn command_as_user(&self, arguments: &[&str]) -> Result<String> {
+        let server = format!("http://{}", self.endpoint().address);
+        let token = self.endpoint().token.context("the node has no user")?;
+        self.command(&[arguments, &["--server", &server, "--token", token]].concat()).await
     }
 
     /// The folder of its backups.
