@@ -100,6 +100,12 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         error if error.problem().is_some_and(|problem| problem.kind == SESSION_BEHIND) => {
             "; to accept earlier data, remove ~/.kvs/sessions".to_owned()
         }
+        // The client checks keys itself, so the reserved name is that of a route.
+        ClientError::Problem(problem)
+            if problem.kind.ends_with(":key-malformed") && problem.detail.contains("is \"_") =>
+        {
+            "; the node may run an earlier release, which lacks this feature".to_owned()
+        }
         _ => String::new(),
     };
     // Scripts must not take a node that did not answer for a key that is missing.

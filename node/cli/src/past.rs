@@ -4,7 +4,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use kvs_client::{Client, RollbackAction, RollbackItem, RollbackOptions, RollbackTarget};
+use kvs_client::{
+    Client, RollbackAction, RollbackItem, RollbackOptions, RollbackPage, RollbackTarget,
+};
 use kvs_system::time::{Clock as _, SystemClock};
 
 use crate::{CommandResult, Failure, format, output};
@@ -42,13 +44,13 @@ fn parse(text: &str, now: u64) -> Option<u64> {
     }
 }
 
-/// Requests all pages of a rollback or its preview, and sets `until` in the options. Returns the node's warning.
+/// Requests all pages of a rollback or its preview, and sets `until` in the options. Returns the last page, without items.
 pub(crate) async fn each_difference(
     client: &Client,
     prefix: &str,
     options: &mut RollbackOptions,
     mut visit: impl AsyncFnMut(RollbackItem) -> CommandResult,
-) -> Result<Option<String>, Failure> {
+) -> Result<RollbackPage, Failure> {
     let mut has_waited = false;
     loop {
         let result = client.rollback(prefix, options).await;
@@ -70,13 +72,13 @@ pub(crate) async fn each_difference(
             tokio::time::sleep(RETRY_PAUSE).await;
             continue;
         }
-        let page = result?;
-        (options.until, options.after) = (Some(page.until), page.next);
-        for item in page.items {
+        let mut page = result?;
+        (options.until, options.after) = (Some(page.until), page.next.take());
+        for item in std::mem::take(&mut page.items) {
             visit(item).await?;
         }
         if options.after.is_none() {
-            return Ok(page.warning);
+            return Ok(page);
         }
     }
 }
@@ -98,7 +100,7 @@ pub(crate) async fn each_known_difference(
         output::notice(format_args!("left out {}", item.key));
         Ok(())
     });
-    let warning = visiting.await?;
+    let warning = visiting.await?.warning;
     let keys = format::counted(unknown, "key");
     let of_keys = (unknown > 0)
         .then(|| format!("the node does not know what {keys} had at {}", format::utc(at)));

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use kvs_client::{Client, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackTarget};
+use kvs_client::{
+    Client, PageOptions, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackPage,
+    RollbackTarget,
+};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -19,7 +22,7 @@ const SHOWN: u64 = 10;
 /// Return a key and all keys below it to an earlier time, or to a backup.
 ///
 /// Shows what it would change, restore and delete, and asks. Writes values with their types, flags and expiries as new
-/// versions, so a rollback can itself be rolled back. After an interruption, run it again with the same time.
+/// versions, so a rollback can itself be rolled back. After an interruption, run the command that it has printed.
 ///
 /// Leaves alone and names the keys that are written meanwhile, whose past the node does not know, or that you may not
 /// change; the exit code is then 1. Keys that you may not read are neither changed nor named.
@@ -42,9 +45,8 @@ pub struct Rollback {
     #[arg(long, value_name = "NAME", conflicts_with = "to")]
     from_backup: Option<String>,
 
-    /// Also roll back owners, groups, modes and defaults
-    #[arg(long)]
-    metadata: bool,
+    #[command(flatten)]
+    with: MetadataOptions,
 
     /// List every key that differs, and write nothing
     #[arg(long, short = 'n')]
@@ -54,6 +56,10 @@ pub struct Rollback {
     #[arg(long, short)]
     yes: bool,
 
+    /// Leave keys alone that were written after this time [default: now]
+    #[arg(long, value_name = "TIME")]
+    until: Option<Time>,
+
     #[command(flatten)]
     acks: AckOptions,
 
@@ -61,39 +67,51 @@ pub struct Rollback {
     remote: Remote,
 }
 
+#[derive(Debug, Args)]
+struct MetadataOptions {
+    /// Also roll back owners, groups, modes and defaults
+    #[arg(long)]
+    metadata: bool,
+
+    /// Even if more users can then read a key, with the values that it has had since
+    #[arg(long, requires = "metadata")]
+    allow_wider_access: bool,
+}
+
 impl Rollback {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.acks.apply(self.remote.client(environment)?);
         let (target, option) = self.target();
         let mut options = RollbackOptions::preview(target);
-        options.metadata = self.metadata;
+        options.metadata = self.with.metadata;
+        options.allow_wider_access = self.with.allow_wider_access;
+        options.until = self.until.map(|Time(until)| until);
         let preview = self.pass(&client, &mut options).await?;
+        preview.notes.iter().for_each(output::notice);
+        if preview.counts.is_empty() && preview.warning.is_none() {
+            self.check_prefix(&client).await?;
+        }
         let [change, restore, delete] = preview.writes();
         self.print(&format!("{change} to change, {restore} to restore, {delete} to delete"))?;
         if self.dry_run {
             return preview.check();
         }
-        if client.cut_off().is_some() {
-            output::notice(
-                "the node reaches no other, so it cannot roll back what they have accepted since",
-            );
-        }
-        let undo =
-            self.command(&format!("--to {}", format::utc(options.until.unwrap_or_default())));
+        let until = format::utc(options.until.unwrap_or_default());
+        let [again, undo] = [format!("{option} --until {until}"), format!("--to {until}")]
+            .map(|options| self.command(&options));
         if change + restore + delete > 0 {
             preview.warning.iter().for_each(output::notice);
             terminal::confirm(self.yes, &format!("Roll {} back?", format::prefix(self.path())))?;
             // Before the first write, since the command may be killed, and '10m ago' is another time by then.
-            self.print(&format!(
-                "To continue after an interruption: {}\nTo undo: {undo}",
-                self.command(&option)
-            ))?;
+            self.print(&format!("To continue after an interruption: {again}\nTo undo: {undo}"))?;
         } else if !self.yes {
             // With --yes it goes on, so that --acks waits for the writes of an earlier run.
             return preview.check();
         }
         options.preview = false;
-        let done = self.pass(&client, &mut options).await?;
+        let done = self.pass(&client, &mut options).await.inspect_err(|_| {
+            output::notice(format_args!("a part may be rolled back; to continue: {again}"));
+        })?;
         let [changed, restored, deleted] = done.writes();
         self.print(&format!("{changed} changed, {restored} restored, {deleted} deleted"))?;
         if self.remote.json {
@@ -101,6 +119,18 @@ impl Rollback {
             output::even_if_closed(output::json(&summary))?;
         }
         done.check()
+    }
+
+    /// A misspelt prefix must not look as if it was as it should be.
+    async fn check_prefix(&self, client: &Client) -> CommandResult {
+        let one = PageOptions { limit: Some(1), after: None };
+        if client.recent(self.path(), &one).await?.items.is_empty() {
+            return Err(Failure::new(format!(
+                "there is no key at or below {}, now or then",
+                format::prefix(self.path())
+            )));
+        }
+        Ok(())
     }
 
     fn path(&self) -> &str {
@@ -112,13 +142,15 @@ impl Rollback {
         if let Some(Time(time)) = self.to {
             return (RollbackTarget::Time(time), format!("--to {}", format::utc(time)));
         }
-        let name = self.from_backup.as_deref().unwrap_or_default().trim_end_matches(".tar.zst");
+        let name = self.from_backup.as_deref().unwrap_or_default();
+        let name = name.rsplit('/').next().unwrap_or(name).trim_end_matches(".tar.zst");
         (RollbackTarget::Backup(name.to_owned()), format!("--from-backup {}", shell_word(name)))
     }
 
     fn command(&self, target: &str) -> String {
-        let metadata = if self.metadata { " --metadata" } else { "" };
-        format!("kvs rollback {} {target}{metadata}", shell_word(&self.prefix))
+        let metadata = if self.with.metadata { " --metadata" } else { "" };
+        let wider = if self.with.allow_wider_access { " --allow-wider-access" } else { "" };
+        format!("kvs rollback {} {target}{metadata}{wider}", shell_word(&self.prefix))
     }
 
     /// Goes through all keys once. A preview shows the first keys of each action, and the rollback those that it leaves
@@ -141,9 +173,9 @@ impl Rollback {
             };
             if is_shown { progress.suspend(|| self.print_item(&item)) } else { Ok(()) }
         });
-        let warning = passing.await;
+        let last_page = passing.await;
         progress.finish_and_clear();
-        let warning = warning?;
+        let RollbackPage { warning, notes, .. } = last_page?;
         for (action, count) in &counts {
             if is_preview && !self.dry_run && *count > SHOWN {
                 self.print(&format!(
@@ -153,7 +185,7 @@ impl Rollback {
                 ))?;
             }
         }
-        Ok(Outcome { counts, warning })
+        Ok(Outcome { counts, warning, notes })
     }
 
     fn print_item(&self, item: &RollbackItem) -> CommandResult {
@@ -196,6 +228,7 @@ const fn is_left_alone(action: Action) -> bool {
 struct Outcome {
     counts: BTreeMap<Action, u64>,
     warning: Option<String>,
+    notes: Vec<String>,
 }
 
 impl Outcome {

@@ -160,8 +160,11 @@ fn read(file: &Path) -> Result<Box<RawValue>, Failure> {
     };
     let name = file.display();
     let text = text.map_err(|error| Failure::new(format!("cannot read {name}: {error}")))?;
-    RawValue::from_string(text)
-        .map_err(|error| Failure::new(format!("{name} is not JSON: {error}")))
+    RawValue::from_string(text).map_err(|error| {
+        Failure::new(format!(
+            "{name} is not JSON, which rules out YAML, comments and trailing commas: {error}"
+        ))
+    })
 }
 
 /// Prints all pages, and returns a summary if they have any violation.

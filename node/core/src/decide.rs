@@ -37,6 +37,9 @@ pub enum Command {
     WithContext(VersionVector, Box<Self>),
     /// Run the command only if the record is still as it was when access was granted.
     Guarded(PermissionGuard, Box<Self>),
+    /// The command is a step of a rollback, and its version gets this owner. The earlier value must not become that of a
+    /// user who has created the key anew since.
+    Rollback(Option<UserId>, Box<Self>),
 }
 
 /// The facts that access was granted on. Write access to a key depends on whether it exists and on
@@ -212,6 +215,12 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             Decision::Commit { version, superseded } if context.format >= Format::Four => {
                 let version = fields::edit(current, version, &edited, context.purge_horizon);
                 Decision::Commit { version, superseded }
+            }
+            decision => decision,
+        },
+        Command::Rollback(owner, command) => match decide(current, *command, context) {
+            Decision::Commit { version, superseded } => {
+                Decision::Commit { version: Version { owner, ..version }, superseded }
             }
             decision => decision,
         },

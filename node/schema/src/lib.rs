@@ -41,7 +41,7 @@ pub struct Schema {
 pub enum InvalidSchema {
     #[error("the schema has more than {MAX_BYTES} bytes, the most that is allowed")]
     TooLarge,
-    #[error("the schema is not JSON: {0}")]
+    #[error("the schema cannot be read: {0}")]
     Json(String),
     #[error(
         "the patterns of the schema have more than {MAX_REGEX_SIZE} characters once their repetitions are written \
@@ -53,7 +53,7 @@ pub enum InvalidSchema {
     )]
     Reference(String),
     #[error(
-        "the schema is invalid {0}; patterns cannot have lookaround or backreferences, or be very large"
+        "the schema is invalid {0}; patterns follow ECMA 262 in Unicode mode, without lookaround and backreferences"
     )]
     Pattern(Violation),
     #[error("the schema is invalid {0}")]
@@ -74,8 +74,7 @@ impl Schema {
         if json.len() > MAX_BYTES {
             return Err(InvalidSchema::TooLarge);
         }
-        let schema: Value =
-            serde_json::from_slice(json).map_err(|error| InvalidSchema::Json(error.to_string()))?;
+        let schema = parse_json(json).map_err(InvalidSchema::Json)?;
         let sizes = regex_size::of_all(&schema);
         if sizes.iter().copied().fold(0, usize::saturating_add) > MAX_REGEX_SIZE {
             return Err(InvalidSchema::LargePatterns);
@@ -87,9 +86,9 @@ impl Schema {
         let validator = options.build(&schema).map_err(|error| match error.kind() {
             ValidationErrorKind::Referencing(_) => InvalidSchema::Reference(shortened(&error)),
             ValidationErrorKind::Format { format } if format == "regex" => {
-                InvalidSchema::Pattern(Violation::of(&error))
+                InvalidSchema::Pattern(Violation::in_schema(&error))
             }
-            _ => InvalidSchema::Invalid(Violation::of(&error)),
+            _ => InvalidSchema::Invalid(Violation::in_schema(&error)),
         })?;
         let types =
             schema["type"].as_array().map_or(std::slice::from_ref(&schema["type"]), Vec::as_slice);
@@ -129,7 +128,7 @@ impl Schema {
         let essence =
             content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
         if essence == "application/json" || essence.ends_with("+json") {
-            return serde_json::from_slice(bytes).map_err(|error| Violation::of_whole(&error));
+            return parse_json(bytes).map_err(|error| Violation::of_whole(&error));
         }
         match str::from_utf8(bytes) {
             Ok(text) if self.is_for_text && essence.starts_with("text/") => Ok(text.into()),
@@ -149,12 +148,49 @@ impl Violation {
         Self { place: String::new(), reason: shortened(reason) }
     }
 
+    /// Of the forms that a keyword can have, the first is the usual one.
+    fn in_schema(error: &ValidationError<'_>) -> Self {
+        if let ValidationErrorKind::AnyOf { context } = error.kind()
+            && let Some(first) = context.iter().flatten().next()
+        {
+            return Self::in_schema(first);
+        }
+        Self { place: shortened(error.instance_path()), reason: shortened(error) }
+    }
+
     /// Never quotes the value, which may be a secret, while errors end in logs.
     fn of(error: &ValidationError<'_>) -> Self {
         Self {
             place: shortened(error.instance_path()),
             reason: shortened(&error.masked_with("the value")),
         }
+    }
+}
+
+/// Refuses repeated members. Only the last would be checked, while some readers take the first.
+fn parse_json(bytes: &[u8]) -> Result<Value, String> {
+    let value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    let (mut colons, mut is_in_string, mut rest) = (0, false, bytes.iter());
+    while let Some(byte) = rest.next() {
+        match byte {
+            b'\\' => _ = rest.next(),
+            b'"' => is_in_string = !is_in_string,
+            b':' if !is_in_string => colons += 1,
+            _ => {}
+        }
+    }
+    if colons == count_members(&value) {
+        Ok(value)
+    } else {
+        Err("an object has two members of one name".to_owned())
+    }
+}
+
+fn count_members(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(count_members).sum(),
+        Value::Object(members) => members.values().map(|member| 1 + count_members(member)).sum(),
+        _ => 0,
     }
 }
 

@@ -45,7 +45,10 @@ fn schemas_that_cannot_be_used_are_refused_with_the_cause() {
     for (schema, cause) in [
         (json!({ "$ref": "other.json" }), "nothing is fetched"),
         (json!({ "$ref": "#/$defs/missing" }), "does not contain"),
-        (json!({ "properties": { "a": { "type": "text" } } }), "at /properties/a/type"),
+        (
+            json!({ "properties": { "a": { "type": "text" } } }),
+            r#"at /properties/a/type: "text" is not one of"#,
+        ),
         (json!({ "pattern": r"(a)\1" }), "backreferences"),
         (json!({ "pattern": "(a{1000}){1000}" }), "use maxLength"),
         (json!({ "title": "x".repeat(MAX_BYTES) }), "more than 262144 bytes"),
@@ -97,6 +100,13 @@ fn a_pattern_without_wildcards_is_a_prefix() {
 }
 
 proptest! {
+    #[test]
+    fn only_repeated_members_are_refused(names in prop::array::uniform2(r#"[a:"\\]{0,2}"#)) {
+        let [one, other] = names.each_ref().map(|name| json!(name));
+        let text = format!("[{{{one}: {{{other}: {one}}}, {other}: 1}}]");
+        prop_assert_eq!(parse_json(text.as_bytes()).is_ok(), one != other);
+    }
+
     #[test]
     fn wildcards_match_as_a_regular_expression_does(
         pattern in r"((\*\*|[ab*]{1,3})/){0,2}[ab]?\*[ab*]?(/[ab])?",

@@ -11,6 +11,7 @@ use kvs_core::access::Action;
 use kvs_core::acks::RequiredAcksError;
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field as MetaField};
+use kvs_core::store_merge::access::reveals;
 use kvs_core::{
     Absence, Body, Command, Format, GroupId, Key, Meta, Mode, RecordId, Rejection, RequiredAcks,
     UserId, Version,
@@ -301,6 +302,7 @@ pub(super) async fn command_to_restore(
     key: &Key,
     earlier: Option<Version>,
     condition: Condition,
+    may_open: bool,
 ) -> Result<Command, Problem> {
     let current = metadata(call, key.clone()).await?;
     let [before, after] =
@@ -313,6 +315,14 @@ pub(super) async fn command_to_restore(
         earlier.as_ref().is_some_and(|earlier| fields::is_inherited(earlier, *field))
     }));
     check_permission(call, key, &update).await?;
+    let governing = current.governing.map(|(_, meta)| meta).unwrap_or_default();
+    if !may_open
+        && reveals(&governing, if earlier.is_some() { &update.after } else { &current.above })
+    {
+        let reason = "more users could read what was written since, also in the history; --allow-wider-access \
+                      (`allow_wider_access`) accepts that";
+        return Err(Problem::Content(reason.to_owned()));
+    }
     Ok(update.command(condition, earlier.and_then(|earlier| earlier.owner)))
 }
 

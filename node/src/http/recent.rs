@@ -10,10 +10,11 @@ use super::history::RevisionCursor;
 use super::listing::{DEFAULT_ITEMS, MAX_ITEMS};
 use super::openapi::describe::{Describe as _, count, text, text_like};
 use super::response::json;
-use super::{Call, HandlerResult, past};
+use super::{Call, HandlerResult, auth, past};
 use crate::storage::records::{Cursor as _, Recent, RecordPosition};
 
 pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
+    auth::check_reads_within(&call.caller, &prefix)?;
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;

@@ -36,6 +36,11 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 pub(super) async fn set(mut call: Call, prefix: Prefix) -> HandlerResult {
     rules::check_change(&call, &prefix)?;
+    if prefix.as_str().contains('*') {
+        return Err(Problem::Content(
+            "a retention period is for a prefix, not for a pattern with *".to_owned(),
+        ));
+    }
     history::check_enabled(&call)?;
     let acks = Acks::of_parameter(&mut call).await?;
     json_body::expect_json(&call, &[], "application/json")?;

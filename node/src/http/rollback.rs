@@ -16,14 +16,17 @@ use super::openapi::describe::{Describe as _, switch, text, text_like};
 use super::response::json;
 use super::{Call, HandlerResult, Problem, auth, past, rate_limit};
 use crate::backup::BackupName;
+use crate::storage::local;
 use crate::storage::records::{Comparison, RecordPosition, Source};
 use crate::storage::writer::{Write, WriteError};
 
 /// `GET`: the preview.
 pub(super) async fn preview(mut call: Call, prefix: Prefix) -> HandlerResult {
+    let may_open = call.query.take_switch("allow_wider_access")?;
     let (differences, mut page) = compare(&mut call, prefix).await?;
     for difference in differences {
-        page.items.push(Step::plan(&call, difference, UnixMillis(page.until)).await?.item);
+        page.items
+            .push(Step::plan(&call, difference, UnixMillis(page.until), may_open).await?.item);
     }
     json(&page)
 }
@@ -31,6 +34,7 @@ pub(super) async fn preview(mut call: Call, prefix: Prefix) -> HandlerResult {
 /// `POST`.
 pub(super) async fn execute(mut call: Call, prefix: Prefix) -> HandlerResult {
     let acks = AckParameters::take(&mut call)?;
+    let may_open = call.query.take_switch("allow_wider_access")?;
     let (differences, mut page) = compare(&mut call, prefix).await?;
     if differences.len() > 1 {
         rate_limit::take_batch(&call, 0, differences.len() - 1)?;
@@ -46,7 +50,8 @@ pub(super) async fn execute(mut call: Call, prefix: Prefix) -> HandlerResult {
     let mut writes = Vec::new();
     for difference in differences {
         let record = difference.record.clone();
-        let Step { item, command } = Step::plan(&call, difference, UnixMillis(page.until)).await?;
+        let Step { item, command } =
+            Step::plan(&call, difference, UnixMillis(page.until), may_open).await?;
         let kind = record.kind;
         match command {
             Some(Ok(command)) => writes.push((page.items.len(), Write { record, command })),
@@ -102,12 +107,13 @@ async fn compare(
         .take("after")
         .map_or(Ok(RecordPosition::first(first)), |text| cursors.read(&text))?;
     let until = call.query.take_time("until")?;
-    call.query.finish(&["to", "backup", "metadata", "until", "after"])?;
+    call.query.finish(&["to", "backup", "metadata", "allow_wider_access", "until", "after"])?;
     let source = match (moment, backup) {
         (Some(moment), None) => Source::History(moment),
         (None, Some(name)) => open_backup(call, name).await?,
         _ => return Err(Problem::Content("give either the parameter `to` or `backup`".to_owned())),
     };
+    let notes = notes(call, &source).await?;
     let until = if let Some(until) = until { until } else { begin(call).await? };
     let limits = &call.node.database().settings().limits;
     let (limit, bytes) = (limits.batch_items, limits.batch_size.as_len());
@@ -119,7 +125,34 @@ async fn compare(
         .filter(|moment| moment.at < complete_from)
         .map(|_| past::describe_purged(complete_from));
     let next = found.next.map(|next| cursors.write(&next));
-    Ok((found.items, RollbackPage { items: Vec::new(), until: until.0, warning, next }))
+    Ok((found.items, RollbackPage { items: Vec::new(), until: until.0, warning, notes, next }))
+}
+
+/// What a person should know before confirming.
+async fn notes(call: &Call, source: &Source) -> Result<Vec<String>, Problem> {
+    let mut notes = Vec::new();
+    if let Some(cluster) = call.node.cluster() {
+        let status = cluster.engine.status().await.ok_or(Problem::Stopping)?;
+        let is_reached = |id| {
+            id == call.node.database().identity().node
+                || status.peers.iter().any(|peer| peer.node == id && peer.reachable)
+        };
+        let away = status.members.joined().filter(|member| !is_reached(member.node)).count();
+        if away > 0 {
+            notes.push(format!("this node does not reach {away} of the members, and cannot roll back writes that only they have; check again once they are back"));
+        }
+    }
+    if let Source::Backup(backup, _) = source.clone() {
+        let reading =
+            call.view(move |view| Ok([local::identity(view.read)?, local::identity(&*backup)?]));
+        let [own, other] =
+            reading.await?.map(|identity| identity.map(|identity| *identity.digest_key.bytes()));
+        // The key of the digest tree stays with the data, also in a restore.
+        if own != other {
+            notes.push("the backup is of another store".to_owned());
+        }
+    }
+    Ok(notes)
 }
 
 /// Returns a time that separates the writes so far from all further ones of this node.
@@ -152,6 +185,7 @@ pub(super) fn describe_preview(operation: OperationBuilder) -> OperationBuilder 
         .query("backup", text(), backup)
         .query("metadata", switch(), "Also roll back owners, groups, modes and defaults.")
         .query("until", text_like(past::TIME), "Leave keys alone that were written after this time: the `until` of the first response.")
+.query("allow_wider_access", switch(), "Also roll back metadata by which more users can read a key.")
         .query("after", text(), "Continue after this cursor, the `next` of the previous response.")
         .answers::<RollbackPage>(200, "A page of the keys that differ. The work is complete once `next` is null.")
         .refuses(&[404, 409, 422])

@@ -178,6 +178,7 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /kv/{prefix}/_violations`.
 pub(super) async fn violations(mut call: Call, prefix: Prefix) -> HandlerResult {
+    auth::check_reads_within(&call.caller, &prefix)?;
     let after = take_after(&mut call, &prefix)?;
     call.query.finish(&["after"])?;
     find_violations(&call, prefix, after, |key| call.node.database().schemas().of(key)).await

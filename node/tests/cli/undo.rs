@@ -2,9 +2,9 @@
 
 use crate::support::{OneNode, stderr, stdout};
 
-/// A time after all writes so far, and before all further ones.
+/// The time of the last write.
 fn now(node: &OneNode) -> String {
-    node.json(["rollback", "none", "--to", "1m ago", "--yes"])["undo_to"].to_string()
+    node.json(["history", "-r", "/", "--limit", "1"])["timestamp"].to_string()
 }
 
 #[test]
@@ -34,6 +34,13 @@ fn a_rollback_asks_first_and_fails_if_it_leaves_a_key_out() {
             .map(|text| text.trim().to_owned()),
         ["4", "0"]
     );
+    node.run(["put", "a/calm", "5"]);
+    let printed = stdout(&done);
+    let until = printed.split_whitespace().skip_while(|word| *word != "--until").nth(1).unwrap();
+    let continued =
+        node.kvs(["rollback", "a", "--to", time, "--until", until, "--yes"]).assert().code(1);
+    assert!(stdout(&continued).contains("keep     a/calm"), "{continued}");
+    node.kvs(["rollback", "a/*", "--to", time, "--yes"]).assert().code(1);
     node.kvs(["rollback", "", "--to", time, "--yes"]).assert().code(2);
 }
 

@@ -76,6 +76,9 @@ async fn a_violation_that_another_node_has_accepted_is_replicated_and_listed() {
     first.kill();
     let second = homes[1].start_ready().await;
     second.put("a/x", "true").await;
+    let preview = RollbackOptions::preview(RollbackTarget::Time(0));
+    let notes = second.client().rollback("a", &preview).await.unwrap().notes;
+    assert!(notes[0].contains("does not reach 1 of the members"), "{notes:?}");
     let first = homes[0].start();
     for node in [&first, &second] {
         node.wait_for_value("a/x", "true").await;

@@ -46,6 +46,7 @@ async fn every_kind_of_read_returns_what_it_returned_at_that_time() {
 async fn keys_whose_versions_are_gone_are_named_unless_their_prefix_retains_them() {
     let node = TestNode::start();
     node.put("/kv/kept/_retention", r#"{"period":"7d"}"#).await.expect(204);
+    node.put("/kv/busy/*/_retention", r#"{"period":"7d"}"#).await.expect(422);
     for number in 0..5 {
         node.put("/kv/kept/x", number.to_string()).await;
         node.put("/kv/busy/x", number.to_string()).await;

@@ -158,3 +158,26 @@ async fn a_backup_brings_back_what_the_history_has_lost() {
     assert_eq!(content(&node).await, before);
     node.get("/kv/a/_rollback?backup=..%2Fx").await.assert_problem(404, "backup-absent", "../x");
 }
+
+#[tokio::test]
+async fn metadata_that_would_open_a_key_needs_consent() {
+    let node = TestNode::start();
+    node.advance(SECOND);
+    node.put("/kv/a/_metadata", r#"{"mode":"cdwr--------"}"#).await.expect(200);
+    assert_eq!(roll_back(&node, &format!("to={START}&metadata")).await, ["refused a"]);
+    assert_eq!(
+        roll_back(&node, &format!("to={START}&metadata&allow_wider_access")).await,
+        ["delete a"]
+    );
+}
+
+#[tokio::test]
+async fn a_rollback_to_the_oldest_version_can_be_repeated() {
+    let node = TestNode::start();
+    for number in 0..4 {
+        node.put("/kv/a", number.to_string()).await;
+        node.advance(SECOND);
+    }
+    assert_eq!(roll_back(&node, &format!("to={START}")).await, ["change a"]);
+    assert_eq!(roll_back(&node, &format!("to={START}")).await, [""; 0]);
+}

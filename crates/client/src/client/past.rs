@@ -33,6 +33,8 @@ pub struct RollbackOptions {
     pub preview: bool,
     /// Also rolls back owners, groups, modes and defaults.
     pub metadata: bool,
+    /// Also rolls back metadata by which more users can read a key.
+    pub allow_wider_access: bool,
     /// The `until` of the first response.
     pub until: Option<u64>,
     /// The `next` of the previous response.
@@ -42,7 +44,14 @@ pub struct RollbackOptions {
 impl RollbackOptions {
     /// Selects the first page of a preview.
     pub const fn preview(target: RollbackTarget) -> Self {
-        Self { target, preview: true, metadata: false, until: None, after: None }
+        Self {
+            target,
+            preview: true,
+            metadata: false,
+            allow_wider_access: false,
+            until: None,
+            after: None,
+        }
     }
 }
 
@@ -91,6 +100,7 @@ impl Client {
             RollbackTarget::Backup(name) => add_parameter(&mut url, "backup", Some(name)),
         }
         add_parameter(&mut url, "metadata", options.metadata.then_some(true));
+        add_parameter(&mut url, "allow_wider_access", options.allow_wider_access.then_some(true));
         add_parameter(&mut url, "until", options.until);
         add_parameter(&mut url, "after", options.after.as_ref());
         self.call(self.request(if options.preview { Method::GET } else { Method::POST }, url)).await

@@ -38,6 +38,8 @@ pub struct RollbackPage {
     pub until: u64,
     /// Why keys may be missing from `items`.
     pub warning: Option<String>,
+    /// What else a person should know before confirming.
+    pub notes: Vec<String>,
     /// The work is incomplete until this is `null`: repeat the request with it as `after`.
     pub next: Option<String>,
 }

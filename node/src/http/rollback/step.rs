@@ -1,7 +1,8 @@
 //! What a rollback does with one record.
 
 use kvs_client::{RollbackAction as Action, RollbackItem};
-use kvs_core::{Command, Condition, Expiry, Key, Kind, UnixMillis, Version, consul};
+use kvs_core::access;
+use kvs_core::{Command, Condition, Expiry, Key, Kind, UnixMillis, UserId, Version, consul};
 
 use crate::http::key_access::{self, RestoredRevision, WriteNeeds};
 use crate::http::{Call, Problem, metadata, schemas, value};
@@ -18,6 +19,7 @@ impl Step {
         call: &Call,
         found: Comparison,
         until: UnixMillis,
+        may_open: bool,
     ) -> Result<Self, Problem> {
         let Comparison { record, current, past } = found;
         let step = |action, reason, command| {
@@ -36,11 +38,14 @@ impl Step {
             (None, Some(_)) => Action::Restore,
             (Some(_), None) => Action::Delete,
         };
+        let owner = current.as_ref().or(target.as_ref()).and_then(|version| version.owner);
         let unchanged =
             current.map_or(Condition::Absent, |current| Condition::Is(vec![current.uuid]));
         let command = match record.kind {
-            Kind::Value => value_command(call, &record.key, target, unchanged).await,
-            Kind::Meta => metadata::command_to_restore(call, &record.key, target, unchanged).await,
+            Kind::Value => value_command(call, &record.key, owner, target, unchanged).await,
+            Kind::Meta => {
+                metadata::command_to_restore(call, &record.key, target, unchanged, may_open).await
+            }
         };
         match command {
             Ok(_) => step(
@@ -57,22 +62,31 @@ impl Step {
 async fn value_command(
     call: &Call,
     key: &Key,
+    current_owner: Option<UserId>,
     target: Option<Version>,
     condition: Condition,
 ) -> Result<Command, Problem> {
     let (needs, uuid) = (WriteNeeds::for_condition(&condition), value::new_version_id());
     let Some(Version { body, expires_at, owner, uuid: earlier, .. }) = target else {
         let guard = key_access::check_delete(call, key, needs).await?;
-        return Ok(Command::Delete { condition, uuid }.guarded(guard));
+        return Ok(Command::Rollback(
+            current_owner,
+            Box::new(Command::Delete { condition, uuid }.guarded(guard)),
+        ));
     };
     let ttl = expires_at.map(|at| at.since(call.node.database().now()));
     let needs = WriteNeeds { ttl, restored: Some(RestoredRevision { owner }), ..needs };
     let guard = key_access::check_put(call, key, needs).await?;
+    if owner != current_owner {
+        // The present owner loses the key, as if it was deleted and created again.
+        let actions = [access::Action::Delete, access::Action::Create];
+        key_access::check(call, key, &key_access::context(call, key).await?, &actions)?;
+    }
     schemas::enforce(call, key, &body).await?;
     let (expiry, uuid) = (
         expires_at.map_or(Expiry::Never, Expiry::At),
         consul::with_flags(uuid, consul::flags(earlier)),
     );
-    // A deleted key returns to its owner, who could not write it any more if it became the caller's.
-    Ok(Command::Put { body, expiry, condition, uuid, author: owner }.guarded(guard))
+    let put = Command::Put { body, expiry, condition, uuid, author: owner };
+    Ok(Command::Rollback(owner, Box::new(put.guarded(guard))))
 }

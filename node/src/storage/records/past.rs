@@ -123,7 +123,10 @@ impl View<'_> {
             let current =
                 found.current.as_ref().filter(|current| current.absence(self.now).is_none());
             let is_same = match (current, &found.past) {
-                (Some(current), Ok(Some(past))) => current.has_content_of(past),
+                (Some(current), Ok(Some(past))) => {
+                    current.has_content_of(past)
+                        && (current.owner == past.owner || found.record.kind == Kind::Meta)
+                }
                 (current, past) => current.is_none() && *past == Ok(None),
             };
             if is_same {

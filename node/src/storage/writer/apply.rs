@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kvs_core::account::AccountPath;
 use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
-use kvs_core::conflict::Conflict;
+use kvs_core::conflict::{self, Conflict};
 use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
 use kvs_core::retention::Retentions;
@@ -92,6 +92,8 @@ struct Group<'a> {
     audit: Option<Appender>,
     /// The author of the write that is being applied.
     author: Subject,
+    /// Whether that write is a step of a rollback.
+    is_rollback: bool,
 }
 
 impl Applier {
@@ -220,6 +222,7 @@ impl Applier {
         }
         for (write, author) in writes {
             group.author = author;
+            group.is_rollback = matches!(write.command, Command::Rollback(..));
             let result = match self.write(&mut group, write) {
                 Err(error) if error.is_damage() => {
                     tracing::error!(%error, "a write failed, because the version that it replaces is damaged");
@@ -251,6 +254,7 @@ impl Applier {
             retentions: self.retentions.clone(),
             audit: self.audit.clone(),
             author: Subject::Node,
+            is_rollback: false,
         }
     }
 
@@ -380,6 +384,9 @@ impl Applier {
                     self.list_accepted(group, &key, &current, arrival);
                 }
                 self.log_commit(group, &write.record, arrival, &current.head);
+                if conflict::is_record(&write.record) {
+                    self.keep_loser(group, &version);
+                }
                 (Ok(Applied::Committed(receipt)), Some(current))
             }
             Decision::Lost { version, reason } => {

@@ -266,11 +266,9 @@ const BITS: [(&str, &[(char, u16)]); 12] = [
 ];
 
 /// Operations on many keys, which omit unreadable ones, or on none.
-const FILTERED: [&str; 11] = [
-    "list_recent",
+const FILTERED: [&str; 9] = [
     "list_retentions",
     "list_schemas",
-    "list_violations",
     "list_children",
     "read_tree",
     "export",
@@ -281,7 +279,9 @@ const FILTERED: [&str; 11] = [
 ];
 
 /// Operations that need a scope for their path, and whose status does not depend on modes.
-const SCOPED: [&str; 8] = [
+const SCOPED: [&str; 10] = [
+    "list_recent",
+    "list_violations",
     "preview_rollback",
     "rollback",
     "set_retention",

@@ -72,6 +72,9 @@ async fn the_next_owner_of_a_private_key_does_not_see_its_past() {
     node.call(&bob, &format!("GET /kv/a/x?at={BEFORE}"), "").await.expect(409);
     let done = node.call(&bob, &format!("POST /kv/a/_rollback?to={BEFORE}"), "").await;
     assert_eq!(actions(&done.json()), ["unknown a/x"]);
+    node.as_root(&format!("POST /kv/a/_rollback?to={BEFORE}"), "").await.expect(200);
+    node.call(&bob, "GET /kv/a/x", "").await.expect(404);
+    assert_eq!(node.call(&alice, "GET /kv/a/x?raw", "").await.text(), "1");
     node.stop().await;
 }
 

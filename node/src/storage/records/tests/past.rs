@@ -216,3 +216,19 @@ fn retained_versions_are_deleted_after_their_period_or_their_rule() {
         assert_eq!(local::retentions(&node.store).unwrap().iter().count(), period.iter().count());
     }
 }
+
+#[test]
+fn a_write_that_lost_a_conflict_elsewhere_is_a_part_of_the_past() {
+    let mut world = World::after([(Step::Put("a", None), true)]);
+    for writer in [1, 0] {
+        world.on_both(|node| node.now += 1);
+        world.nodes[writer].put("a", Expiry::Never);
+    }
+    world.replicate(&["a"]);
+    let [winner, loser] = &mut world.nodes;
+    let conflict = loser.view().conflicts(&Prefix::Root, None, 1).unwrap().items.remove(0);
+    let (_, recorded) = loser.view().row(&conflict.record().unwrap()).unwrap().unwrap();
+    winner.apply(conflict.record().unwrap(), Command::Merge(recorded));
+    let moment = Moment { at: UnixMillis(winner.now - 1), oldest: UnixMillis(0) };
+    assert_eq!(winner.view().past(&record("a"), moment).unwrap(), Ok(Some(conflict.lost)));
+}

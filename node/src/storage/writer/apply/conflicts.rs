@@ -4,7 +4,7 @@
 
 use kvs_core::conflict::Conflict;
 use kvs_core::fields::Field;
-use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
+use kvs_core::{Body, Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
 use super::{Applier, Arrival, Group};
@@ -57,6 +57,32 @@ impl Applier {
             }
         };
         found.map(|conflict| vec![conflict])
+    }
+
+    /// Adds the loser in the record of a conflict to the history of its key, since it may reach this node in no other way.
+    /// Nothing depends on that, so errors are ignored.
+    pub(super) fn keep_loser(&self, group: &mut Group<'_>, of_conflict: &Version) -> Option<()> {
+        let Body::Value(value) = &of_conflict.body else { return None };
+        let Conflict { key, lost, reason, field: None, .. } =
+            Conflict::parse(&value.bytes().ok()?)?
+        else {
+            return None;
+        };
+        let record = RecordId::value(key);
+        let row_key = record.encode();
+        let mut current = group.take_current(&row_key).ok()??;
+        // Before the horizon, a delete may have followed it and been purged.
+        if lost.timestamp > self.purge_horizon
+            && lost.rank() < current.head.rank()
+            && group.space.allows_writes()
+        {
+            current =
+                self.keep_superseded(group, &record, &row_key, current, &lost, reason).ok()?;
+            // It was counted where it lost.
+            group.outcome.superseded.pop();
+        }
+        group.overlay.insert(row_key, Some(current));
+        Some(())
     }
 
     /// Writes the records of the noted conflicts. Returns whether any was new.

@@ -156,7 +156,10 @@ impl Applier {
         let at =
             revisions.partition_point(|kept| (kept.timestamp, kept.uuid) > (id.timestamp, id.uuid));
         revisions.insert(at, id);
-        let kept = self.revision_limits.keeps(revisions, group.now);
+        // A rollback that dropped the version it returns to could not tell, when it is repeated, that the key is done.
+        let mut limits = self.revision_limits;
+        limits.count += usize::from(group.is_rollback && limits.count > 0);
+        let kept = limits.keeps(revisions, group.now);
         let is_retained = self.retains(group, record);
         if (at < kept || is_retained)
             && let Some(version) = encoded
