@@ -136,12 +136,16 @@ function* aboutDisk({ metrics }: Snapshot): Generator<Finding> {
 function* aboutSites({ cluster }: Snapshot): Generator<Finding> {
   const docs = "troubleshooting.md#a-site-is-not-connected";
   const { sites = [], links = [] } = cluster ?? {};
+  // A site that refuses this one is not lost, and this one may be the one that has to give way.
+  const isRefused = links.some((link) => link.error?.includes("join again"));
   for (const { name, connection, lag } of sites) {
     if (connection === "none") {
       yield {
         severity: "critical",
         what: `The site ${name} is not connected`,
-        advice: `Reads and writes go on here, and the sites exchange their writes once a link works. Only if the site is lost for good, remove it with \`kvs site forget ${name}\`.`,
+        advice: isRefused
+          ? "Reads and writes go on here, but a link is refused. Its error explains what to do."
+          : `Reads and writes go on here, and the sites exchange their writes once a link works. Only if the site is lost for good, remove it with \`kvs site forget ${name}\`.`,
         docs,
       };
     } else if ((lag ?? 0) > SITE_LAG) {

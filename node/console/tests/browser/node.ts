@@ -17,6 +17,8 @@ export interface TestNode {
   token: string;
   /** Runs a command of `kvs` with the rights of root, and returns what it prints. */
   kvs: (...words: string[]) => string;
+  /** Makes the node apply the settings that it started with, and these changes. */
+  reload: (changes: Settings) => void;
   stop: () => Promise<void>;
 }
 
@@ -50,6 +52,10 @@ export async function startNode(settings: Settings = {}): Promise<TestNode> {
     token: existsSync(rootToken) ? readFileSync(rootToken, "utf8").trim() : "",
     kvs: (...words) =>
       execFileSync(PROGRAM, words, { cwd: folder, env: environmentOf({ folder }), encoding: "utf8" }).trim(),
+    reload: (changes) => {
+      writeFileSync(join(folder, "config.yaml"), JSON.stringify({ ...config, ...changes }));
+      node.kill("SIGHUP");
+    },
     stop: async () => {
       node.kill("SIGTERM");
       await ended;

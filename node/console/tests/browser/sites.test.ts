@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, test, vi } from "vitest";
 import { close, closeBrowser, open } from "./browser";
 import { clusterFile, type Settings, startNode, type TestNode } from "./node";
 
@@ -49,5 +49,23 @@ test("sites and links are drawn, and the nodes of a site that is cut off do not 
   await page.getByRole("img", { name: /sin: 1 node, not connected/ }).waitFor();
   await page.getByRole("row", { name: /^sin1.*its site is not connected/ }).waitFor();
   expect(await page.getByText(/sin1 is down|Remove sin1/).count()).toBe(0);
+  await close(page);
+});
+
+test("a site that was removed is not advised to remove the site that refuses it", async () => {
+  const link_port = await freePort();
+  const kept = await start("ams", 1, { link_port });
+  const removed = await start("lon", 1, { links: [`127.0.0.1:${link_port}`] });
+  const page = await open(removed, "#/cluster", { token: kept.token });
+  const summary = page.getByRole("region", { name: "Summary" });
+  await summary.getByText(/^All well: 2 nodes serve at 2 sites/).waitFor();
+
+  removed.reload({ links: [] });
+  await summary.getByText("kvs site forget ams").waitFor();
+  await vi.waitFor(() => kept.kvs("site", "forget", "lon", "--yes"), { timeout: 60_000, interval: 1_000 });
+  removed.reload({});
+  await summary.getByText("join again").waitFor();
+  expect(await summary.innerText()).toContain("The site ams is not connected");
+  expect(await summary.innerText()).not.toContain("kvs site forget");
   await close(page);
 });
