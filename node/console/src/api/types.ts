@@ -9,6 +9,7 @@ export type AuditPage = Schemas["AuditPage"];
 export type Backup = Schemas["Backup"];
 export type BackupStatus = Schemas["BackupStatus"];
 export type Backups = Schemas["Backups"];
+export type BatchResponse = Schemas["BatchResponse"];
 export type ClusterStatus = Schemas["ClusterStatus"];
 export type Conflict = Schemas["Conflict"];
 export type ConflictVersion = Schemas["ConflictVersion"];

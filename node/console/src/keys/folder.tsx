@@ -12,6 +12,7 @@ import { CopyKey, DeleteFolder, NewKey } from "./dialogs";
 import { Export } from "./export";
 import { Import } from "./import";
 import type { Rights } from "./rights";
+import { useShortValues } from "./short_values";
 
 interface Props {
   path: string;
@@ -128,6 +129,7 @@ export function FolderView({ path, hasValue, rights, onChange }: Props) {
 }
 
 function Items({ items }: { items: ListItem[] }) {
+  const values = useShortValues(items);
   // Columns appear once there is something in them.
   const hasValues = items.some(({ timestamp }) => timestamp !== undefined);
   const hasExpiries = items.some(({ expires }) => typeof expires === "number");
@@ -139,13 +141,10 @@ function Items({ items }: { items: ListItem[] }) {
             <th scope="col">Name</th>
             {hasValues && (
               <>
-                <th scope="col" class="number">
-                  Size
-                </th>
+                <th scope="col">Value</th>
                 <th scope="col" class="detail">
-                  Type
+                  Written
                 </th>
-                <th scope="col">Written</th>
               </>
             )}
             {hasExpiries && (
@@ -156,7 +155,7 @@ function Items({ items }: { items: ListItem[] }) {
           </tr>
         </thead>
         <tbody>
-          {items.map(({ key, name, children, size: length, content_type, timestamp, expires }) => (
+          {items.map(({ key, name, children, uuid = "", size: length, content_type, timestamp, expires }) => (
             <tr key={key}>
               <td class="key">
                 <a href={placeLink("keys", key)}>
@@ -166,9 +165,20 @@ function Items({ items }: { items: ListItem[] }) {
               </td>
               {hasValues && (
                 <>
-                  <td class="number">{length !== undefined && size(length)}</td>
-                  <td class="detail">{content_type}</td>
-                  <td>{timestamp !== undefined && <Time at={timestamp} />}</td>
+                  <td class="short-value">
+                    {values.get(uuid) ? (
+                      <code title={content_type}>
+                        <Name>{values.get(uuid) ?? ""}</Name>
+                      </code>
+                    ) : (
+                      length !== undefined && (
+                        <span class="soft">
+                          {size(length)}, {content_type}
+                        </span>
+                      )
+                    )}
+                  </td>
+                  <td class="detail">{timestamp !== undefined && <Time at={timestamp} />}</td>
                 </>
               )}
               {hasExpiries && <td class="detail">{timestamp !== undefined && <Time at={expires} />}</td>}

@@ -93,7 +93,8 @@ export function withLineBreaks(json: string): string | undefined {
 export const textOf = (edited: string, form: Form) =>
   form.kind === "text" && form.layout !== undefined ? layOut(edited, form.layout) : edited;
 
-function decode(bytes: Uint8Array): string | undefined {
+/** `undefined` if the bytes are not text. */
+export function decode(bytes: Uint8Array): string | undefined {
   try {
     // With its byte order mark, so that it is written back.
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);

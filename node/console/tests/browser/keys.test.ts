@@ -69,6 +69,27 @@ test("a folder opens page by page, with only the rows in view", async () => {
   await close(page);
 });
 
+test("a folder shows short values exactly as they are stored, and follows their changes", async () => {
+  const values = [
+    ["application/json", "20"],
+    ["application/json", "null"],
+    ["application/json", '{"fee":1.10,"id":12345678901234567890}'],
+    ["text/plain", "<b>grün</b>"],
+    ["text/plain", "x".repeat(120)],
+    ["text/plain", "x".repeat(121), "121 bytes, text/plain"],
+    ["application/octet-stream", "\0\0", "2 bytes, application/octet-stream"],
+  ] as const;
+  for (const [at, [type, body]] of values.entries()) {
+    const headers = { authorization: `Bearer ${node.token}`, "content-type": type };
+    await fetch(`${node.url}/kv/short/${at}`, { method: "PUT", headers, body });
+  }
+  const page = await open(node, "#/keys/short");
+  await expect.poll(() => page.locator(".short-value").allTextContents()).toEqual(values.map((value) => value.at(-1)));
+  node.kvs("put", "short/0", "21");
+  await page.getByRole("row", { name: /^0 21 / }).waitFor();
+  await close(page);
+});
+
 test("a folder with many keys keeps its tabs in view", async () => {
   const page = await open(node, "#/keys/many");
   await page.getByRole("link", { name: "0099" }).waitFor();

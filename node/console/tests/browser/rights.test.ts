@@ -28,6 +28,7 @@ test("a reader of a folder sees nothing that hints at the rest", async () => {
   const refused: string[] = [];
   page.on("response", (response) => [401, 403].includes(response.status()) && refused.push(response.url()));
   await page.getByRole("link", { name: "shop/" }).click();
+  await page.getByRole("cell", { name: "1", exact: true }).waitFor();
   await page.getByRole("link", { name: "tea" }).click();
   await page.locator(".cm-content").waitFor();
   await settled(page);

@@ -1,0 +1,44 @@
+// The values that fit into a row of a folder's table.
+import { findNodeAtLocation, parseTree } from "jsonc-parser";
+import { useRef } from "preact/hooks";
+import type { Api } from "../api/client";
+import type { BatchResponse, ListItem } from "../api/types";
+import { useApi } from "../ui/context";
+import { useResource } from "../ui/resource";
+import { decode } from "./value";
+
+const MAX_BYTES = 120;
+const BATCH = 100;
+
+/** Returns texts by the ids of their versions. Each version is read once. Long and binary values have no text. */
+export function useShortValues(items: ListItem[]): ReadonlyMap<string, string | undefined> {
+  const api = useApi();
+  const known = useRef(new Map<string, string | undefined>());
+  const short = items.flatMap(({ key, uuid, size = 0 }) => (uuid && size <= MAX_BYTES ? [{ key, uuid }] : []));
+  const versions = new Set(short.map(({ uuid }) => uuid));
+  useResource([...versions].join(), async (signal) => {
+    known.current = new Map([...known.current].filter(([uuid]) => versions.has(uuid)));
+    const keys = short.filter(({ uuid }) => !known.current.has(uuid)).map(({ key }) => key);
+    for (let at = 0; at < keys.length; at += BATCH) {
+      const texts = await readTexts(api, keys.slice(at, at + BATCH), signal);
+      // A key that changes often has a newer version by now, whose text stands in for the listed one.
+      for (const { key, uuid } of short) if (texts.has(key)) known.current.set(uuid, texts.get(key));
+    }
+  });
+  return known.current;
+}
+
+async function readTexts(api: Api, keys: string[], signal: AbortSignal) {
+  const json = { items: keys.map((key) => ({ op: "get", key })) };
+  const body = await (await api.send("kv/_batch", { method: "POST", json, signal })).text();
+  const { items }: BatchResponse = JSON.parse(body);
+  const tree = parseTree(body);
+  const textAt = (at: number) => {
+    const base64 = items[at]?.data_base64;
+    if (base64) return decode(Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)));
+    // JSON is cut from the response, since parsing would change numbers such as 1.10 and long ids.
+    const data = tree && findNodeAtLocation(tree, ["items", at, "data"]);
+    return data && body.slice(data.offset, data.offset + data.length);
+  };
+  return new Map(keys.map((key, at) => [key, textAt(at)?.replace(/\s*\n\s*/g, " ")]));
+}
