@@ -1,6 +1,7 @@
 // What the page about the cluster says about the data of a node.
 import { describe, expect, test } from "vitest";
 import type { AuditEntry, ClusterStatus, Member, PeerStatus } from "../src/api/types";
+import { activityOf } from "../src/cluster/activity";
 import { eventOf, groupsOf } from "../src/cluster/audit_entries";
 import type { Snapshot } from "../src/cluster/data";
 import { findingsOf } from "../src/cluster/findings";
@@ -127,6 +128,36 @@ describe("findings", () => {
   });
 });
 
+describe("the charts", () => {
+  /** The counts are of requests within 1 ms, within 11 ms, and of all. */
+  const counted = (at: number, started: number, counts: number[]): Snapshot => {
+    const lines = ["read_value", "write_value", "health"].flatMap((name) =>
+      ["0.001", "0.011", "+Inf"].map(
+        (bound, at) => `kvs_request_duration_seconds_bucket{le="${bound}",operation="${name}"} ${counts[at]}`,
+      ),
+    );
+    return { ...snapshot(), at, metrics: metrics([`kvs_start_time_seconds ${started}`, ...lines].join("\n")) };
+  };
+  const before = counted(0, 1, [0, 0, 50]);
+
+  test.each([
+    ["only the requests of clients since the last sample", 1, [98, 100, 150], 40, 6],
+    ["the last bound for slower requests", 1, [0, 0, 55], 2, 11],
+    ["no latency without requests", 1, [0, 0, 50], 0, undefined],
+    ["a gap after a restart", 2, [1, 1, 1], undefined, undefined],
+  ])("show %s", (_, started, counts, rate, latency) => {
+    expect(activityOf(before, counted(5_000, started, counts))).toMatchObject({ rate, latency });
+  });
+
+  test("show the longest lag of a member, unless one is unknown", () => {
+    const lagWith = (changes: Partial<PeerStatus>) =>
+      activityOf(undefined, snapshot([peer("a", { complete_age: 900 }), peer("b", changes)])).lag;
+    expect(lagWith({ versions_behind: 3, complete_age: 40 })).toBe(40);
+    expect(lagWith({ ...down, standing: "left", complete_age: 40 })).toBe(0);
+    expect(lagWith(down)).toBeUndefined();
+  });
+});
+
 describe("the purge of tombstones", () => {
   test("waits for members that are down, whoever is named as the blocker", () => {
     const purging = purgingOf(snapshot([peer("db2"), peer("db3", down)], { horizon_held_by: "db1", dead_waiting: 8 }));
@@ -156,7 +187,7 @@ test("the lag is unknown without a connection", () => {
 });
 
 test("metrics are read by their whole name", () => {
-  const text = 'kvs_store_bytes{part="files"} 7\nkvs_audit_tampered 1\nkvs_start_time_seconds 1.5\n# EOF\n';
+  const text = 'kvs_store_bytes{part="directory"} 7\nkvs_audit_tampered 1\nkvs_start_time_seconds 1.5\n# EOF\n';
   expect(metrics(text)).toMatchObject({ data: 7, memory: undefined, auditTampered: true, started: 1_500 });
 });
 

@@ -1,5 +1,8 @@
 // The few metrics that no other route has. The node writes them as OpenMetrics text.
 
+/** How many requests took at most each number of milliseconds, in ascending order. */
+export type Histogram = Map<number, number>;
+
 /** `undefined` stands for a metric that the node does not have, such as memory on other systems than Linux. */
 export interface Metrics {
   /** Sizes in bytes. */
@@ -13,6 +16,7 @@ export interface Metrics {
   auditTampered: boolean;
   auditDropped: number;
   auditFillsDisk: boolean;
+  requests: Histogram;
 }
 
 export function parseMetrics(text: string): Metrics {
@@ -25,11 +29,26 @@ export function parseMetrics(text: string): Metrics {
   return {
     diskFree: read("disk_free_bytes"),
     diskReserve: read("disk_reserve_bytes"),
-    data: read('store_bytes{part="files"}'),
+    data: read('store_bytes{part="directory"}'),
     memory: read("resident_memory_bytes"),
     started: started === undefined ? undefined : started * 1_000,
     auditTampered: read("audit_tampered") === 1,
     auditDropped: read("audit_dropped_total") ?? 0,
     auditFillsDisk: read("audit_fills_disk") === 1,
+    requests: requestsIn(text),
   };
+}
+
+/** Probes and this page send these all the time, so that an idle node would seem to have clients. */
+const MONITORING =
+  /operation="(health|livez|readyz|metrics|members|cluster_status|backup_status|audit_head|list_audit_entries)"/;
+
+function requestsIn(text: string): Histogram {
+  const requests: Histogram = new Map();
+  for (const [line, seconds, count] of text.matchAll(/^kvs_request_duration_seconds_bucket.*\ble="(.+?)".* (\d+)$/gm)) {
+    if (MONITORING.test(line)) continue;
+    const bound = seconds === "+Inf" ? Infinity : 1_000 * Number(seconds);
+    requests.set(bound, (requests.get(bound) ?? 0) + Number(count));
+  }
+  return requests;
 }

@@ -8,6 +8,7 @@ import { useRefresh, useResource } from "../ui/resource";
 import { Actions } from "./actions";
 import { AuditList } from "./audit";
 import { BackupList } from "./backups";
+import { Charts } from "./charts";
 import { type Snapshot, snapshots } from "./data";
 import { Machine } from "./machine";
 import { NodeTable } from "./node_table";
@@ -58,6 +59,7 @@ function Unknown({ error, last }: { error: ApiError; last: number | undefined })
 function Details({ snapshot, reload }: { snapshot: Snapshot; reload: () => void }) {
   return (
     <>
+      <Charts snapshot={snapshot} />
       <Sites snapshot={snapshot} />
       <NodeTable snapshot={snapshot} />
       <Actions snapshot={snapshot} reload={reload} />

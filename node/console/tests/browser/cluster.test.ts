@@ -1,4 +1,5 @@
 // The page about the cluster, on real nodes that fail and come back.
+import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,6 +25,35 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
+test("the charts follow the requests of clients", async () => {
+  const [first] = nodes as [TestNode];
+  const page = await open(first, "#/cluster");
+  const chart = (name: string) => page.getByRole("figure", { name });
+  await chart("Requests")
+    .getByText(/^0 per second/)
+    .waitFor();
+  await chart("lag").getByText(/^0 ms/).waitFor();
+  first.kvs("put", "charted", "1");
+  await chart("Requests")
+    .getByText(/^0\.\d+ per second/)
+    .waitFor();
+  await chart("Latency")
+    .getByText(/^Peak: [\d.]+ m?s/)
+    .waitFor();
+  expect((await chart("Requests").locator("path").boundingBox())?.height).toBeGreaterThan(30);
+  await close(page);
+});
+
+test("the data on disk includes what was just written", async () => {
+  const [first] = nodes as [TestNode];
+  const page = await open(first, "#/cluster");
+  const headers = { authorization: `Bearer ${first.token}`, "content-type": "application/octet-stream" };
+  for (const key of ["one", "two"])
+    await fetch(`${first.url}/kv/${key}`, { method: "PUT", headers, body: randomBytes(1_000_000) });
+  await page.locator("dt:text('Data on disk') + dd", { hasText: "MiB" }).waitFor();
+  await close(page);
+});
+
 test("every node shows the same members, and a node that is down with what to do", async () => {
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode];
   for (const node of [first, second]) {
@@ -37,6 +67,10 @@ test("every node shows the same members, and a node that is down with what to do
   nodes.pop();
   await page.getByText("db3 is down").first().waitFor();
   await page.getByText("Reads and writes go on without it.").waitFor();
+  await page
+    .getByRole("figure", { name: "lag" })
+    .getByText(/^\d+ s$/)
+    .waitFor();
   await close(page);
 });
 
