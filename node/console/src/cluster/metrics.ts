@@ -41,7 +41,7 @@ export function parseMetrics(text: string): Metrics {
 
 /** Probes and this page send these all the time, so that an idle node would seem to have clients. */
 const MONITORING =
-  /operation="(health|livez|readyz|metrics|members|cluster_status|backup_status|audit_head|list_audit_entries)"/;
+  /operation="(health|livez|readyz|metrics|members|cluster_status|backup_status|list_backups|audit_head|list_audit_entries)"/;
 
 function requestsIn(text: string): Histogram {
   const requests: Histogram = new Map();

@@ -65,7 +65,8 @@ const Box = ({ site }: { site: Placed }) => (
 
 /** This site is the first, on the left. */
 function onRing(sites: SiteStatus[]): Placed[] {
-  const radius = Math.max(170, 40 * sites.length);
+  // Two sites stand close together, so that their text stays readable on a phone.
+  const radius = sites.length === 2 ? 110 : Math.max(170, 40 * sites.length);
   return [...sites]
     .sort((one, other) => Number(other.connection === "local") - Number(one.connection === "local"))
     .map((site, at) => {

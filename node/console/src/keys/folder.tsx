@@ -167,7 +167,7 @@ function Items({ items }: { items: ListItem[] }) {
                 <>
                   <td class="short-value">
                     {values.get(uuid) ? (
-                      <code title={content_type}>
+                      <code title={values.get(uuid)}>
                         <Name>{values.get(uuid) ?? ""}</Name>
                       </code>
                     ) : (
