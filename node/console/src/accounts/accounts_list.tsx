@@ -4,12 +4,12 @@ import type { Group, User } from "../api/types";
 import { may } from "../identity";
 import { go } from "../router";
 import { usePage } from "../ui/context";
+import { PagedTable, usePages } from "../ui/pages";
 import { Empty, Time } from "../ui/parts";
 import { CreateAccount } from "./account_dialogs";
 import { AccountName, accountLink } from "./members";
 import { OperationCommand } from "./operation_parts";
 import { type AccountKind, listAccounts } from "./operations";
-import { PagedTable, usePages } from "./pages";
 import { ScopeWords } from "./scope_words";
 
 const TITLES = { user: "Users", group: "Groups" };

@@ -4,12 +4,12 @@ import type { Token } from "../api/types";
 import { may } from "../identity";
 import { placeLink } from "../router";
 import { usePage } from "../ui/context";
+import { PagedTable, usePages } from "../ui/pages";
 import { Empty, Name, Time } from "../ui/parts";
 import { AccountName } from "./members";
 import { CreateToken } from "./new_token";
 import { OperationCommand, OperationDialog } from "./operation_parts";
 import { listTokens, revokeToken } from "./operations";
-import { PagedTable, usePages } from "./pages";
 import { ScopeWords } from "./scope_words";
 
 export function TokensPage({ user }: { user: string | null }) {

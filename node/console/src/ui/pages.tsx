@@ -2,10 +2,9 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Page } from "../api/types";
-import { useApi } from "../ui/context";
-import { Failure, Loading } from "../ui/parts";
-import { type Resource, useResource } from "../ui/resource";
-import type { Operation } from "./operations";
+import { useApi } from "./context";
+import { Failure, Loading } from "./parts";
+import { type Resource, useResource } from "./resource";
 
 /** Items that are shown at first, and that each “Load more” adds. */
 const PAGE = 100;
@@ -15,7 +14,7 @@ export interface Pages<T> extends Resource<Page<T>> {
 }
 
 /** Loads a list from its beginning up to where the user wants it, so that loading again also finds what is new. */
-export function usePages<T>({ path, query = {} }: Operation): Pages<T> {
+export function usePages<T>({ path, query = {} }: { path: string; query?: Record<string, string> }): Pages<T> {
   const api = useApi();
   const [most, setMost] = useState(PAGE);
   const key = `${path}?${new URLSearchParams(query)}`;
