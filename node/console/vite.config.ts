@@ -12,6 +12,8 @@ export default defineConfig({
   build: {
     target: "es2022",
     outDir: "dist",
+    // Its output compresses better than that of the default, which keeps the console below 200 kB.
+    minify: "terser",
     assetsInlineLimit: 0,
     modulePreload: false,
     cssCodeSplit: false,
