@@ -26,12 +26,16 @@ export type Metadata = Schemas["Metadata"];
 export type MetadataPatch = Schemas["MetadataPatch"];
 export type PeerStatus = Schemas["PeerStatus"];
 export type Problem = Schemas["Problem"];
+export type RecentVersion = Schemas["RecentVersion"];
 export type Revision = Schemas["Revision"];
+export type RollbackItem = Schemas["RollbackItem"];
+export type RollbackPage = Schemas["RollbackPage"];
 export type SiteStatus = Schemas["SiteStatus"];
 export type Token = Schemas["Token"];
 export type TransferRequest = Schemas["TransferRequest"];
 export type Transferred = Schemas["Transferred"];
 export type User = Schemas["User"];
+export type Validation = Schemas["Validation"];
 export type WhoAmI = Schemas["WhoAmI"];
 export type Written = Schemas["Written"];
 

@@ -6,10 +6,11 @@ import type { Identity } from "../identity";
 import { go, placeLink } from "../router";
 import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
-import { Command, count, Failure, Loading, Name } from "../ui/parts";
+import { Command, count, Failure, Loading, Name, Progress } from "../ui/parts";
 import { type Resource, useAction, useResource } from "../ui/resource";
 import type { Stored } from "./key";
 import { putLines } from "./put_lines";
+import { SchemaCheck } from "./schema_check";
 import { deleteEntries, entries, MOST_KEYS, transfer } from "./subtree";
 import { jsonFault } from "./value";
 
@@ -32,6 +33,7 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
   const [ttl, setTtl] = useState("");
   const contentType = json ? "application/json" : "text/plain";
   const fault = json && text !== "" ? jsonFault(text) : undefined;
+  const isComplete = cleanKey(key) !== "" && fault === undefined && !(json && text === "");
   const create = useAction(async () => {
     const path = cleanKey(key);
     // Browsers resolve these in URLs, so the value would arrive at another key.
@@ -60,13 +62,7 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
       ttl: ttl.trim() || undefined,
     });
   return (
-    <Dialog
-      title="New key"
-      onClose={onClose}
-      submit="Create"
-      action={create}
-      disabled={cleanKey(key) === "" || fault !== undefined || (json && text === "")}
-    >
+    <Dialog title="New key" onClose={onClose} submit="Create" action={create} disabled={!isComplete}>
       <Field label="Key" help="Slashes make folders, such as shop/prices/tea.">
         <input
           class="key"
@@ -95,6 +91,9 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
           spellcheck={false}
         />
       </Field>
+      {isComplete && !key.endsWith("/") && !hasDots(cleanKey(key)) && (
+        <SchemaCheck path={cleanKey(key)} contentType={contentType} text={text} />
+      )}
       <div class="row">
         <label>
           <input type="radio" name="type" checked={json} onChange={() => setJson(true)} /> JSON
@@ -291,9 +290,3 @@ function Uncounted({ of: { error, loading }, command }: { of: Resource<unknown>;
     </p>
   );
 }
-
-const Progress = ({ done, all }: { done: number; all: number }) => (
-  <p role="status">
-    <progress value={done} max={all} aria-label="Progress" /> {done.toLocaleString("en")} of {count(all, "key")}
-  </p>
-);

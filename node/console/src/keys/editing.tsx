@@ -8,6 +8,7 @@ import { Command, Failure } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import type { Stored } from "./key";
 import { putLines } from "./put_lines";
+import { SchemaCheck } from "./schema_check";
 import { DifferenceView, TextView } from "./text";
 import {
   type Form,
@@ -105,6 +106,7 @@ export function Editing({ path, stored, isDeleted, draft, setDraft, leave, onCha
         label={`Value of ${path}`}
         onChange={(text) => setDraft({ ...draft, text })}
       />
+      {fault === undefined && <SchemaCheck path={path} contentType={base.contentType} text={text} form={form} />}
       {theirs !== undefined && (
         <Merge
           path={path}
@@ -167,6 +169,7 @@ function Merge({ path, theirs, draft, expires, onClose, onSaved, onDiscard }: Me
     if (result === undefined) onSaved();
     else setCurrent(result.value);
   });
+  const isMalformed = json && jsonFault(text) !== undefined;
   const old = { text: form?.kind === "text" ? form.text : "", json, label: "Their value" };
   const now = { text, json, label: "Your value", onChange: setText };
   return (
@@ -175,7 +178,7 @@ function Merge({ path, theirs, draft, expires, onClose, onSaved, onDiscard }: Me
       onClose={onClose}
       submit="Save mine"
       action={save}
-      disabled={json && jsonFault(text) !== undefined}
+      disabled={isMalformed}
       wide
     >
       <p>
@@ -183,6 +186,7 @@ function Merge({ path, theirs, draft, expires, onClose, onSaved, onDiscard }: Me
         need, then save.
       </p>
       <DifferenceView key={current?.uuid ?? ""} old={old} now={now} />
+      {!isMalformed && <SchemaCheck path={path} contentType={draft.base.contentType} text={text} form={draft.form} />}
       <button type="button" class="quiet" onClick={onDiscard}>
         Discard my changes
       </button>

@@ -170,3 +170,9 @@ export function Command({ lines, isNeeded = false }: CommandProps) {
     </div>
   );
 }
+
+export const Progress = ({ done, all }: { done: number; all: number }) => (
+  <p role="status">
+    <progress value={done} max={all} aria-label="Progress" /> {done.toLocaleString("en")} of {count(all, "key")}
+  </p>
+);

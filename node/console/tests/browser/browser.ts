@@ -101,6 +101,13 @@ export async function visit(page: Page, hash: string) {
   await settled(page);
 }
 
+/** Replaces the text of the editor. */
+export async function write(page: Page, text: string) {
+  await page.locator(".cm-content").last().click();
+  await page.keyboard.press("Control+a");
+  await page.keyboard.insertText(text);
+}
+
 /** Does something that makes the page ask, and answers. */
 export async function answer(page: Page, reply: "accept" | "dismiss", act: () => Promise<void>) {
   await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog[reply]()), act()]);

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { answer, close, closeBrowser, open, visit } from "./browser";
+import { answer, close, closeBrowser, open, visit, write } from "./browser";
 import { startNode, type TestNode } from "./node";
 
 let node: TestNode;
@@ -25,13 +25,6 @@ afterAll(async () => {
 const raw = (key: string) => node.kvs("get", key);
 const button = (page: Page, name: string | RegExp) =>
   page.getByRole("button", { name, exact: typeof name === "string" });
-
-/** Replaces the text of the editor. */
-async function write(page: Page, text: string) {
-  await page.locator(".cm-content").last().click();
-  await page.keyboard.press("Control+a");
-  await page.keyboard.insertText(text);
-}
 
 test("the address that a node prints opens the console", async () => {
   const page = await open(node);
