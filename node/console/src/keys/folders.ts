@@ -66,13 +66,12 @@ export class Folders {
     this.#onChange();
   }
 
-  /** Loads the folders again that a changed key appears in, as far as they were loaded. */
+  /** Loads the folders again that are above a changed key or below a changed folder, as far as they were loaded. */
   async refresh(key: string) {
-    const segments = key.split("/");
-    for (let at = 0; at < segments.length; at += 1) {
-      const prefix = segments.slice(0, at).join("/");
-      const folder = this.#folders.get(prefix);
-      if (folder === undefined || folder.loading) continue;
+    const isFolder = key === "" || key.endsWith("/");
+    for (const [prefix, folder] of this.#folders) {
+      const isAffected = prefix === "" || key.startsWith(`${prefix}/`) || (isFolder && prefix.startsWith(key));
+      if (!isAffected || folder.loading) continue;
       const most = Math.max(folder.items.length, FIRST_PAGE);
       const query = { limit: Math.min(most, PAGE) };
       const page = await this.#api.all<ListItem>(keyRoute(prefix, "_ls"), query, most).catch(() => folder);

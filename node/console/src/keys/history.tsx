@@ -10,10 +10,10 @@ import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, Empty, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
+import { ValueDifference } from "./difference";
 import type { Stored } from "./key";
 import type { Rights } from "./rights";
-import { DifferenceView } from "./text";
-import { formOf, hexLines, readValue, type Value } from "./value";
+import { readValue, type Value } from "./value";
 
 interface Props {
   path: string;
@@ -153,14 +153,11 @@ interface CompareProps {
 /** An older version beside the current value. */
 export function Compare({ path, version, now }: CompareProps) {
   const { identity } = usePage();
-  const old = useResource(`${path} ${version}`, (signal) => readValue(identity.api, path, signal, version));
+  const old = useResource(`${path} ${version}`, (signal) =>
+    readValue(identity.api, path, signal, { revision: version }),
+  );
   if (old.data === undefined) return old.error === undefined ? <Loading /> : <Failure error={old.error} />;
-  const side = (value: Value | null, label: string) => {
-    const form = value === null ? undefined : formOf(value);
-    const text = form?.kind === "text" ? form.text : hexLines(value?.bytes ?? new Uint8Array(), 4 << 10);
-    return { text, json: form?.kind === "text" && form.json, label };
-  };
-  return <DifferenceView old={side(old.data, "Old value")} now={side(now, "Current value")} />;
+  return <ValueDifference old={old.data} now={now} />;
 }
 
 interface RestoreProps extends CompareProps {

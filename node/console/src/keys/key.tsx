@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { ifThere, keyRoute } from "../api/client";
 import { watch } from "../api/events";
 import type { Metadata } from "../api/types";
+import { RecentChanges } from "../changes/recent";
 import { placeLink } from "../router";
 import { useApi } from "../ui/context";
 import { Failure, Loading } from "../ui/parts";
@@ -61,20 +62,19 @@ export function KeyView({ path, tab, onChange }: Props) {
     { id: "value", title: "Value", isShown: hasValue },
     { id: "keys", title: "Keys below", isShown: true },
     { id: "history", title: "History", isShown: path !== "" },
+    { id: "changes", title: "Changes", isShown: true },
     { id: "access", title: "Access", isShown: path !== "" },
   ].filter((tab) => tab.isShown);
   const current = (tabs.find(({ id }) => id === tab) ?? tabs[0])?.id;
   return (
     <>
-      {path !== "" && (
-        <nav class="tabs" aria-label="About this key">
-          {tabs.map(({ id, title }) => (
-            <a key={id} href={placeLink("keys", path, { tab: id })} aria-current={id === current ? "page" : undefined}>
-              {title}
-            </a>
-          ))}
-        </nav>
-      )}
+      <nav class="tabs" aria-label="About this key">
+        {tabs.map(({ id, title }) => (
+          <a key={id} href={placeLink("keys", path, { tab: id })} aria-current={id === current ? "page" : undefined}>
+            {title}
+          </a>
+        ))}
+      </nav>
       {/* The list of keys has the same error. */}
       {current !== "keys" && <Failure error={stored.error} />}
       {current === "value" && shown !== undefined && (
@@ -89,6 +89,7 @@ export function KeyView({ path, tab, onChange }: Props) {
       )}
       {current === "keys" && <FolderView path={path} hasValue={hasValue} rights={rights} onChange={changed} />}
       {current === "history" && <HistoryView path={path} current={stored.data} rights={rights} onChange={changed} />}
+      {current === "changes" && <RecentChanges path={path} onChange={() => changed(path === "" ? "" : `${path}/`)} />}
       {current === "access" && <AccessView path={path} rights={rights} />}
     </>
   );

@@ -11,8 +11,13 @@ export interface Value {
 }
 
 /** Reads the current value, or an older version of it. */
-export async function readValue(api: Api, key: string, signal?: AbortSignal, revision?: string): Promise<Value> {
-  return valueIn(await api.send(keyRoute(key), { query: { raw: true, revision }, signal }));
+export async function readValue(
+  api: Api,
+  key: string,
+  signal?: AbortSignal,
+  past?: { revision: string } | { at: number },
+): Promise<Value> {
+  return valueIn(await api.send(keyRoute(key), { query: { raw: true, ...past }, signal }));
 }
 
 /** Reads the current value again, which the node sends only if it is another one. */

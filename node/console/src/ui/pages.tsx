@@ -18,7 +18,9 @@ export function usePages<T>({ path, query = {} }: { path: string; query?: Record
   const api = useApi();
   const [most, setMost] = useState(PAGE);
   const key = `${path}?${new URLSearchParams(query)}`;
-  const resource = useResource(key, (signal) => api.all<T>(path, { ...query, limit: PAGE }, most, signal));
+  const resource = useResource(key, (signal) =>
+    api.all<T>(path, { ...query, limit: Math.min(most, 1_000) }, most, signal),
+  );
   const more = () => {
     setMost(most + PAGE);
     resource.reload();

@@ -47,7 +47,7 @@ test("nothing in keys and values runs", async () => {
   for (const place of places) {
     await visit(page, place);
     await page.locator(".cm-content").waitFor();
-    for (const tab of ["History", "Access"]) {
+    for (const tab of ["History", "Changes", "Access"]) {
       await page.locator("section").getByRole("link", { name: tab, exact: true }).click();
       await settled(page);
     }

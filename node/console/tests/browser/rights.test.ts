@@ -46,8 +46,11 @@ test("a reader of a folder sees nothing that hints at the rest", async () => {
   expect(await page.getByRole("link", { name: "Cluster" }).count()).toBe(0);
   await visit(page, "#/keys");
   await page.getByRole("link", { name: "shop/" }).waitFor();
-  const text = await page.locator("body").innerText();
-  expect(text).not.toMatch(/bank|secret/);
+  const keys = await page.locator("body").innerText();
+  await page.getByRole("link", { name: "Changes" }).click();
+  await page.getByRole("link", { name: "shop/tea" }).waitFor();
+  const changes = await page.locator("body").innerText();
+  expect(keys + changes).not.toMatch(/bank|secret|Roll back/);
   expect(refused).toEqual([]);
   await close(page);
 });
