@@ -155,7 +155,7 @@ test("the preview shows the node's warning about purged keys", async () => {
 
 test("metadata is rolled back only on request", async () => {
   node.kvs("put", "modes/key", "1");
-  const mode = async () => (await read("modes/key/_metadata")).permissions;
+  const mode = async () => (await read("modes/key/_metadata")).mode.text;
   const [original, before] = [await mode(), Date.now()];
   node.kvs("chmod", "cdwr--------", "modes/key");
   expect(await mode()).not.toBe(original);
