@@ -36,7 +36,18 @@ test("pictures", async () => {
       await page.getByRole("button", { name: "Compare" }).click();
       await page.locator(".cm-content").last().getByText("providers").waitFor();
     });
-    await take("console-cluster", "#/cluster", (page) => page.getByText(/^All well/).waitFor());
+    first.kvs("delete", "checkout/limits");
+    await take("console-rollback", "#/keys/checkout?tab=changes", async (page) => {
+      await page.getByRole("button", { name: "Roll back to before" }).nth(1).click();
+      await page.getByText("To restore").waitFor();
+    });
+    await take("console-cluster", "#/cluster", async (page) => {
+      await page.setViewportSize({ ...viewport, height: 720 });
+      // Writes go on until the charts are full.
+      const line = page.getByRole("figure").first().locator("path");
+      while (((await line.getAttribute("d")) ?? "").split("L").length < 12) first.kvs("put", "shop/name", "true");
+      await page.getByText(/^All well/).waitFor();
+    });
   } finally {
     await closeBrowser();
     await Promise.all([first, ...others].map((node) => node.stop()));
