@@ -21,7 +21,7 @@ export interface Rollback extends Target {
 export interface Report {
   rollback: Required<Rollback>;
   actions: Partial<Record<RollbackItem["action"], { total: number; first: RollbackItem[] }>>;
-  warning: RollbackPage["warning"];
+  warnings: string[];
 }
 
 const LISTED = 100;
@@ -49,7 +49,8 @@ export async function requestRollback(
       const { total = 0, first = [] } = actions[item.action] ?? {};
       actions[item.action] = { total: total + 1, first: total < LISTED ? [...first, item] : first };
     }
-    report = { rollback: { ...rollback, until: page.until }, actions, warning: report?.warning ?? page.warning };
+    const warnings = page.warning ? [page.warning, ...page.notes] : page.notes;
+    report = { rollback: { ...rollback, until: page.until }, actions, warnings };
     onProgress(report);
     after = page.next;
   } while (typeof after === "string");

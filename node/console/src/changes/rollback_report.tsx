@@ -16,10 +16,14 @@ const ACTIONS: [action: RollbackItem["action"], planned: string, done?: string][
 /** Longer lists begin closed, so that all totals are in view. */
 const OPEN_UP_TO = 10;
 
-export function RollbackReport({ report: { actions, warning }, isDone }: { report: Report; isDone: boolean }) {
+export function RollbackReport({ report: { actions, warnings }, isDone }: { report: Report; isDone: boolean }) {
   return (
     <div class="rollback-report">
-      {warning && <p class="advice">Warning: {warning}</p>}
+      {warnings.map((warning) => (
+        <p key={warning} class="advice">
+          Warning: {warning}
+        </p>
+      ))}
       {ACTIONS.map(([action, planned, done = planned]) => {
         const { total = 0, first = [] } = actions[action] ?? {};
         if (total === 0) return null;
