@@ -146,7 +146,7 @@ test("a value that the node no longer keeps is shown as unknown, not as absent",
 
 test("the preview shows the node's warning about purged keys", async () => {
   const page = await preview("purged", "1m ago");
-  const json = { items: [], until: Date.now(), warning: "deleted keys are no longer known", next: null };
+  const json = { items: [], until: Date.now(), warning: "deleted keys are no longer known", notes: [], next: null };
   await page.route(/_rollback/, (route) => route.fulfill({ json }));
   await page.getByRole("dialog").getByLabel("Time").fill("30d ago");
   await page.getByText(json.warning).waitFor();
@@ -157,7 +157,7 @@ test("metadata is rolled back only on request", async () => {
   node.kvs("put", "modes/key", "1");
   const mode = async () => (await read("modes/key/_metadata")).mode.text;
   const [original, before] = [await mode(), Date.now()];
-  node.kvs("chmod", "cdwr--------", "modes/key");
+  node.kvs("chmod", "cdwrcdwrcdwr", "modes/key");
   expect(await mode()).not.toBe(original);
   const page = await preview("modes", before);
   await page.getByText("would change nothing").waitFor();
