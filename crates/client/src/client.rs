@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use kvs_types::Key;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{
@@ -14,16 +15,22 @@ use reqwest::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
+use self::servers::Servers;
 use self::session::Sessions;
 use crate::{CUT_OFF_HEADER, ClientError, JSON_CONTENT_TYPE, PROBLEM_CONTENT_TYPE, Problem};
 
 mod accounts;
 pub(crate) mod changes;
+pub(crate) mod follow;
 pub(crate) mod lists;
+pub(crate) mod live;
 pub(crate) mod node;
 pub(crate) mod past;
+pub(crate) mod retry;
 mod schemas;
+mod servers;
 mod session;
+pub(crate) mod settings;
 pub(crate) mod values;
 pub(crate) mod watch;
 
@@ -55,14 +62,16 @@ pub fn http_client(
     })
 }
 
-/// A client of one server, which may be a load balancer before several nodes: whichever answers has what this client
-/// wrote and read before. Clones share their connections and this session.
+/// A client of one server, which may be a load balancer, or [of several](Client::with_settings). Whichever node answers has
+/// what this client wrote and read before. Clones share their connections and this session.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: reqwest::Client,
     base: Url,
     /// Marked as sensitive, so that debug output does not contain it.
     authorization: Option<HeaderValue>,
+    /// Set by [`Client::with_settings`].
+    servers: Option<Arc<Servers>>,
     sessions: Arc<Sessions>,
     /// See [`Client::with_session_wait`].
     session_wait: Option<u32>,
@@ -87,15 +96,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::BaseUrl`] and [`ClientError::Token`].
     pub fn new(base_url: &str, token: Option<&str>) -> Result<Self, ClientError> {
-        let builder = || {
-            reqwest::Client::builder()
-                .connect_timeout(CONNECT_TIMEOUT)
-                .read_timeout(READ_TIMEOUT)
-                // The API never redirects, and the token must not be sent to another server.
-                .redirect(Policy::none())
-                .user_agent(concat!("kvs-client/", env!("CARGO_PKG_VERSION")))
-        };
-        let http = http_client(base_url, builder)
+        let http = http_client(base_url, http_builder)
             .map_err(|error| invalid_base(base_url, error.to_string()))?;
         Self::with_http(base_url, token, http)
     }
@@ -115,6 +116,7 @@ impl Client {
             http,
             base,
             authorization,
+            servers: None,
             sessions: Arc::default(),
             session_wait: None,
             is_session_strict: false,
@@ -183,8 +185,12 @@ impl Client {
         let base = || self.base.clone();
         let mut request = request.build().map_err(|error| ClientError::transport(base(), error))?;
         self.add_acks(&mut request);
-        self.add_time(request.url_mut()); // Boxed: with a copy of the request and two responses, it would enlarge the futures of all callers.
-        let response = Box::pin(self.execute_in_session(request)).await?;
+        self.add_time(request.url_mut());
+        // Boxed: with a copy of the request and two responses, it would enlarge the futures of all callers.
+        let response = match &self.servers {
+            Some(servers) => servers.execute(self, request).boxed().await?,
+            None => Box::pin(self.execute_in_session(request)).await?,
+        };
         // The key's metadata can ask for acknowledgements, too.
         if response.status() == StatusCode::ACCEPTED
             && let Some(count) = response.headers().get("kvs-acks")
@@ -245,6 +251,15 @@ impl Client {
         url.set_path(&format!("{below}/{path}"));
         url
     }
+}
+
+fn http_builder() -> reqwest::ClientBuilder {
+    reqwest::Client::builder()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(READ_TIMEOUT)
+        // The API never redirects, and the token must not be sent to another server.
+        .redirect(Policy::none())
+        .user_agent(concat!("kvs-client/", env!("CARGO_PKG_VERSION")))
 }
 
 fn parse_base(text: &str) -> Result<Url, ClientError> {

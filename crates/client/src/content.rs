@@ -16,7 +16,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 pub use self::selection::Selection;
-use crate::{ChangeOp, Client, FullChange, Stored, Value, WatchUpdate};
+use crate::{ChangeOp, Client, FullChange, Stored, TreeItem, Value, WatchUpdate};
 
 // All times are milliseconds.
 
@@ -168,6 +168,24 @@ impl Content {
             (false, None) => Node::Current,
         };
         self.merge_from(read, node, now);
+    }
+
+    /// As [`Self::merge`], and keeps the times of expiry for [`Self::item`].
+    pub(crate) fn merge_items(&mut self, items: Vec<TreeItem>, client: &Client, now: u64) {
+        let (mut read, mut expiries) = (BTreeMap::new(), BTreeMap::new());
+        for TreeItem { key, uuid, timestamp, expires, value } in items {
+            expiries.extend(expires.map(|at| (uuid, at)));
+            read.insert(key, Stored { uuid, timestamp, value });
+        }
+        self.merge(read, client, now);
+        for entry in self.entries.values_mut() {
+            entry.expires = entry.expires.or(expiries.get(&entry.uuid).copied());
+        }
+    }
+
+    pub(crate) fn item(&self, key: &str) -> Option<TreeItem> {
+        let Entry { uuid, timestamp, expires, ref value, .. } = *self.entries.get(key)?;
+        Some(TreeItem { key: key.to_owned(), uuid, timestamp, expires, value: value.clone()? })
     }
 
     fn change(&mut self, FullChange { change, value, .. }: &FullChange, now: u64) -> bool {

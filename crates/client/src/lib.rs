@@ -1,7 +1,8 @@
 //! The HTTP API of KVS: its JSON types and a client.
 //!
 //! [`types`] has the JSON body of every public route. Nodes serialise the same types. [`Client`] calls the routes, and its
-//! errors say whether anything may have been written.
+//! errors say whether anything may have been written. Applications create it with [`Client::from_env`], and
+//! [`Client::live`] keeps a local copy of a prefix.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -31,10 +32,14 @@ mod sse;
 pub use client::{
     Client,
     changes::ChangesQuery,
+    follow::Follow,
     http_client,
     lists::{ChangesOptions, ListOptions, PageOptions, TreeOptions},
+    live::Live,
     node::{AuditOptions, FullClient},
     past::{RollbackOptions, RollbackTarget},
+    retry::{OUTCOME_UNKNOWN, UNAVAILABLE},
+    settings::{Settings, SettingsError, with_scheme},
     values::{Condition, Head, PutOptions, Raw},
     watch::{Watch, WatchEvent, WatchUpdate},
 };

@@ -2,8 +2,7 @@
 
 mod fitness;
 
-use std::borrow::Cow;
-use std::net::{Ipv6Addr, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 use clap::Args;
 use http::HeaderValue;
-use kvs_client::{Client, http_client};
+use kvs_client::{Client, http_client, with_scheme};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
 
@@ -22,8 +21,6 @@ use crate::local_nodes::{self, LocalNode};
 use crate::session::Saved;
 
 pub(crate) const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
-/// The port of an address that has neither scheme nor port.
-const DEFAULT_PORT: u16 = 8080;
 /// The prefix of the path of an admin socket.
 const UNIX: &str = "unix:";
 /// Requests to an admin socket need a host, which is ignored.
@@ -368,19 +365,6 @@ fn read_identity(path: &Path) -> Result<reqwest::Identity, Failure> {
         .map_err(|_error| invalid("the file needs a certificate and its key in PEM".to_owned()))
 }
 
-/// Completes an address without a scheme to a URL.
-fn with_scheme(server: &str) -> Cow<'_, str> {
-    if server.contains("://") {
-        return Cow::Borrowed(server);
-    }
-    let (host, path) = server.split_at(server.find('/').unwrap_or(server.len()));
-    let is_bare_v6 = host.parse::<Ipv6Addr>().is_ok();
-    let host = if is_bare_v6 { format!("[{host}]") } else { host.to_owned() };
-    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
-    let port = if has_port { String::new() } else { format!(":{DEFAULT_PORT}") };
-    Cow::Owned(format!("http://{host}{port}{path}"))
-}
-
 fn is_local(server: &str) -> bool {
     let url = reqwest::Url::parse(server).ok();
     let host = url.as_ref().and_then(reqwest::Url::host_str).unwrap_or_default();
@@ -401,22 +385,5 @@ mod tests {
             assert_eq!(Address::parse(given, home).unwrap(), Address::Socket(address.into()));
         }
         assert!(Address::parse("unix:$HOME/admin.sock", home).is_err());
-    }
-
-    #[test]
-    fn scheme_and_port_of_an_address_are_optional() {
-        for (given, url) in [
-            ("db1", "http://db1:8080"),
-            ("db1:81", "http://db1:81"),
-            ("localhost:81", "http://localhost:81"),
-            ("127.0.0.1:81/kvs", "http://127.0.0.1:81/kvs"),
-            ("::1", "http://[::1]:8080"),
-            ("[::1]", "http://[::1]:8080"),
-            ("[::1]:81", "http://[::1]:81"),
-            ("https://db1", "https://db1"),
-            ("http://db1", "http://db1"),
-        ] {
-            assert_eq!(with_scheme(given), url, "{given}");
-        }
     }
 }

@@ -185,7 +185,17 @@ impl Client {
         key: &str,
         patch: &T,
     ) -> Result<Written, ClientError> {
-        let request = self.request(Method::PATCH, self.key_url(key)?);
+        self.patch_with(key, patch, Condition::Always).await
+    }
+
+    /// As [`Client::patch`], under a condition.
+    pub async fn patch_with<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        patch: &T,
+        condition: Condition,
+    ) -> Result<Written, ClientError> {
+        let request = condition.apply(self.request(Method::PATCH, self.key_url(key)?));
         self.call(with_json_as(request, MERGE_PATCH, patch)?).await
     }
 

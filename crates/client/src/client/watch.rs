@@ -18,7 +18,7 @@ use crate::{
     sse::{Event, Parser},
 };
 
-const EVENT_STREAM: &str = "text/event-stream";
+pub(super) const EVENT_STREAM: &str = "text/event-stream";
 /// The seconds between heartbeats that a watch asks for.
 const HEARTBEAT: u32 = 2;
 /// A stream fails after this many missing heartbeats.
@@ -207,6 +207,11 @@ impl Watch {
     pub async fn reconnect_to(&mut self, client: &Client) -> Result<(), ClientError> {
         self.client.clone_from(client);
         self.reconnect().await
+    }
+
+    /// For how long the caller has been waiting without a sign of life from the node.
+    pub(super) fn silence(&self) -> Duration {
+        self.waiting_since.map(|since| since.elapsed()).unwrap_or_default()
     }
 
     async fn next_chunk(&mut self) -> Option<Result<Bytes, ClientError>> {

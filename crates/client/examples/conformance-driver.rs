@@ -1,0 +1,227 @@
+//! The driver of the conformance suite. `clients/conformance/README.md` describes the commands.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::io::{Write as _, stdin, stdout};
+use std::time::Duration;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use futures_util::{TryStreamExt as _, future::join_all};
+use kvs_client::{
+    BatchItem, BatchOutcome, ChangesQuery, Client, ClientError, Condition, Follow, ListOptions,
+    Live, OUTCOME_UNKNOWN, PageOptions, PutOptions, Settings, Stored, TreeOptions, Value,
+    WatchUpdate,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use uuid::Uuid;
+
+type Json = Box<RawValue>;
+type Outcome = Result<Json, Box<dyn Error>>;
+
+/// Unlike `json!`, this keeps the digits of numbers.
+macro_rules! object {
+    ($($name:literal: $value:expr),*) => { raw(BTreeMap::from([$(($name, raw($value))),*])) };
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Command {
+    op: String,
+    key: String,
+    value: Json,
+    r#type: Option<String>,
+    base64: String,
+    ttl: Option<u64>,
+    if_match: Option<Uuid>,
+    if_absent: bool,
+    acks: Option<String>,
+    sites: Option<u8>,
+    revision: Uuid,
+    after: Option<String>,
+    cache: Option<String>,
+    timeout: u64,
+    items: Vec<Self>,
+}
+
+#[derive(Default)]
+struct Driver {
+    client: Option<Client>,
+    follow: Option<Follow>,
+    live: Option<Live>,
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let mut driver = Driver::default();
+    for line in stdin().lines() {
+        writeln!(stdout(), "{}", report(driver.run(&serde_json::from_str(&line?)?).await))?;
+    }
+    Ok(())
+}
+
+impl Driver {
+    async fn run(&mut self, c: &Command) -> Outcome {
+        match (c.op.as_str(), &self.client, &self.live) {
+            ("connect", ..) => {
+                let mut settings = Settings::default();
+                settings.timeout = Some(Duration::from_secs(c.timeout));
+                self.client = Some(Client::with_settings(settings)?);
+            }
+            ("watch", Some(client), _) => {
+                let query = ChangesQuery::new([&c.key]).with_values(true).after(c.after.as_deref());
+                self.follow = Some(client.follow(query).await?);
+            }
+            ("next", ..) => return next(self.follow.as_mut().expect("a watch")).await,
+            ("live", Some(client), _) => {
+                self.live = Some(match &c.cache {
+                    Some(file) => client.live_with_cache(&c.key, file).await?,
+                    None => client.live(&c.key).await?,
+                });
+            }
+            ("changed", _, Some(live)) => return Ok(raw(live.changed().await)),
+            ("copy", _, Some(live)) => {
+                let values =
+                    live.snapshot().into_iter().map(|(name, item)| (name, plain(item.value)));
+                let (values, age) = (values.collect::<BTreeMap<_, _>>(), live.age().as_secs_f64());
+                return Ok(
+                    object!("values": values, "age": age, "failing": live.error().is_some()),
+                );
+            }
+            ("close", ..) => self.live.take().expect("a copy").close().await,
+            ("parallel", Some(client), _) => {
+                return Ok(raw(join_all(
+                    c.items.iter().map(async |c| report(c.send(client).await)),
+                )
+                .await));
+            }
+            (_, client, _) => return c.send(client.as_ref().expect("a client")).await,
+        }
+        Ok(raw(()))
+    }
+}
+
+impl Command {
+    async fn send(&self, client: &Client) -> Outcome {
+        let client = self.acks.as_ref().map_or(client.clone(), |acks| client.with_acks(acks));
+        let client = self.sites.map_or(client.clone(), |sites| client.with_sites(sites));
+        let (key, options) = (&self.key, self.options());
+        Ok(match self.op.as_str() {
+            "get" => show(client.get(key).await?),
+            "revision" => show(client.get_revision(key, self.revision).await?),
+            "put" => raw(client.put_with(key, self.value(), &options).await?),
+            "patch" => raw(client.patch_with(key, &self.value, options.condition).await?),
+            "delete" => client.delete_with(key, options.condition).await.map(raw)?,
+            "list" => {
+                let children = client.ls_all(key, ListOptions::default());
+                let children = children.map_ok(|child| (child.name, child.value, child.children));
+                raw(children.try_collect::<Vec<_>>().await?)
+            }
+            "tree" => {
+                let items = client.tree_all(key, TreeOptions::default());
+                let items = items.map_ok(|item| (item.key, object!("value": plain(item.value))));
+                raw(items.try_collect::<Vec<_>>().await?)
+            }
+            "history" => {
+                let versions = client.history(key, &PageOptions::default()).await?.items;
+                raw(versions.iter().map(|v| (v.uuid, v.op, v.current)).collect::<Vec<_>>())
+            }
+            "batch" => {
+                let results = client.batch(self.items.iter().map(Self::item).collect()).await?;
+                let outcomes = results.into_iter().map(|result| match result.outcome {
+                    BatchOutcome::Read(stored) => Ok(show(stored)),
+                    BatchOutcome::Failed { problem } => {
+                        Err(ClientError::Problem(problem.into()).into())
+                    }
+                    other => Ok(raw(other)),
+                });
+                raw(outcomes.map(report).collect::<Vec<_>>())
+            }
+            other => panic!("unknown command {other}"),
+        })
+    }
+
+    fn value(&self) -> Value {
+        match &self.r#type {
+            Some(kind) => Value::bytes(kind, STANDARD.decode(&self.base64).expect("base64")),
+            None => Value::Json(self.value.clone()),
+        }
+    }
+
+    fn options(&self) -> PutOptions {
+        let otherwise = if self.if_absent { Condition::Absent } else { Condition::Always };
+        let condition = self.if_match.map_or(otherwise, Condition::Matches);
+        PutOptions { ttl: self.ttl.map(|seconds| format!("{seconds}s")), condition }
+    }
+
+    fn item(&self) -> BatchItem {
+        let (key, value, ttl) = (self.key.clone(), self.value(), self.options().ttl);
+        let if_match = self.if_match.map(|uuid| format!("\"{uuid}\""));
+        let if_none_match = self.if_absent.then(|| "*".to_owned());
+        match self.op.as_str() {
+            "get" => BatchItem::Get { key },
+            "put" => BatchItem::Put { key, value, ttl, if_match, if_none_match },
+            _ => BatchItem::Delete { key, if_match },
+        }
+    }
+}
+
+async fn next(follow: &mut Follow) -> Outcome {
+    loop {
+        let (op, key, value) = match follow.next().await? {
+            WatchUpdate::Change(full) | WatchUpdate::Older(full) => {
+                (full.change.op.as_str(), full.change.key, full.value.map(plain))
+            }
+            WatchUpdate::Reset(_) => ("reset", String::new(), None),
+            WatchUpdate::CaughtUp => ("caught-up", String::new(), None),
+            _ => continue,
+        };
+        if op != "metadata" {
+            return Ok(object!("op": op, "key": key, "value": value, "cursor": follow.cursor()));
+        }
+    }
+}
+
+fn raw(value: impl Serialize) -> Json {
+    to_raw_value(&value).expect("JSON")
+}
+
+fn show(stored: Stored) -> Json {
+    object!("uuid": stored.uuid, "value": plain(stored.value))
+}
+
+fn plain(value: Value) -> Json {
+    match value {
+        Value::Json(json) => {
+            RawValue::from_string(json.get().replace(['\r', '\n'], "")).expect("JSON")
+        }
+        Value::Bytes { content_type, data } => {
+            object!("type": content_type, "base64": STANDARD.encode(data))
+        }
+    }
+}
+
+fn report(outcome: Outcome) -> Json {
+    let error = match outcome {
+        Ok(result) => return object!("ok": result),
+        Err(error) => error,
+    };
+    let known = error.downcast_ref::<ClientError>();
+    let code = match known {
+        Some(ClientError::Key { .. }) => "key-malformed",
+        Some(ClientError::Header { .. }) => "header-malformed",
+        Some(ClientError::Problem(problem)) => problem.kind.trim_start_matches("urn:kvs:problem:"),
+        _ => "",
+    };
+    let kind = match (code, known.and_then(ClientError::status)) {
+        ("key-absent" | "revision-absent", _) => "NotFound",
+        ("condition-failed", _) => "ConditionFailed",
+        (OUTCOME_UNKNOWN, _) => "OutcomeUnknown",
+        (_, Some(202)) => "Unacknowledged",
+        (_, Some(401)) => "Unauthenticated",
+        (_, Some(403)) => "Forbidden",
+        (_, Some(429 | 503)) => "Unavailable",
+        _ => "Other",
+    };
+    object!("error": format!("{kind} [{code}] {error} ({error:?})"))
+}

@@ -1,0 +1,163 @@
+//! The task of a live copy. It feeds a [`Content`] with a stream and with reads, and publishes the result.
+
+use std::time::Duration;
+
+use futures_util::TryStreamExt as _;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use super::{Cache, State, is_expired, millis, now};
+use crate::client::follow::{CUT_OFF, MAX_SILENCE};
+use crate::client::retry::{self, Remedy, within};
+use crate::client::servers::SECOND;
+use crate::{
+    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeOptions, WatchUpdate,
+};
+
+/// The most time for a page of a read.
+const MAX_PATIENCE: Duration = Duration::from_mins(1);
+
+pub(super) struct Follower {
+    prefix: String,
+    stream: Follow,
+    content: Content,
+    /// The session of the reads. It is the copy's own, since the application may use another node.
+    session: String,
+    patience: Duration,
+    phase: Phase,
+    state: watch::Sender<State>,
+    cache: Option<Cache>,
+    is_unsaved: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Starting,
+    Following,
+    /// After a reset, the old values stay until the new ones are complete.
+    Reloading,
+}
+
+impl Follower {
+    pub(super) fn new(
+        client: &Client,
+        prefix: &str,
+        state: watch::Sender<State>,
+        cache: Option<Cache>,
+    ) -> Self {
+        Self {
+            prefix: prefix.to_owned(),
+            stream: Follow::new(client, ChangesQuery::new([prefix]).with_values(true)),
+            content: empty(prefix),
+            session: client.session().unwrap_or_default(),
+            patience: MAX_SILENCE,
+            phase: Phase::Starting,
+            state,
+            cache,
+            is_unsaved: false,
+        }
+    }
+
+    pub(super) async fn run(
+        mut self,
+        started: oneshot::Sender<Result<(), ClientError>>,
+        mut stopped: oneshot::Receiver<()>,
+    ) {
+        let (mut started, mut tidied_at) = (Some(started), Instant::now());
+        loop {
+            let result = tokio::select! {
+                result = self.step() => result,
+                _ = &mut stopped => return self.tidy().await,
+            };
+            if let Err(error) = &result {
+                self.stream.leave_node(error);
+                self.content.note_reconnect();
+                self.state.send_modify(|state| state.error = Some(retry::describe(error)));
+            }
+            if started.is_some() || tidied_at.elapsed() > SECOND {
+                self.tidy().await;
+                tidied_at = Instant::now();
+            }
+            let is_final =
+                result.as_ref().err().is_none_or(|error| Remedy::of(error) == Remedy::GiveUp);
+            if let Some(started) = started.take_if(|_| is_final) {
+                drop(started.send(result));
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<(), ClientError> {
+        if let Some(update) = self.stream.step().await? {
+            self.apply(&update);
+        }
+        // A node that is cut off may lack what the copy already has.
+        let is_held = self.phase == Phase::Reloading && self.stream.is_cut_off();
+        if self.content.until_read(now()).is_zero() && !is_held {
+            self.read().await?;
+        }
+        self.state.send_modify(|state| {
+            state.error = self.stream.is_cut_off().then(|| CUT_OFF.to_owned());
+            if !is_held {
+                state.current_at = now().saturating_sub(millis(self.stream.age()));
+            }
+        });
+        Ok(())
+    }
+
+    fn apply(&mut self, update: &WatchUpdate) {
+        if matches!(update, WatchUpdate::Reset(_)) {
+            self.content = empty(&self.prefix);
+            if self.phase == Phase::Following {
+                (self.phase, self.session) = (Phase::Reloading, String::new());
+            }
+        } else if self.content.apply(update, now())
+            && self.phase == Phase::Following
+            && let WatchUpdate::Change(full) | WatchUpdate::Older(full) = update
+        {
+            let key = &full.change.key;
+            self.state.send_modify(|state| state.set(&self.prefix, key, self.content.item(key)));
+            self.is_unsaved = true;
+        }
+    }
+
+    async fn read(&mut self) -> Result<(), ClientError> {
+        let mut client = self.stream.node_client().with_session_wait(1);
+        client.join_session(&self.session);
+        // The node that has the missing writes may be lost for good, and this one may have newer changes.
+        if self.phase != Phase::Starting {
+            client = client.with_optional_session();
+        }
+        let (mut tree, mut items) =
+            (client.tree_all(&self.prefix, TreeOptions::default()), Vec::new());
+        let patience = self.patience;
+        self.patience = MAX_PATIENCE.min(patience * 2);
+        while let Some(item) = within(patience, &client.base, tree.try_next()).await? {
+            items.push(item);
+        }
+        self.content.merge_items(items, &client, now());
+        self.state.send_modify(|state| {
+            let values = self.content.values();
+            state.remove_if(&self.prefix, |item| !values.contains_key(&item.key));
+            for key in values.keys() {
+                state.set(&self.prefix, key, self.content.item(key));
+            }
+        });
+        self.session = client.session().unwrap_or_default();
+        (self.phase, self.patience, self.is_unsaved) = (Phase::Following, MAX_SILENCE, true);
+        Ok(())
+    }
+
+    async fn tidy(&mut self) {
+        self.state.send_modify(|state| state.remove_if(&self.prefix, is_expired));
+        if let Some(cache) = self.cache.as_ref().filter(|_| std::mem::take(&mut self.is_unsaved)) {
+            cache.save(&self.state).await;
+        }
+    }
+}
+
+fn empty(prefix: &str) -> Content {
+    let (mut content, mut selection) = (Content::default(), Selection::default());
+    selection.add_below(prefix);
+    content.select(selection);
+    content
+}

@@ -1,0 +1,137 @@
+//! What can help after a failed attempt, and the errors when nothing did.
+
+use std::error::Error;
+use std::time::Duration;
+
+use reqwest::{
+    Method, Request, Url,
+    header::{IF_MATCH, IF_NONE_MATCH},
+};
+use uuid::Uuid;
+
+use crate::{BatchItem, BatchRequest, ClientError, Problem};
+
+/// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
+pub const UNAVAILABLE: &str = "urn:kvs:client:unavailable";
+/// The [`Problem::kind`] of a write that may have been applied, or may still be applied later. Its status is 500.
+pub const OUTCOME_UNKNOWN: &str = "urn:kvs:client:outcome-unknown";
+
+const TIMED_OUT: u16 = 504;
+
+/// Decides whether a request can be repeated if its response is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    Reads,
+    Idempotent,
+    Once,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Remedy {
+    GiveUp,
+    /// The same node will accept the request later.
+    Wait,
+    /// Another node may serve the request, or this one later.
+    AnyNode,
+    /// This node will keep refusing the request.
+    OtherNode,
+}
+
+impl Effect {
+    pub(super) fn of(request: &Request) -> Self {
+        let has = |name| request.headers().contains_key(name);
+        match *request.method() {
+            Method::GET | Method::HEAD => Self::Reads,
+            _ if has(IF_MATCH) || has(IF_NONE_MATCH) => Self::Once,
+            Method::PUT | Method::PATCH => Self::Idempotent,
+            // A second delete finds no key, and so waits for no acknowledgements.
+            Method::DELETE if request.url().query().is_none() => Self::Idempotent,
+            _ => Self::of_batch(request).unwrap_or(Self::Once),
+        }
+    }
+
+    fn of_batch(request: &Request) -> Option<Self> {
+        let batch: BatchRequest = serde_json::from_slice(request.body()?.as_bytes()?).ok()?;
+        let effects = batch.items.iter().map(|item| match item {
+            BatchItem::Get { .. } => Self::Reads,
+            BatchItem::Put { if_match: None, if_none_match: None, .. } => Self::Idempotent,
+            _ => Self::Once,
+        });
+        Some(effects.max().unwrap_or(Self::Reads))
+    }
+}
+
+impl Remedy {
+    pub(super) fn of(error: &ClientError) -> Self {
+        let code = error.problem().and_then(|problem| problem.kind.rsplit(':').next());
+        match (error, error.status(), code) {
+            // The HTTP client has no type for this error.
+            (ClientError::Connect { .. }, ..) if describe(error).contains("certificate") => {
+                Self::OtherNode
+            }
+            (_, Some(500), _) | (.., Some("session-invalid" | "read-only" | "disk-full")) => {
+                Self::OtherNode
+            }
+            (_, Some(429), _) | (.., Some("contended")) => Self::Wait,
+            (ClientError::Interrupted { source, .. }, ..) if source.is_builder() => Self::GiveUp,
+            // A stream that fails has the status 200.
+            (ClientError::Connect { .. } | ClientError::Interrupted { .. }, ..)
+            | (_, Some(200 | 502..), _)
+            | (.., Some("too-slow" | "body-broke-off")) => Self::AnyNode,
+            _ => Self::GiveUp,
+        }
+    }
+}
+
+/// Whether the error proves that the request was not executed. A 503 from a proxy does not.
+pub(super) fn is_refusal(error: &ClientError) -> bool {
+    match error {
+        ClientError::Problem(problem) => problem.status != 500,
+        ClientError::UnexpectedAnswer { status, .. } => *status < 500,
+        ClientError::Interrupted { .. } => false,
+        _ => true,
+    }
+}
+
+pub(super) fn is_timeout(error: &ClientError) -> bool {
+    error.status() == Some(TIMED_OUT)
+        || matches!(error, ClientError::Interrupted { source, .. } if source.is_timeout())
+}
+
+/// The pause after so many failures in a row. There is none until each server has been tried.
+pub(super) fn backoff(failures: usize, servers: usize, remedy: Remedy) -> Option<Duration> {
+    // Clients that have lost the same node must not come back in step.
+    let micros = 25_000 + u64::from(Uuid::new_v4().as_fields().0) % 25_000;
+    let pause = Duration::from_micros(micros << (failures / servers).min(6));
+    (failures.is_multiple_of(servers) || remedy == Remedy::Wait).then_some(pause)
+}
+
+pub(super) async fn within<T>(
+    limit: Duration,
+    node: &Url,
+    step: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ClientError> {
+    let silent = |_elapsed| ClientError::unexpected(node.clone(), TIMED_OUT, "timed out");
+    tokio::time::timeout(limit, step).await.map_err(silent)?
+}
+
+pub(super) fn unavailable(detail: String) -> ClientError {
+    problem(UNAVAILABLE, 503, "No node could serve the request", detail)
+}
+
+pub(super) fn outcome_unknown(cause: &ClientError) -> ClientError {
+    problem(OUTCOME_UNKNOWN, 500, "The write may or may not be applied", describe(cause))
+}
+
+/// The error with its causes.
+pub(super) fn describe(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |&error| error.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+fn problem(kind: &str, status: u16, title: &str, detail: String) -> ClientError {
+    let (kind, title) = (kind.to_owned(), title.to_owned());
+    let problem =
+        Problem { kind, title, status, detail, request_id: None, absence: None, since: None };
+    ClientError::Problem(Box::new(problem))
+}
