@@ -1,0 +1,87 @@
+package kvs
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Errors for [errors.Is].
+var (
+	ErrNotFound        = errors.New("kvs: the key or version does not exist")
+	ErrConditionFailed = errors.New("kvs: the condition is not met")
+	ErrUnauthenticated = errors.New("kvs: the credentials are missing or invalid")
+	ErrForbidden       = errors.New("kvs: the request is not allowed")
+	// ErrUnavailable means that nothing was written.
+	ErrUnavailable    = errors.New("kvs: no node could serve the request")
+	ErrOutcomeUnknown = errors.New("kvs: the write may or may not be applied")
+	ErrUnacknowledged = errors.New("kvs: the write was applied, but too few nodes or sites confirmed it")
+)
+
+const problemPrefix = "urn:kvs:problem:"
+
+// Problem is an error response (RFC 9457). Get it with [errors.As].
+type Problem struct {
+	// Type is empty if the response is not from a node, but for example from a proxy.
+	Type      string `json:"type"`
+	Status    int    `json:"status"`
+	Detail    string `json:"detail"`
+	RequestID string `json:"request_id"`
+
+	retryAfter time.Duration
+}
+
+// Code returns the last part of the type, such as "key-absent".
+func (p *Problem) Code() string { return strings.TrimPrefix(p.Type, problemPrefix) }
+
+func (p *Problem) Error() string {
+	return fmt.Sprintf("%d %s: %s", p.Status, cmp.Or(p.Code(), "unexpected response"), p.Detail)
+}
+
+// Is reports whether the problem is one of the errors of this package.
+func (p *Problem) Is(target error) bool {
+	switch p.Code() {
+	case "key-absent", "revision-absent":
+		return target == ErrNotFound
+	case "condition-failed":
+		return target == ErrConditionFailed
+	}
+	return p.Status == http.StatusUnauthorized && target == ErrUnauthenticated ||
+		p.Status == http.StatusForbidden && target == ErrForbidden
+}
+
+func readProblem(response *http.Response) error {
+	body, err := io.ReadAll(io.LimitReader(response.Body, 1<<20))
+	if err != nil {
+		return err
+	}
+	var problem Problem
+	if json.Unmarshal(body, &problem) != nil || !strings.HasPrefix(problem.Type, problemPrefix) {
+		problem = Problem{Detail: fmt.Sprintf("%.200q", body)}
+	}
+	problem.Status, problem.retryAfter = response.StatusCode, seconds(response.Header.Get("Retry-After"))
+	return &problem
+}
+
+// problemOf returns the zero Problem for an error without a response.
+func problemOf(err error) *Problem {
+	problem := &Problem{}
+	errors.As(err, &problem)
+	return problem
+}
+
+func seconds(header string) time.Duration {
+	count, _ := strconv.ParseUint(header, 10, 32)
+	return time.Duration(count) * time.Second
+}
+
+// malformed returns the problem that a node would report for a request that cannot be sent.
+func malformed(part, detail string) error {
+	return &Problem{Type: problemPrefix + part + "-malformed", Status: http.StatusBadRequest, Detail: detail}
+}

@@ -1,0 +1,3 @@
+module kalzu.dev/kvs
+
+go 1.23

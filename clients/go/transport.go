@@ -1,0 +1,236 @@
+package kvs
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A node that takes longer for a read counts as frozen. The time doubles with each such attempt.
+	firstPatience = 3 * time.Second
+	// How long a node that is cut off is used before another one is tried.
+	cutOffTurn = 5 * time.Second
+)
+
+// effect decides whether a request can be repeated if its response is lost.
+type effect int
+
+const (
+	reads effect = iota
+	idempotent
+	once
+)
+
+type request struct {
+	method, path string
+	query        url.Values
+	header       map[string]string
+	body         []byte
+	effect       effect
+}
+
+// transport sends each request to a node that can serve it.
+type transport struct {
+	http    *http.Transport
+	token   func() string
+	timeout time.Duration
+	log     *slog.Logger
+	nodes   nodes
+	session session
+}
+
+func newTransport(config Config) (*transport, error) {
+	config, err := config.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	// This uses HTTP/1.1. With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
+	pool := &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: firstPatience}).DialContext,
+		TLSHandshakeTimeout: firstPatience,
+		MaxIdleConnsPerHost: 64,
+		IdleConnTimeout:     30 * time.Second,
+	}
+	if pool.TLSClientConfig, err = config.tls(); err != nil {
+		return nil, err
+	}
+	t := &transport{http: pool, timeout: config.Timeout, log: config.Logger, nodes: nodes{urls: config.Servers}}
+	t.token, err = config.tokenSource()
+	return t, err
+}
+
+// call repeats a request as long as that is safe and can help, and decodes the response into result.
+func (t *transport) call(ctx context.Context, r request, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	t.leaveCutOffNode(ctx)
+	patience, refusals, mayBeApplied := firstPatience, map[int]bool{}, false
+	var cause error
+	for failures := 1; ; failures++ {
+		node, isAlive := t.nodes.current()
+		isSent, err := t.attempt(ctx, node, isAlive, r, patience, result)
+		if err == nil || errors.Is(err, ErrUnacknowledged) {
+			return err
+		}
+		if mayBeApplied && r.method == http.MethodDelete && errors.Is(err, ErrNotFound) {
+			return nil
+		}
+		// The reason that one node gives is more useful than the silence of another.
+		if problemOf(err).Status != 0 || problemOf(cause).Status == 0 {
+			cause = err
+		}
+		remedy := remedyFor(err)
+		if (remedy == anyNode || remedy == otherNode) && !errors.Is(err, context.Canceled) {
+			t.nodes.move(node, node+1)
+		}
+		if isSent && !isRefusal(err) {
+			mayBeApplied = true
+			// A frozen node executes the write when it resumes, and would undo what followed the repetition.
+			if r.effect == once || isTimeout(err) {
+				break
+			}
+		}
+		if isTimeout(err) {
+			patience = min(2*patience, t.timeout)
+		}
+		if remedy == otherNode {
+			refusals[node] = true
+		}
+		isRefusedByAll := len(refusals) == len(t.nodes.urls)
+		if isRefusedByAll && problemOf(err).Code() == "session-invalid" {
+			t.log.Warn("kvs: the servers have another store than before; starting a new session")
+			t.session.replace(t.session.get(), nil)
+			clear(refusals)
+		} else if isRefusedByAll || remedy == giveUp {
+			if mayBeApplied {
+				// The refusal is not wrapped, since it would suggest that nothing was written.
+				return fmt.Errorf("%w: %v", ErrOutcomeUnknown, err)
+			}
+			return fmt.Errorf("kvs: %s %s: %w", r.method, r.path, err)
+		}
+		if !sleep(ctx, backoff(failures, len(t.nodes.urls), err)) {
+			break
+		}
+	}
+	if ended := ctx.Err(); ended != nil && !errors.Is(cause, ended) {
+		cause = fmt.Errorf("%w (%w)", cause, ended)
+	}
+	if mayBeApplied {
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, cause)
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, cause)
+}
+
+// attempt also reports whether a write may have reached the node.
+func (t *transport) attempt(
+	ctx context.Context, node int, isAlive bool, r request, patience time.Duration, result any,
+) (bool, error) {
+	brief, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	session, err := t.sessionFor(brief, node)
+	if err != nil {
+		return false, err
+	}
+	if r.effect == reads {
+		_, err = t.exchange(brief, node, r, session, result)
+		return false, err
+	}
+	// A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing.
+	if !isAlive {
+		_, err = t.exchange(brief, node, request{method: http.MethodGet, path: "/livez"}, nil, nil)
+		if err != nil && remedyFor(err) != giveUp {
+			return false, err
+		}
+	}
+	var isSent atomic.Bool
+	trace := &httptrace.ClientTrace{
+		GetConn: func(string) { isSent.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) { isSent.Store(true) },
+	}
+	_, err = t.exchange(httptrace.WithClientTrace(ctx, trace), node, r, session, result)
+	return isSent.Load(), err
+}
+
+// leaveCutOffNode changes to a node that reaches other members, provided that it has what the session has seen.
+func (t *transport) leaveCutOffNode(ctx context.Context) {
+	from, to, ok := t.nodes.candidate()
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	// An empty batch waits for the session, and needs no permission.
+	probe := request{method: http.MethodPost, path: "/kv/_batch", body: []byte(`{"items":[]}`)}
+	response, err := t.exchange(ctx, to, probe, t.session.get(), nil)
+	if err == nil && response.Header.Get("Kvs-Cut-Off") == "" {
+		t.nodes.move(from, to)
+	}
+}
+
+// exchange sends a request once, and reads the whole response.
+func (t *transport) exchange(ctx context.Context, node int, r request, session []string, result any) (*http.Response, error) {
+	response, err := t.open(ctx, node, r, session)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	t.nodes.heard(node, response.Header.Get("Kvs-Cut-Off") != "")
+	t.updateSession(session, response.Header)
+	if response.StatusCode >= http.StatusMultipleChoices {
+		return nil, readProblem(response)
+	}
+	body, err := io.ReadAll(response.Body)
+	switch {
+	case err != nil:
+		return nil, err
+	case response.StatusCode == http.StatusAccepted:
+		return nil, fmt.Errorf("%w (nodes that have it: %s)", ErrUnacknowledged, response.Header.Get("Kvs-Acks"))
+	case result != nil && json.Unmarshal(body, result) != nil:
+		return nil, &Problem{Status: response.StatusCode, Detail: fmt.Sprintf("%.200q", body)}
+	}
+	return response, nil
+}
+
+// open follows no redirects, so that the token gets to no other server.
+func (t *transport) open(ctx context.Context, node int, r request, session []string) (*http.Response, error) {
+	out, err := http.NewRequestWithContext(ctx, r.method, t.nodes.urls[node]+r.path, bytes.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+	out.URL.RawQuery = r.query.Encode()
+	for name, value := range r.header {
+		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return nil, malformed("header", fmt.Sprintf("%s must be printable ASCII, not %q", name, value))
+		} else if value != "" {
+			out.Header.Set(name, value)
+		}
+	}
+	if token := t.token(); token != "" {
+		out.Header.Set("Authorization", "Bearer "+token)
+	}
+	if len(session) > 0 {
+		out.Header.Set("Kvs-Session", strings.Join(session, ","))
+	}
+	// Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
+	if r.effect == reads {
+		out.Header.Set("Prefer", "wait=1")
+	}
+	response, err := t.http.RoundTrip(out)
+	if err != nil {
+		return nil, fmt.Errorf("no response from %s: %w", t.nodes.urls[node], err)
+	}
+	return response, nil
+}

@@ -1,0 +1,66 @@
+package kvs
+
+import (
+	"context"
+	"iter"
+	"net/url"
+)
+
+// Op is the kind of a [Change].
+type Op string
+
+// The kinds of changes.
+const (
+	OpPut    Op = "put"
+	OpDelete Op = "delete"
+	OpExpire Op = "expire"
+	// OpReset means that changes were missed. Discard what you have: all keys follow again.
+	OpReset Op = "reset"
+	// OpCaughtUp follows the keys that exist, after [FromStart] and [OpReset].
+	OpCaughtUp Op = "caught-up"
+
+	opMetadata Op = "metadata"
+)
+
+// Positions for [Client.Watch], besides the cursor of a change.
+const (
+	FromNow   = "now"
+	FromStart = "start"
+)
+
+// Change is an event of a watch. Only a put has a value.
+type Change struct {
+	Op Op `json:"op"`
+	Entry
+	// Cursor lets another watch continue after this change.
+	Cursor string `json:"cursor"`
+}
+
+// Watch returns the changes at and below a prefix that follow a position. It reconnects for as long as it takes, and ends
+// with an error only if the context ends or the request is refused, for example for a revoked token.
+func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Change, error], error) {
+	// "Now" is the time of this call, and not that of the first iteration.
+	var now struct{ Cursor string }
+	if err := c.read(ctx, prefix, "/_changes", url.Values{"after": {FromNow}}, &now); err != nil {
+		return nil, err
+	}
+	if after == FromNow || after == "" {
+		after = now.Cursor
+	}
+	stream, err := newStream(c.transport, prefix, after)
+	if err != nil {
+		return nil, err
+	}
+	return func(yield func(Change, error) bool) {
+		for change, err := range stream.follow(ctx) {
+			if err != nil && remedyFor(err) == giveUp {
+				yield(Change{}, err)
+				return
+			}
+			if change.Op != "" && change.Op != opMetadata && !yield(change, nil) {
+				return
+			}
+		}
+		yield(Change{}, ctx.Err())
+	}, nil
+}
