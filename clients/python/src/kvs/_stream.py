@@ -1,0 +1,118 @@
+"""Follows the changes of a prefix from node to node."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from time import monotonic
+from typing import Literal
+
+import httpx
+
+from . import _json
+from ._errors import KvsError, from_response
+from ._request import Request, key_path
+from ._retry import Remedy, backoff, remedy_for
+from ._sse import Event, Parser
+from ._transport import CUT_OFF_TURN, Transport
+from ._values import Change, to_entry
+
+CUT_OFF = "the node reaches no other member"
+# The seconds of three heartbeats.
+_MAX_SILENCE = 6
+# A stream remembers the order of at least so many keys, and at most twice as many.
+_REMEMBERED_KEYS = 50_000
+
+Update = Change | Literal["metadata", "alive"]
+
+
+class Stream:
+    def __init__(self, transport: Transport, prefix: str, cursor: str) -> None:
+        self._transport, self._path, self.cursor = transport, key_path(prefix, "/_changes"), cursor
+        self._node, self._needs_session = transport.node, cursor == "start"
+        # The node's last contact with another member, or None while it has contact.
+        self.cut_off_at: float | None = None
+        # The order of the newest change of each key. After a change of nodes, older ones may follow.
+        self._recent: dict[str, str] = {}
+        self._earlier: dict[str, str] = {}
+
+    async def changes(self) -> AsyncGenerator[Change, None]:
+        async with aclosing(self.follow()) as updates:
+            async for update in updates:
+                if isinstance(update, Change):
+                    yield update
+                elif isinstance(update, KvsError) and remedy_for(update) == Remedy.GIVE_UP:
+                    raise update
+
+    async def follow(self) -> AsyncGenerator[Update | KvsError, None]:
+        """Yields an update for each event, and an error for each failed connection."""
+        failures, servers = 0, len(self._transport.urls)
+        while True:
+            began, parser, error = monotonic(), Parser(), KvsError(CUT_OFF)
+            try:
+                async with aclosing(await self._open()) as response:
+                    chunks, turn_end = response.aiter_bytes(), monotonic() + CUT_OFF_TURN
+                    while self.cut_off_at is None or monotonic() < turn_end:
+                        async with self._transport.within(self._node, _MAX_SILENCE):
+                            chunk = await anext(chunks)
+                        for event in parser.feed(chunk):
+                            update, self.cursor = self._decode(event), event.id or self.cursor
+                            yield update
+            except StopAsyncIteration:
+                error = KvsError(f"the stream from {self._transport.urls[self._node]} has ended")
+            except (ValueError, LookupError, TypeError) as failure:
+                error = KvsError(f"invalid event: {failure!r}")
+            except KvsError as failure:
+                error = failure
+            yield error
+            failures = 1 if monotonic() - began > CUT_OFF_TURN else failures + 1
+            self._needs_session &= error.code != "session-invalid"
+            self._node = (self._node + 1) % servers
+            await asyncio.sleep(backoff(failures, servers, error))
+
+    async def _open(self) -> httpx.Response:
+        request = Request("GET", self._path, {"values": "true"}, {"accept": "text/event-stream", "kvs-heartbeat": "2"})
+        if self.cursor == "start":
+            request.query["after"] = "start"
+            self._recent, self._earlier = {}, {}
+        else:
+            request.headers["last-event-id"] = self.cursor
+        async with self._transport.within(self._node, _MAX_SILENCE):
+            session = await self._transport.session_for(self._node) if self._needs_session else []
+            response = await self._transport.http.send(self._transport.build(self._node, request, session), stream=True)
+            if not response.headers.get("content-type", "").startswith("text/event-stream"):
+                await response.aread()
+                raise from_response(response)
+        seconds = response.headers.get("kvs-cut-off", "")
+        self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
+        return response
+
+    def _decode(self, event: Event) -> Update:
+        match event.name:
+            case "put" | "delete" | "expire":
+                fields = _json.loads(event.data)
+                op, key = fields["op"], fields["key"]
+                change = Change(op, event.id, key, to_entry(key, fields) if op == "put" else None)
+                # An expiry has the order of its put, and follows it.
+                if self._is_new(key, fields["order"] + ("+" if op == "expire" else "")):
+                    return change
+            case "reset":
+                self._recent, self._earlier = {}, {}
+                return Change("reset", event.id)
+            case "caught-up":
+                self._needs_session = False
+                return Change("caught-up", event.id)
+            case "metadata":
+                return "metadata"
+            case "cut-off":
+                self.cut_off_at = monotonic() - _json.loads(event.data)["seconds"]
+            case "in-contact":
+                self.cut_off_at = None
+        return "alive"
+
+    def _is_new(self, key: str, order: str) -> bool:
+        if order <= (self._recent.get(key) or self._earlier.get(key, "")):
+            return False
+        if len(self._recent) >= _REMEMBERED_KEYS:
+            self._recent, self._earlier = {}, self._recent
+        self._recent[key] = order
+        return True

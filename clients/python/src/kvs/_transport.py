@@ -1,0 +1,195 @@
+"""Sends each request to a node that can serve it. The client stays with a node until that fails or is cut off."""
+
+import asyncio
+import contextlib
+import itertools
+import logging
+import math
+import re
+from collections.abc import AsyncIterator, Sequence
+from time import monotonic
+from typing import Any
+
+import httpx
+
+from . import _json
+from ._errors import KvsError, NotFoundError, OutcomeUnknownError, UnacknowledgedError, UnavailableError, from_response
+from ._request import Effect, Request, check_names
+from ._retry import Remedy, backoff, is_refusal, is_timeout, remedy_for
+from ._settings import Servers, Settings, Token, base_urls, tls
+
+# A node that takes more seconds for a read counts as frozen. The time doubles with each such attempt.
+FIRST_PATIENCE = 3.0
+# How long a node that is cut off is used before another one is tried.
+CUT_OFF_TURN = 5.0
+# Proxies commonly allow 8 KiB for a header.
+_MAX_SESSION_BYTES = 6000
+
+log = logging.getLogger("kvs")
+
+
+class Transport:
+    def __init__(self, servers: Servers, settings: Settings) -> None:
+        check_names(settings, Settings)
+        self.urls, self.timeout = base_urls(servers), settings.get("timeout", 30.0)
+        self._token, self._tls = Token(settings), tls(settings)
+        self.http = self.new_pool()
+        self.node = self._searches = 0
+        self._heard_at = self._search_at = -math.inf
+        self._is_cut_off = False
+        # Each Kvs-Session header covers what its request had sent, so there is one for each concurrent request.
+        self._session: set[str] = set()
+
+    def new_pool(self) -> httpx.AsyncClient:
+        is_local = all(re.match(r"\w+://(localhost\b|127\.|\[::1])", url) for url in self.urls)
+        return httpx.AsyncClient(
+            verify=self._tls,
+            trust_env=not is_local,
+            timeout=httpx.Timeout(None, connect=FIRST_PATIENCE),
+            limits=httpx.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=30),
+        )
+
+    async def call(self, request: Request) -> Any:
+        """Repeats a request as long as that is safe and can help, and returns the JSON of the response."""
+        deadline, patience, may_be_applied = monotonic() + self.timeout, FIRST_PATIENCE, False
+        refusals: set[int] = set()
+        cause = KvsError("")
+        await self._leave_cut_off_node()
+        for failures in itertools.count(1):
+            node, is_sent = self.node, False
+            try:
+                async with self.within(node, min(patience, deadline - monotonic())):
+                    session = await self.session_for(node)
+                    if request.effect == Effect.READS:
+                        return _decode(await self._exchange(node, request, session))
+                    await self._check_alive(node)
+                is_sent = True
+                async with self.within(node, deadline - monotonic()):
+                    return _decode(await self._exchange(node, request, session))
+            except UnacknowledgedError:
+                raise
+            except asyncio.CancelledError:
+                # A caller with a short timeout of its own would never get past a frozen node.
+                if not self._is_alive():
+                    self._move(node, node + 1)
+                raise
+            except KvsError as failure:
+                error, remedy = failure, remedy_for(failure)
+            if may_be_applied and request.method == "DELETE" and isinstance(error, NotFoundError):
+                return None
+            # The reason that one node gives is more useful than the silence of another.
+            cause = error if error.status or not cause.status else cause
+            if remedy in (Remedy.ANY_NODE, Remedy.OTHER_NODE):
+                self._move(node, node + 1)
+            if is_sent and not is_refusal(error):
+                may_be_applied = True
+                # A frozen node executes the write when it resumes, and would undo what followed the repetition.
+                if request.effect == Effect.ONCE or is_timeout(error):
+                    break
+            patience *= 2 if is_timeout(error) else 1
+            if remedy == Remedy.GIVE_UP or (remedy == Remedy.OTHER_NODE and self._all_refuse(refusals, node, error)):
+                if may_be_applied:
+                    break
+                raise error
+            await asyncio.sleep(min(backoff(failures, len(self.urls), error), deadline - monotonic()))
+            if monotonic() >= deadline:
+                break
+        details = cause.code, cause.status, cause.request_id
+        if may_be_applied:
+            raise OutcomeUnknownError(f"the write may or may not be applied: {cause}", *details) from cause
+        raise UnavailableError(f"no node could serve the request: {cause}", *details) from cause
+
+    @contextlib.asynccontextmanager
+    async def within(self, node: int, seconds: float) -> AsyncIterator[None]:
+        """Limits the time, and turns failures of the network into a `KvsError`."""
+        try:
+            async with asyncio.timeout(seconds):
+                yield
+        except (httpx.RequestError, OSError) as error:
+            raise KvsError(f"no response from {self.urls[node]}: {str(error) or type(error).__name__}") from error
+
+    async def session_for(self, node: int) -> list[str]:
+        """The tokens of the session, which the node merges until they fit into one header."""
+        tokens = list(self._session)
+        while len(tokens) > 1 and len(header := ",".join(tokens)) > _MAX_SESSION_BYTES:
+            count = max(2, header.count(",", 0, _MAX_SESSION_BYTES))
+            response = await self._exchange(node, Request("GET", "/health"), tokens[:count])
+            tokens[:count] = merged = response.headers.get_list("kvs-session", split_commas=True)
+            if len(merged) != 1:
+                raise KvsError("the node cannot merge sessions yet")
+        return tokens
+
+    def build(self, node: int, request: Request, session: Sequence[str]) -> httpx.Request:
+        headers = dict(request.headers)
+        for name, value in headers.items():
+            if not re.fullmatch("[ -~]*", value):
+                raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
+        if token := self._token.current():
+            headers["authorization"] = f"Bearer {token}"
+        if session:
+            headers["kvs-session"] = ",".join(session)
+        # Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
+        if request.effect == Effect.READS:
+            headers["prefer"] = "wait=1"
+        url = self.urls[node] + request.path
+        return self.http.build_request(request.method, url, params=request.query, headers=headers, content=request.body)
+
+    async def _exchange(self, node: int, request: Request, session: Sequence[str]) -> httpx.Response:
+        response = await self.http.send(self.build(node, request, session))
+        if node == self.node:
+            self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
+        if lost := response.headers.get("kvs-session-lost"):
+            log.warning("members were removed with writes that this client has seen: %s", lost)
+        if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
+            self._session = self._session.difference(session).union(received)
+        if not response.is_success:
+            raise from_response(response)
+        return response
+
+    async def _check_alive(self, node: int) -> None:
+        """A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing."""
+        try:
+            if not self._is_alive():
+                await self._exchange(node, Request("GET", "/livez"), ())
+        except KvsError as error:
+            if remedy_for(error) != Remedy.GIVE_UP:
+                raise
+
+    async def _leave_cut_off_node(self) -> None:
+        """Changes to a node that reaches other members, provided that it has what the session has seen."""
+        if not self._is_cut_off or len(self.urls) == 1 or monotonic() < self._search_at:
+            return
+        self._search_at, self._searches = monotonic() + CUT_OFF_TURN, self._searches % (len(self.urls) - 1) + 1
+        node, other = self.node, (self.node + self._searches) % len(self.urls)
+        # An empty batch waits for the session, and needs no permission.
+        probe = Request("POST", "/kv/_batch", body=b'{"items":[]}')
+        with contextlib.suppress(KvsError):
+            async with self.within(other, 1):
+                if "kvs-cut-off" not in (await self._exchange(other, probe, list(self._session))).headers:
+                    self._move(node, other)
+
+    def _all_refuse(self, refusals: set[int], node: int, error: KvsError) -> bool:
+        refusals.add(node)
+        if len(refusals) == len(self.urls) and error.code == "session-invalid":
+            log.warning("the servers have another store than before; starting a new session")
+            self._session.clear()
+            refusals.clear()
+        return len(refusals) == len(self.urls)
+
+    def _is_alive(self) -> bool:
+        return monotonic() - self._heard_at < 1
+
+    def _move(self, node: int, to: int) -> None:
+        """Does nothing if a concurrent request has already left the node."""
+        if node == self.node:
+            self.node, self._heard_at, self._is_cut_off = to % len(self.urls), -math.inf, False
+
+
+def _decode(response: httpx.Response) -> Any:
+    if response.status_code == 202:
+        message = "the write was applied, but too few nodes or sites confirmed it"
+        raise UnacknowledgedError(f"{message} (nodes that have it: {response.headers.get('kvs-acks')})", status=202)
+    try:
+        return None if response.status_code == 204 else _json.loads(response.content)
+    except ValueError:
+        raise from_response(response) from None
