@@ -1,0 +1,94 @@
+const PREFIX = "urn:kvs:problem:";
+
+/** The base of all errors of the library. */
+export class KvsError extends Error {
+  override name = "KvsError";
+  /** The last part of the problem's type, such as "key-absent". It is empty unless a node has reported the error. */
+  readonly code: string;
+  /** The HTTP status, or 0 without a response. */
+  readonly status: number;
+  readonly requestId: string;
+  /** The seconds that the node has asked to wait. */
+  readonly retryAfter: number;
+
+  constructor(message: string, details: Partial<KvsError> = {}) {
+    super(message, details);
+    this.code = details.code ?? "";
+    this.status = details.status ?? 0;
+    this.requestId = details.requestId ?? "";
+    this.retryAfter = details.retryAfter ?? 0;
+  }
+}
+
+/** The key or version does not exist. */
+export class NotFoundError extends KvsError {
+  override name = "NotFoundError";
+}
+
+/** The condition of a write is not met. */
+export class ConditionFailedError extends KvsError {
+  override name = "ConditionFailedError";
+}
+
+/** The credentials are missing or invalid. */
+export class UnauthenticatedError extends KvsError {
+  override name = "UnauthenticatedError";
+}
+
+/** The request is not allowed. */
+export class ForbiddenError extends KvsError {
+  override name = "ForbiddenError";
+}
+
+/** No node could serve the request in time. Nothing was written. */
+export class UnavailableError extends KvsError {
+  override name = "UnavailableError";
+}
+
+/** The write may have been applied, or may still be applied later. */
+export class OutcomeUnknownError extends KvsError {
+  override name = "OutcomeUnknownError";
+}
+
+/** The write was applied, but too few nodes or sites confirmed it. */
+export class UnacknowledgedError extends KvsError {
+  override name = "UnacknowledgedError";
+}
+
+const CLASSES = new Map<string | number, typeof KvsError>([
+  ["key-absent", NotFoundError],
+  ["revision-absent", NotFoundError],
+  ["condition-failed", ConditionFailedError],
+  [401, UnauthenticatedError],
+  [403, ForbiddenError],
+]);
+
+export interface Problem {
+  type: string;
+  status: number;
+  detail: string;
+  request_id?: string;
+}
+
+export function fromProblem({ type, status, detail, request_id }: Problem, retryAfter = 0): KvsError {
+  const code = type.split(PREFIX)[1] ?? "";
+  const Class = CLASSES.get(code) ?? CLASSES.get(status) ?? KvsError;
+  const message = `${status} ${code || "unexpected response"}: ${detail}`;
+  return new Class(message, { code, status, requestId: request_id, retryAfter });
+}
+
+export function fromResponse({ status, headers }: Response, body: string): KvsError {
+  const retryAfter = Number(headers.get("retry-after")) || 0;
+  try {
+    return fromProblem({ ...JSON.parse(body), status }, retryAfter);
+  } catch {
+    return fromProblem({ type: "", status, detail: JSON.stringify(body.slice(0, 200)) }, retryAfter);
+  }
+}
+
+/** `fetch` wraps the error that has the reason. */
+export function fromNetwork(url: string, error: unknown): KvsError {
+  if (error instanceof KvsError) return error;
+  const cause = (error instanceof Error && error.cause) || error;
+  return new KvsError(`no valid response from ${url}: ${cause}`, { cause });
+}

@@ -1,0 +1,39 @@
+// What can help after a failed attempt. Times are milliseconds.
+import type { KvsError } from "./errors.js";
+
+/** A node that takes longer for a read counts as frozen. The time doubles with each such attempt. */
+export const FIRST_PATIENCE = 3000;
+/** How long a node that is cut off is used before another one is tried. */
+export const CUT_OFF_TURN = 5000;
+
+/** With "wait", the same node will accept the request later. With "other-node", it never will. */
+export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "other-node" {
+  const { code, status } = error;
+  if (status === 500 || ["session-invalid", "read-only", "disk-full"].includes(code)) return "other-node";
+  if (/CERT|UNABLE_TO_VERIFY/.test(reason(error))) return "other-node";
+  if (status === 429 || code === "contended") return "wait";
+  return !status || status > 501 || ["too-slow", "body-broke-off"].includes(code) ? "any-node" : "give-up";
+}
+
+/** Whether the error proves that the request was not executed. A 503 from a proxy does not. */
+export function isRefusal(error: KvsError): boolean {
+  if (!error.status) return /ECONNREFUSED|CONNECT_TIMEOUT|connect|getaddrinfo/.test(reason(error));
+  return error.status < 500 || (error.status > 500 && error.code !== "");
+}
+
+export function isTimeout(error: KvsError): boolean {
+  return error.status === 504 || /TimeoutError|ETIMEDOUT/.test(reason(error));
+}
+
+/** The pause after so many failures in a row. There is none until each server has been tried. */
+export function backoff(failures: number, servers: number, error: KvsError): number {
+  if (failures % servers && remedyFor(error) !== "wait") return 0;
+  // Clients that have lost the same node must not come back in step.
+  return error.retryAfter * 1000 + 25 * (1 + Math.random()) * 2 ** Math.min(failures / servers, 6);
+}
+
+/** Browsers do not reveal why a connection has failed. */
+function reason({ cause }: KvsError): string {
+  const { name, code, syscall } = Object(cause);
+  return `${name} ${code} ${syscall}`;
+}

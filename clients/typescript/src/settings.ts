@@ -1,0 +1,49 @@
+import { KvsError } from "./errors.js";
+
+/**
+ * In Node.js, an omitted setting is taken from its environment variable, or else from the files url, token and ca.crt in
+ * KVS_SECRET_DIR (default: /var/run/kvs). Browsers have neither variables nor files.
+ */
+export interface Settings {
+  /** Addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). */
+  servers?: string | readonly string[];
+  /** Authenticates the client (KVS_TOKEN). A function is called for each request. */
+  token?: string | (() => string);
+  /** Has the token, and is read again for each request (KVS_TOKEN_FILE). */
+  tokenFile?: string;
+  /** A PEM file with the authorities to trust instead of those of Node.js (KVS_CA). */
+  ca?: string;
+  /** A PEM file with a client certificate and its key (KVS_CERT). */
+  cert?: string;
+  /** Limits a request with all of its retries. The default is 30,000. */
+  timeoutMs?: number;
+  /** Gets warnings. The default is `console.warn`. */
+  warn?: (message: string) => void;
+}
+
+/** What differs between Node.js and browsers. */
+export interface Platform extends Pick<Settings, "servers" | "token"> {
+  fetch(url: string, init: RequestInit): Promise<Response>;
+  /** Returns null if nothing was saved under the name. */
+  load(name: string): Promise<string | null>;
+  save(name: string, text: string): Promise<void>;
+}
+
+export function baseUrls(servers: Settings["servers"]): string[] {
+  return String(servers?.length ? servers : "127.0.0.1")
+    .split(",")
+    .map((server) => baseUrl(server.trim()));
+}
+
+function baseUrl(server: string): string {
+  const withPort = (host: string) => (/:\d+$/.test(host) ? host : `${host}:8080`);
+  const url = server.includes("://") ? server : `http://${server.replace(/^[^/]*/, withPort)}`;
+  if (/^https?:\/\/[^?#@]+$/.test(url) && URL.canParse(url)) return url.replace(/\/+$/, "");
+  throw new KvsError(`"${server}" is not an address such as db1:8080 or https://db1`);
+}
+
+export function checkedToken(text: string, source: string): string {
+  const token = text.trim();
+  if (/^[!-~]+$/.test(token)) return token;
+  throw new KvsError(token ? `${source} has characters other than visible ASCII` : `${source} is empty`);
+}

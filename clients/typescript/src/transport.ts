@@ -1,0 +1,197 @@
+import { platform } from "#platform";
+import { batchRequest } from "./batch.js";
+import {
+  fromNetwork,
+  fromResponse,
+  KvsError,
+  NotFoundError,
+  OutcomeUnknownError,
+  UnacknowledgedError,
+  UnavailableError,
+} from "./errors.js";
+import { parse } from "./json.js";
+import type { Request } from "./request.js";
+import { backoff, CUT_OFF_TURN, FIRST_PATIENCE, isRefusal, isTimeout, remedyFor } from "./retry.js";
+import { baseUrls, checkedToken, type Platform, type Settings } from "./settings.js";
+import { sleep, within } from "./time.js";
+
+/** Proxies commonly allow 8 KiB for a header. */
+const MAX_SESSION_BYTES = 6000;
+
+/** Sends each request to a node that can serve it. The client stays with a node until that fails or is cut off. */
+export class Transport {
+  readonly platform: Platform;
+  readonly urls: string[];
+  readonly timeout: number;
+  readonly warn: (message: string) => void;
+  node: string;
+  #heardAt = -Infinity;
+  #isCutOff = false;
+  #searchAt = 0;
+  #searches = 0;
+  /** Each Kvs-Session header covers what its request had sent, so there is one for each concurrent request. */
+  readonly #session = new Set<string>();
+
+  constructor(settings: Settings) {
+    this.platform = platform(settings);
+    this.urls = [...new Set(baseUrls(this.platform.servers))];
+    this.node = this.urls[0] as string;
+    this.timeout = settings.timeoutMs ?? 30_000;
+    this.warn = settings.warn ?? ((message) => console.warn(`kvs: ${message}`));
+    this.#authorization();
+  }
+
+  /** Repeats a request as long as that is safe and can help, and returns the JSON of the response. */
+  async call<T>(request: Request, signal?: AbortSignal): Promise<T> {
+    const deadline = performance.now() + this.timeout;
+    const left = () => deadline - performance.now();
+    const refusals = new Set<string>();
+    let [patience, mayBeApplied] = [FIRST_PATIENCE, false];
+    let cause: KvsError | undefined;
+    await this.#leaveCutOffNode(signal);
+    for (let failures = 1; ; failures++) {
+      const node = this.node;
+      let isSent = false;
+      try {
+        const session = await within(Math.min(patience, left()), signal, (s) => this.#prepare(node, request, s));
+        isSent = request.effect !== undefined;
+        const limit = isSent ? left() : Math.min(patience, left());
+        return decode(...(await within(limit, signal, (s) => this.#exchange(node, request, session, s))));
+      } catch (thrown) {
+        const error = fromNetwork(node, thrown);
+        const remedy = remedyFor(error);
+        // A caller with a short timeout of its own has to get past a frozen node too.
+        if (signal?.aborted ? isTimeout(error) : remedy.endsWith("node")) this.#move(node, this.after(node));
+        signal?.throwIfAborted();
+        if (error instanceof UnacknowledgedError) throw error;
+        if (mayBeApplied && request.method === "DELETE" && error instanceof NotFoundError) return undefined as T;
+        // The reason that one node gives is more useful than the silence of another.
+        cause = error.status || !cause?.status ? error : cause;
+        if (isSent && !isRefusal(error)) {
+          mayBeApplied = true;
+          // A frozen node executes the write when it resumes, and would undo what followed the repetition.
+          if (request.effect === "once" || isTimeout(error)) break;
+        }
+        if (isTimeout(error)) patience *= 2;
+        if (remedy === "give-up" || (remedy === "other-node" && this.#allRefuse(refusals.add(node), error))) {
+          if (mayBeApplied) break;
+          throw error;
+        }
+        const [pause, rest] = [backoff(failures, this.urls.length, error), left()];
+        await sleep(Math.min(pause, rest), signal);
+        if (pause >= rest) break;
+      }
+    }
+    throw mayBeApplied
+      ? new OutcomeUnknownError(`the write may or may not be applied: ${cause.message}`, { ...cause, cause })
+      : new UnavailableError(`no node could serve the request: ${cause.message}`, { ...cause, cause });
+  }
+
+  after(node: string, steps = 1): string {
+    return this.urls[(this.urls.indexOf(node) + steps) % this.urls.length] ?? node;
+  }
+
+  /** The tokens of the session, which the node merges until they fit into one header. */
+  async sessionFor(node: string, signal: AbortSignal): Promise<string[]> {
+    const tokens = [...this.#session];
+    while (tokens.length > 1 && tokens.join().length > MAX_SESSION_BYTES) {
+      const count = Math.max(2, tokens.join().slice(0, MAX_SESSION_BYTES).split(",").length - 1);
+      const [response] = await this.#exchange(node, { path: "/health" }, tokens.splice(0, count), signal);
+      const merged = sessionOf(response);
+      if (merged.length !== 1) throw new KvsError("the node cannot merge sessions yet");
+      tokens.push(...merged);
+    }
+    return tokens;
+  }
+
+  open(node: string, request: Request, session: string[], signal: AbortSignal): Promise<Response> {
+    const headers = present({
+      ...request.headers,
+      authorization: this.#authorization(),
+      "content-type": request.body?.contentType,
+      "kvs-session": session.join() || undefined,
+      // Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
+      prefer: request.effect ? undefined : "wait=1",
+    });
+    const [invalid] = headers.find(([, value]) => /[^ -~]/.test(value)) ?? [];
+    if (invalid) throw new KvsError(`${invalid} must be printable ASCII`, { code: "header-malformed", status: 400 });
+    const query = String(new URLSearchParams(present(request.query ?? {})));
+    const init = { method: request.method, headers, body: request.body?.data as BodyInit | undefined, signal };
+    return this.platform.fetch(node + request.path + (query && `?${query}`), { ...init, redirect: "manual" });
+  }
+
+  async #prepare(node: string, request: Request, signal: AbortSignal): Promise<string[]> {
+    // A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing.
+    if (request.effect && performance.now() - this.#heardAt > 1000) {
+      await this.#exchange(node, { path: "/livez" }, [], signal).catch((error) => {
+        if (remedyFor(fromNetwork(node, error)) !== "give-up") throw error;
+      });
+    }
+    return this.sessionFor(node, signal);
+  }
+
+  async #exchange(node: string, request: Request, session: string[], signal: AbortSignal): Promise<[Response, string]> {
+    const response = await this.open(node, request, session, signal);
+    if (node === this.node) [this.#heardAt, this.#isCutOff] = [performance.now(), response.headers.has("kvs-cut-off")];
+    const [received, lost] = [sessionOf(response), response.headers.get("kvs-session-lost")];
+    if (lost) this.warn(`members were removed with writes that this client has seen: ${lost}`);
+    if (received.length || lost) for (const token of session) this.#session.delete(token);
+    for (const token of received) this.#session.add(token);
+    const body = await response.text();
+    if (!response.ok) throw fromResponse(response, body);
+    return [response, body];
+  }
+
+  /** Changes to a node that reaches other members, provided that it has what the session has seen. */
+  async #leaveCutOffNode(signal?: AbortSignal): Promise<void> {
+    if (!this.#isCutOff || this.urls.length === 1 || performance.now() < this.#searchAt) return;
+    this.#searchAt = performance.now() + CUT_OFF_TURN;
+    const [node, other] = [this.node, this.after(this.node, 1 + (this.#searches++ % (this.urls.length - 1)))];
+    // An empty batch waits for the session, and needs no permission.
+    const probe = within(1000, signal, (s) => this.#exchange(other, batchRequest([]), [...this.#session], s));
+    const [response] = await probe.catch(() => []);
+    if (response && !response.headers.has("kvs-cut-off")) this.#move(node, other);
+  }
+
+  #allRefuse(refusals: Set<string>, error: KvsError): boolean {
+    if (refusals.size === this.urls.length && error.code === "session-invalid") {
+      this.warn("the servers have another store than before; starting a new session");
+      this.#session.clear();
+      refusals.clear();
+    }
+    return refusals.size === this.urls.length;
+  }
+
+  /** Does nothing if a concurrent request has already left the node. */
+  #move(from: string, to: string): void {
+    if (from === this.node) [this.node, this.#heardAt, this.#isCutOff] = [to, -Infinity, false];
+  }
+
+  #authorization(): string | undefined {
+    const { token } = this.platform;
+    const text = typeof token === "function" ? token() : token;
+    return text ? `Bearer ${checkedToken(text, "the token")}` : undefined;
+  }
+}
+
+function decode<T>(response: Response, body: string): T {
+  if (response.status === 202) {
+    const message = "the write was applied, but too few nodes or sites confirmed it";
+    throw new UnacknowledgedError(`${message} (nodes that have it: ${response.headers.get("kvs-acks")})`, {
+      status: 202,
+    });
+  }
+  try {
+    return parse(response.status === 204 ? "null" : body);
+  } catch {
+    throw fromResponse(response, body);
+  }
+}
+
+function sessionOf(response: Response): string[] {
+  return response.headers.get("kvs-session")?.match(/[^,\s]+/g) ?? [];
+}
+
+function present(fields: Record<string, unknown>): [string, string][] {
+  return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+}

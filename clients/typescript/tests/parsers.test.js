@@ -1,0 +1,50 @@
+// Properties of the parsers. KVS_FUZZ_RUNS tries so many new inputs instead of the fixed ones.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { parse, stringify } from "../dist/json.js";
+import { baseUrls } from "../dist/settings.js";
+import { Parser } from "../dist/sse.js";
+
+const numRuns = Number(process.env.KVS_FUZZ_RUNS);
+fc.configureGlobal(numRuns ? { numRuns } : { numRuns: 1000, seed: 1 });
+
+const property = (name, ...parts) => test(name, () => fc.assert(fc.property(...parts)));
+const textOf = (...pieces) => fc.string({ unit: fc.constantFrom(...pieces) });
+const sizes = fc.integer({ min: 1, max: 40 });
+
+function events(bytes, size) {
+  const [parser, found] = [new Parser(), []];
+  for (let at = 0; at < bytes.length; at += size) found.push(...parser.feed(bytes.subarray(at, at + size)));
+  return found;
+}
+
+const texts = fc.array(textOf(..."a :\nä\u2028🧦"));
+property("complete events survive any chunking", texts, fc.boolean(), sizes, (texts, isCrlf, size) => {
+  const blocks = texts.map((text) => `: hi\nevent: put\nid:7\ndata: ${text.replaceAll("\n", "\ndata: ")}\n\n`);
+  const stream = `${blocks.join("")}id: incomplete\n`.replaceAll("\n", isCrlf ? "\r\n" : "\n");
+  assert.deepEqual(
+    events(Buffer.from(stream), size),
+    texts.map((data) => ({ name: "put", id: "7", data })),
+  );
+});
+
+const pieces = fc.array(fc.oneof(fc.uint8Array(), textOf("\n", "\r", "data:", "id: ").map(Buffer.from)));
+property("chunking does not matter for any bytes", pieces.map(Buffer.concat), sizes, (bytes, size) => {
+  assert.deepEqual(events(bytes, size), events(bytes, bytes.length));
+});
+
+const tricky = textOf('"', "\\", ":", "\0", "12345678901234567890");
+const doubles = fc.double({ min: 0, max: Number.MAX_SAFE_INTEGER, noNaN: true });
+property("only large integers become bigints", tricky, fc.bigInt({ min: 2n ** 53n }), doubles, (text, big, double) => {
+  for (const value of [big, { [text]: [text, big, double, -big] }]) assert.deepEqual(parse(stringify(value)), value);
+});
+
+test("what JSON cannot express is not written as null", () => {
+  for (const value of [undefined, [NaN], Infinity]) assert.throws(() => stringify(value), /is not JSON/);
+});
+
+test("scheme and port are optional", () => {
+  const urls = ["http://db1:8080", "http://db1:80/kvs", "http://[::1]:8080", "https://db1"];
+  assert.deepEqual(baseUrls("db1, db1:80/kvs/,[::1],https://db1"), urls);
+});
