@@ -84,7 +84,7 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 
 ##@ Test more (these install what they need, and most need root)
 
-test-all: test lint test-system test-docs test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run `test`, `lint`, and all targets of this group
+test-all: test lint test-system test-docs test-clients test-packages test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run `test`, `lint`, and all targets of this group
 
 test-system: ## run the tests that need root or a server: partitions, full disks, S3, the rolling upgrade
 	@scripts/setup system
@@ -95,6 +95,13 @@ test-docs: ## run the commands and the example programs of the docs
 	@scripts/setup clients
 	@e2e/interop/walkthrough
 	@e2e/interop/clients
+
+test-clients: setup ## test the client libraries against real nodes, through a proxy that injects faults
+	@scripts/clients test
+
+test-packages: ## install the client libraries from their packages and from Git, and run their examples
+	@scripts/setup browser
+	@scripts/clients install
 
 test-console: ## test the web console in a browser
 	@scripts/setup browser
@@ -110,6 +117,7 @@ test-interop: demo ## test with Consul's clients, nginx, Envoy, a second S3 serv
 
 test-fuzz: setup ## run each fuzz target on its corpus, and for 10 seconds on new inputs
 	@node/fuzz/run 10
+	@scripts/clients fuzz 10
 
 test-bench: ## test the benchmark's own code
 	@scripts/setup bench
@@ -149,8 +157,12 @@ soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINU
 	@scripts/setup system
 	@scripts/soak $(MINUTES)
 
+soak-clients: setup ## run the client libraries for 10 minutes while three nodes are killed and frozen in turn
+	@scripts/clients soak 10
+
 fuzz: setup ## fuzz the codecs and parsers: make fuzz SECONDS=600 (per target)
 	@node/fuzz/run $(SECONDS)
+	@scripts/clients fuzz $(SECONDS)
 
 bench: ## compare KVS with etcd, Consul, Redis and NATS, and write docs/benchmarks.md
 	@scripts/setup bench peers

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [soak MINUTES=120, fuzz SECONDS=600, e2e, e2e-install]
+        target: [soak MINUTES=120, fuzz SECONDS=600, soak-clients, e2e, e2e-install]
     steps:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0 }

@@ -1,0 +1,124 @@
+"""Installs the libraries outside the checkout, and runs the examples of their READMEs. Git URLs get the last commit."""
+
+import contextlib
+import functools
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from cluster import HOST, PORTS, Cluster, eventually
+from library import CLIENTS
+
+ROOT = CLIENTS.parent
+sources = pytest.mark.parametrize("source", ["package", "git"])
+
+PAGE = """<script type="importmap">{"imports": {"#platform": "./dist/browser.js"}}</script>
+<script type="module">
+import { Client } from "./dist/index.js";
+const client = new Client({ servers: "SERVERS", token: () => "TOKEN" });
+await client.put("page/a", 2n ** 70n, { ifAbsent: true });
+const onChange = (config) => client.put("seen", [config.get("a"), config.get("b"), "page" in localStorage]);
+await client.live("page", { cache: "page", onChange });
+const changes = await client.watch("watched");
+await client.put("watched", 7);
+await client.put("page/b", (await changes.next()).value.value);
+</script>"""
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory):
+    """A folder with the packages, and with the repository kvs.git."""
+    folder = tmp_path_factory.mktemp("built")
+    subprocess.run([ROOT / "scripts/clients", "package", folder], check=True)
+    subprocess.run(["git", "clone", "--quiet", "--bare", ROOT, folder / "kvs.git"], check=True)
+    return folder
+
+
+@pytest.fixture
+def shell(tmp_path, cluster):
+    environment = os.environ | {"KVS_SERVER": cluster.nodes[0].url, "KVS_TOKEN": cluster.token, "PYTHONPATH": ""}
+    return functools.partial(
+        subprocess.check_output, shell=True, cwd=tmp_path, env=environment, text=True, timeout=1800
+    )
+
+
+def examples(folder, language):
+    """The complete programs of a README, the first of which is in the manual too."""
+    pages = ROOT / folder / "README.md", ROOT / "docs/clients.md"
+    blocks, [shown] = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", page.read_text()) for page in pages)
+    assert shown in blocks[0].replace("\t", "")
+    return blocks
+
+
+@sources
+def test_python(source, built, shell, tmp_path):
+    origin = f"{built}/*.whl" if source == "package" else f"'git+file://{built}/kvs.git#subdirectory=clients/python'"
+    shell(f"{sys.executable} -m venv venv && venv/bin/pip install {origin}")
+    for example in examples("clients/python", "python"):
+        (tmp_path / "example.py").write_text(example)
+        assert shell("venv/bin/python example.py") == "db1\n"
+
+
+@sources
+def test_typescript(source, built, shell, tmp_path):
+    shell("npm init --yes")
+    if source == "package":
+        shell(f"npm install {built}/*.tgz")
+    else:
+        shell(f"npm install 'git+file://{built}/kvs.git#path:clients/typescript'")
+    for example in examples("clients/typescript", "ts"):
+        (tmp_path / "example.mts").write_text(example)
+        shell(f"{CLIENTS}/typescript/node_modules/.bin/tsc --strict --module nodenext example.mts >&2")
+        assert shell("node example.mjs") == "db1\n"
+
+
+@sources
+def test_go(source, built, shell, tmp_path):
+    [example] = examples("clients/go", "go")
+    (tmp_path / "main.go").write_text(example)
+    # Go takes no file URL, so Git maps a name to the folder, and may use nothing but files.
+    local = (
+        f"export GOPROXY=off GOPRIVATE=git.invalid GOMODCACHE={tmp_path}/_modules GOFLAGS=-modcacherw "
+        f"GIT_ALLOW_PROTOCOL=file GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://{built}/.insteadOf "
+        "GIT_CONFIG_VALUE_0=https://git.invalid/"
+    )
+    if source == "package":
+        shell(f"tar xf {built}/kvs-go-*.tar.gz")
+    origin = "./kvs-go" if source == "package" else "git.invalid/kvs.git/clients/go@HEAD"
+    shell(f"go mod init example && go mod edit -replace kalzu.dev/kvs={origin}")
+    assert shell(f"{local} && go mod tidy && go run .") == "db1\n"
+
+
+def test_rust_needs_no_rocksdb(built, shell, tmp_path):
+    shell(f"cargo init --name kvs-example && cargo add kvs-client --git file://{built}/kvs.git")
+    shell("cargo add tokio --features macros,rt-multi-thread")
+    [example] = examples("crates/client", "rust")
+    (tmp_path / "src/main.rs").write_text(example)
+    assert shell("cargo run --quiet") == "db1\n"
+    assert "rocksdb" not in (tmp_path / "Cargo.lock").read_text()
+
+
+def test_a_page_of_another_origin_uses_the_package_in_a_browser(built, shell, tmp_path):
+    shell(f"tar xf {built}/*.tgz")
+    files = functools.partial(SimpleHTTPRequestHandler, directory=tmp_path / "package")
+    with ThreadingHTTPServer((HOST, 0), files) as site, contextlib.ExitStack() as stack:
+        origin = f"http://{HOST}:{site.server_port}"
+        cluster = stack.enter_context(Cluster(tmp_path, 1, cors_allowed_origins=[origin]))
+        [node] = cluster.nodes
+        page = PAGE.replace("SERVERS", f"{HOST}:{next(PORTS)},{node.url}").replace("TOKEN", cluster.token)
+        (tmp_path / "package/index.html").write_text(page)
+        threading.Thread(target=site.serve_forever, daemon=True).start()
+        stack.callback(site.shutdown)
+        command = (
+            "chromium --headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
+            f"--disable-component-update --disable-sync --enable-logging=stderr --user-data-dir=profile {origin}"
+        ).split() + ["--no-sandbox"] * (os.geteuid() == 0)
+        browser = stack.enter_context(subprocess.Popen(command, cwd=tmp_path, start_new_session=True))
+        stack.callback(os.killpg, browser.pid, signal.SIGKILL)
+        eventually(lambda: node.request("GET", "/kv/seen?raw"), (200, f"[{2**70},7,true]"))

@@ -1,0 +1,78 @@
+"""A client library, which is controlled through its driver."""
+
+import json
+import os
+import queue
+import subprocess
+import sys
+import threading
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from cluster import DEADLINE, ENVIRONMENT
+
+CLIENTS = Path(__file__).resolve().parents[1]
+DRIVERS = {
+    "go": [os.environ["KVS_GO_DRIVER"]],
+    "python": [sys.executable, CLIENTS / "python/tests/driver.py"],
+    "rust": [os.environ["KVS_RUST_DRIVER"]],
+    "typescript": ["node", CLIENTS / "typescript/tests/driver.js"],
+}
+
+
+class LibraryError(Exception):
+    """Its text is `Class [code] message`."""
+
+
+def fails(pattern):
+    return pytest.raises(LibraryError, match=pattern)
+
+
+class Library:
+    """Each command is a method, as in `library.put("a", value=1)`."""
+
+    def __init__(self, language, **variables):
+        variables = {
+            f"KVS_{name.upper()}": str(text) for name, text in ({"secret_dir": os.devnull} | variables).items()
+        }
+        pipe, self.lines = subprocess.PIPE, queue.Queue()
+        self.process = subprocess.Popen(DRIVERS[language], env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe)
+        threading.Thread(target=self.read, daemon=True).start()
+
+    def __getattr__(self, op):
+        return partial(self.call, op)
+
+    def call(self, op, key="", **arguments):
+        self.send(op, key, **arguments)
+        return self.receive()
+
+    def send(self, op, key="", **arguments):
+        self.process.stdin.write(json.dumps({"op": op, "key": key} | arguments).encode() + b"\n")
+        self.process.stdin.flush()
+
+    def receive(self, **parsers):
+        outcome = json.loads(self.lines.get(timeout=DEADLINE), **parsers)
+        if "error" in outcome:
+            raise LibraryError(outcome["error"])
+        return outcome["ok"]
+
+    def value(self, key):
+        return self.get(key)["value"]
+
+    def values(self):
+        return self.copy()["values"]
+
+    def event(self):
+        change = self.next()
+        return change["op"], change["key"].rpartition("/")[2], change["value"]
+
+    def read(self):
+        for line in self.process.stdout:
+            self.lines.put(line)
+        self.lines.put("the driver has ended")
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()

@@ -1,0 +1,142 @@
+"""An HTTP proxy before a node, which injects faults."""
+
+import contextlib
+import http.client
+import json
+import socket
+import threading
+from http.server import BaseHTTPRequestHandler
+
+from cluster import HOST, PORTS
+
+
+class Proxy:
+    def __init__(self, node):
+        self.node, self.port = node, next(PORTS)
+        self.url = f"http://{HOST}:{self.port}"
+        # Each of these handles one request about keys, instead of `Exchange.forward`.
+        self.faults = []
+        # The requests about keys, and the statuses of the node's responses.
+        self.requests, self.statuses = [], []
+        # These are added to each response.
+        self.headers = {}
+        # The tokens that replace that of the client, by node.
+        self.tokens = {}
+        # This can change each event of a stream.
+        self.rewrite = lambda event: event
+        self.running, self.connections, self.lock = threading.Event(), [], threading.Lock()
+        self.running.set()
+        self.up()
+
+    def up(self):
+        self.listener = socket.create_server((HOST, self.port), backlog=1024)
+        self.accepting = threading.Thread(target=self.accept, daemon=True)
+        self.accepting.start()
+
+    def down(self):
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)
+        self.accepting.join()
+        self.listener.close()
+        while self.connections:
+            with contextlib.suppress(OSError):
+                self.connections.pop().shutdown(socket.SHUT_RDWR)
+
+    def freeze(self):
+        self.running.clear()
+
+    def count(self, method):
+        return sum(sent == method for sent, _ in self.requests)
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                connection, _ = self.listener.accept()
+                self.connections.append(connection)
+                threading.Thread(target=self.serve, args=[connection], daemon=True).start()
+
+    def serve(self, connection):
+        with connection, contextlib.suppress(OSError, http.client.HTTPException):
+            Exchange(connection, None, self)
+
+
+class Exchange(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_GET(self):
+        self.body, handle = self.rfile.read(int(self.headers.get("content-length", 0))), Exchange.forward
+        if self.path.startswith("/kv/"):
+            with self.server.lock:
+                self.server.requests.append((self.command, self.headers))
+                handle = self.server.faults.pop(0) if self.server.faults else handle
+        self.server.running.wait()
+        handle(self)
+
+    do_PUT = do_PATCH = do_POST = do_DELETE = do_GET
+
+    @contextlib.contextmanager
+    def upstream(self):
+        with contextlib.closing(http.client.HTTPConnection(HOST, self.server.node.port)) as connection:
+            headers = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
+            if token := self.server.tokens.get(self.server.node):
+                headers["authorization"] = f"Bearer {token}"
+            connection.request(self.command, self.path, self.body, headers)
+            with connection.getresponse() as response:
+                self.server.statuses.append(response.status)
+                yield response
+
+    def forward(self):
+        with self.upstream() as response:
+            self.begin(response.status, response.getheaders())
+            if response.getheader("content-type") != "text/event-stream":
+                self.wfile.write(response.read())
+                return
+            event = b""
+            for line in response:
+                event += line
+                if line == b"\n":
+                    self.server.running.wait()
+                    self.wfile.write(self.server.rewrite(event))
+                    event = b""
+
+    def begin(self, status, headers):
+        self.send_response_only(status)
+        for name, value in [*headers, *self.server.headers.items()]:
+            self.send_header(*(("connection", "close") if name == "transfer-encoding" else (name, value)))
+        self.end_headers()
+
+
+def respond(status, code=None, **headers):
+    """With a code, the response is a problem of a node, and otherwise the page of a proxy."""
+    problem = {"type": f"urn:kvs:problem:{code}", "title": "Fault", "status": status, "detail": "injected"}
+    body, kind = (json.dumps(problem), "application/problem+json") if code else ("<h1>Sorry</h1>", "text/html")
+    headers |= {"content_type": kind, "content_length": len(body)}
+
+    def fault(exchange):
+        exchange.begin(status, [(name.replace("_", "-"), value) for name, value in headers.items()])
+        exchange.wfile.write(body.encode())
+
+    return fault
+
+
+def lose_response(exchange):
+    with exchange.upstream():
+        exchange.close_connection = True
+
+
+def truncate_body(exchange):
+    with exchange.upstream() as response:
+        exchange.begin(response.status, response.getheaders())
+        exchange.wfile.write(response.read()[:10])
+        exchange.close_connection = True
+
+
+def hang(exchange):
+    exchange.rfile.read()
+
+
+def too_few_acks(exchange):
+    with exchange.upstream() as response:
+        exchange.begin(202, response.getheaders())
+        exchange.wfile.write(response.read())

@@ -1,0 +1,103 @@
+import json
+import time
+
+from cluster import eventually
+from library import DRIVERS, fails
+
+
+def test_a_copy_has_the_content_and_reports_each_change(client, cluster, key):
+    for name in ("", "-beside", "/db/host"):
+        client.put(key + name, value="db1")
+    client.live(key)
+    assert client.values() == {"db/host": "db1"}
+    cluster.put(f"{key}/port", 5432)
+    assert (client.changed(), client.values()) == (["port"], {"db/host": "db1", "port": 5432})
+    cluster.delete(f"{key}/db/host")
+    assert (client.changed(), client.values()) == (["db/host"], {"port": 5432})
+
+
+def test_a_copy_outlasts_an_outage_and_ages(client, cluster, proxy, key):
+    cluster.put(f"{key}/a", 1)
+    client.put(f"{key}/brief", value=1, ttl=2)
+    client.live(key)
+    proxy.down()
+    cluster.delete(f"{key}/a")
+    cluster.put(f"{key}/b", 2)
+    eventually(client.values, {"a": 1})
+    eventually(lambda: client.copy()["failing"] and client.copy()["age"] > 3)
+    proxy.up()
+    eventually(client.values, {"b": 2})
+    eventually(lambda: not client.copy()["failing"] and client.copy()["age"] < 3)
+
+
+def test_a_copy_is_as_old_as_the_last_contact_of_its_node(client, cluster, proxy, key):
+    proxy.headers["kvs-cut-off"] = "5000"
+    client.live(key)
+    cluster.put(f"{key}/a", 1)
+    eventually(client.values, {"a": 1})
+    eventually(lambda: client.copy()["failing"] and client.copy()["age"] > 4000)
+
+
+def test_a_reset_replaces_the_content_at_once(client, cluster, proxy, other_store, key):
+    for store, names, value in [(other_store, "bc", "older"), (cluster, "ab", "newer")]:
+        for name in names:
+            store.put(f"{key}/{name}", value)
+    client.live(key)
+    proxy.down()
+    proxy.node = other_store.nodes[0]
+    proxy.up()
+    assert (client.changed(), client.values()) == (["a", "b", "c"], {"b": "older", "c": "older"})
+
+
+def test_a_copy_gets_the_keys_that_a_new_mode_reveals(client, cluster, key):
+    cluster.write("PUT", f"/kv/{key}/secret/_metadata", '{"mode": "cdwr--------"}')
+    cluster.put(f"{key}/secret/a", 1)
+    client.live(key)
+    assert client.values() == {}
+    cluster.write("PUT", f"/kv/{key}/secret/_metadata", '{"mode": "cdwr---r---r"}')
+    assert (client.changed(), client.values()) == (["secret/a"], {"secret/a": 1})
+
+
+def test_another_library_starts_from_the_cache_while_the_store_is_away(
+    connect, cluster, proxy, key, language, tmp_path
+):
+    file, blob = tmp_path / "cache", {"type": "image/png", "base64": "AP8="}
+    values = {"a": [2**70 + 1, "ä"], "b": blob, "c": None}
+    writer = connect(proxy)
+    writer.live(key, cache=str(file))
+    for name, value in values.items():
+        writer.put(f"{key}/{name}", **blob if value is blob else {"value": value})
+    eventually(writer.values, values)
+    writer.close()
+    assert (list(tmp_path.iterdir()), file.stat().st_mode & 0o777) == ([file], 0o600)
+    saved = json.loads(file.read_text()) | {"current_at": int(time.time() - 5000) * 1000}
+    saved["items"].append(saved["items"][0] | {"key": f"{key}/expired", "expires": 1})
+    file.write_text(json.dumps(saved, indent=1), "utf-8-sig", newline="\r\n")
+    proxy.down()
+    cluster.delete(f"{key}/b")
+    reader = connect(proxy, timeout=1, language=list(DRIVERS)[list(DRIVERS).index(language) - 1])
+    reader.live(key, cache=str(file))
+    assert reader.values() == values
+    assert reader.copy()["age"] > 4000
+    proxy.up()
+    assert reader.changed() == ["b"]
+
+
+def test_an_unusable_cache_is_named_and_replaced(connect, cluster, proxy, key, tmp_path):
+    file = tmp_path / "cache"
+    proxy.down()
+    client = connect(proxy, timeout=1)
+    for text in ['{"prefix": "other", "current_at": 1, "items": []}', '{"prefix": "']:
+        file.write_text(text)
+        with fails(f"(?s)Unavailable.*the cache file {file} is unusable"):
+            client.live(key, cache=str(file))
+    proxy.up()
+    connect(proxy).live(key, cache=str(file))
+    cluster.put(f"{key}/a", 1)
+    eventually(lambda: len(json.loads(file.read_text())["items"]), 1)
+
+
+def test_a_cache_that_cannot_be_written_does_not_stop_a_copy(client, cluster, key, tmp_path):
+    client.live(key, cache=str(tmp_path / "missing/cache"))
+    cluster.put(f"{key}/a", 1)
+    assert client.changed() == ["a"]

@@ -1,0 +1,68 @@
+import ssl
+import subprocess
+
+from cluster import HOST, Cluster, eventually
+from library import fails
+
+
+def test_errors_of_access_have_types(connect, cluster, proxy, key):
+    with fails(r"Unauthenticated \[credentials-missing]"):
+        connect(proxy, token="").live(key)
+    with fails(r"Forbidden \[scope-missing]"):
+        connect(proxy, token=cluster.new_token(scopes=["read"])["token"]).put(key, value=1)
+
+
+def test_a_token_file_is_read_again(connect, cluster, proxy, key, tmp_path):
+    file, first = tmp_path / "token", cluster.new_token()
+    file.write_text(f"\ufeff{first['token']}\r\n")
+    client = connect(proxy, token="", token_file=file)
+    client.live(key)
+    file.write_text("")
+    client.put(f"{key}/a", value=1)
+    cluster.write("DELETE", f"/api/tokens/{first['id']}")
+    cluster.put(f"{key}/a", 2)
+    eventually(lambda: client.copy()["failing"])
+    file.write_text(cluster.token[:40])
+    with fails(r"Unauthenticated \[token-"):
+        client.get(key)
+    file.write_text(cluster.token)
+    client.put(f"{key}/a", value=3)
+    eventually(client.values, {"a": 3})
+
+
+def test_a_wrong_setting_is_named(connect, proxy, tmp_path):
+    (tmp_path / "blank").write_text("\n")
+    (tmp_path / "utf16").write_text("token", "utf-16")
+    for variables, message in [
+        ({"token_file": tmp_path / "missing"}, "missing"),
+        ({"token_file": tmp_path / "blank"}, "blank is empty"),
+        ({"token_file": tmp_path / "utf16"}, "utf16 has characters other than visible ASCII"),
+        ({"ca": tmp_path / "blank"}, "blank has no certificate"),
+        ({"cert": tmp_path / "blank"}, "blank needs a certificate and its key"),
+        ({"server": "unix:/admin.sock"}, "admin.sock. is not .* address"),
+    ]:
+        with fails(message):
+            connect(proxy, token="", **variables)
+
+
+def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_path):
+    def issue(name, options):
+        command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} {options}"
+        subprocess.run([*command.split(), "-keyout", f"{name}.key", "-out", f"{name}.crt"], cwd=tmp_path, check=True)
+        return (tmp_path / f"{name}.crt").read_text() + (tmp_path / f"{name}.key").read_text()
+
+    leaf = f"-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:{HOST}"
+    issue("ca", "-addext keyUsage=keyCertSign")
+    issue("node", leaf)
+    (tmp_path / "app.pem").write_text(issue("app", leaf), "utf-8-sig", newline="\r\n")
+    tls = {"cert_file": "node.crt", "key_file": "node.key", "client_ca_file": "ca.crt"}
+    with Cluster(tmp_path, 1, ssl.create_default_context(cafile=tmp_path / "ca.crt"), tls=tls) as cluster:
+        [node] = cluster.nodes
+        (tmp_path / "url").write_text(node.url)
+        (tmp_path / "token").write_text(cluster.token)
+        connect(token="", secret_dir=tmp_path).put("shop/a", value=1)
+        client = connect(node, token="", ca=tmp_path / "ca.crt", cert=tmp_path / "app.pem")
+        client.live("shop")
+        assert client.values() == {"a": 1}
+        with fails("(?i)^Other.*certificate"):
+            connect(node).put("shop/a", value=2)
