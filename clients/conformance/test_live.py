@@ -38,13 +38,23 @@ def test_a_copy_is_as_old_as_the_last_contact_of_its_node(client, cluster, proxy
     eventually(lambda: client.copy()["failing"] and client.copy()["age"] > 4000)
 
 
-def test_a_reset_replaces_the_content_at_once(client, cluster, proxy, other_store, key):
+def test_a_reset_replaces_the_content_at_once_but_not_while_the_node_is_cut_off(
+    client, cluster, proxy, other_store, key
+):
     for store, names, value in [(other_store, "bc", "older"), (cluster, "ab", "newer")]:
         for name in names:
             store.put(f"{key}/{name}", value)
     client.live(key)
     proxy.down()
-    proxy.node = other_store.nodes[0]
+    eventually(lambda: client.copy()["failing"])
+    events = []
+    proxy.node, proxy.headers = other_store.nodes[0], {"kvs-cut-off": "9"}
+    proxy.rewrite = lambda event: events.append(event) or event
+    proxy.up()
+    eventually(lambda: b"caught-up" in b"".join(events[:-1]))
+    assert client.values() == {"a": "newer", "b": "newer"}
+    proxy.headers = {}
+    proxy.down()
     proxy.up()
     assert (client.changed(), client.values()) == (["a", "b", "c"], {"b": "older", "c": "older"})
 

@@ -113,6 +113,11 @@ impl Follow {
         }
     }
 
+    /// Until then, the stream may still begin with a reset.
+    pub(super) fn has_begun(&self) -> bool {
+        self.watch.as_ref().is_some_and(|watch| watch.has_begun)
+    }
+
     pub(super) const fn is_cut_off(&self) -> bool {
         self.cut_off.is_some()
     }

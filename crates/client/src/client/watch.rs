@@ -75,6 +75,8 @@ pub struct Watch {
     max_silence: Option<Duration>,
     /// Since when the caller waits for the next chunk.
     waiting_since: Option<Instant>,
+    /// Whether the present connection has delivered anything.
+    pub(super) has_begun: bool,
     shown: Shown,
 }
 
@@ -108,6 +110,7 @@ impl Client {
             chunks: stream::empty().boxed(),
             max_silence: None,
             waiting_since: None,
+            has_begun: false,
             shown: Shown::default(),
         };
         watch.reconnect().await?;
@@ -179,7 +182,7 @@ impl Watch {
         }
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
-        self.waiting_since = None;
+        (self.waiting_since, self.has_begun) = (None, false);
         self.chunks = response.bytes_stream().boxed();
         // Without heartbeats, nothing would limit the wait.
         if self.cursor.is_none() && heartbeat.is_some() {
@@ -226,7 +229,7 @@ impl Watch {
                 }
             },
         };
-        self.waiting_since = None;
+        (self.waiting_since, self.has_begun) = (None, true);
         Some(chunk.map_err(|error| ClientError::transport(self.url.clone(), error)))
     }
 

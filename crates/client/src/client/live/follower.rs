@@ -78,8 +78,10 @@ impl Follower {
                 self.tidy().await;
                 tidied_at = Instant::now();
             }
-            let is_final =
-                result.as_ref().err().is_none_or(|error| Remedy::of(error) == Remedy::GiveUp);
+            let is_final = match &result {
+                Ok(()) => self.phase != Phase::Starting,
+                Err(error) => Remedy::of(error) == Remedy::GiveUp,
+            };
             if let Some(started) = started.take_if(|_| is_final) {
                 drop(started.send(result));
             }
@@ -89,6 +91,9 @@ impl Follower {
     async fn step(&mut self) -> Result<(), ClientError> {
         if let Some(update) = self.stream.step().await? {
             self.apply(&update);
+        }
+        if !self.stream.has_begun() {
+            return Ok(());
         }
         // A node that is cut off may lack what the copy already has.
         let is_held = self.phase == Phase::Reloading && self.stream.is_cut_off();
