@@ -71,7 +71,8 @@ def test_typescript(source, built, shell, tmp_path):
     if source == "package":
         shell(f"npm install {built}/*.tgz")
     else:
-        shell(f"npm install 'git+file://{built}/kvs.git#path:clients/typescript'")
+        shell(f"git clone file://{built}/kvs.git kvs && npm ci --prefix kvs/clients/typescript")
+        shell("npm pack ./kvs/clients/typescript && npm install ./*.tgz")
     for example in examples("clients/typescript", "ts"):
         (tmp_path / "example.mts").write_text(example)
         shell(f"{CLIENTS}/typescript/node_modules/.bin/tsc --strict --module nodenext example.mts >&2")
@@ -82,10 +83,10 @@ def test_typescript(source, built, shell, tmp_path):
 def test_go(source, built, shell, tmp_path):
     [example] = examples("clients/go", "go")
     (tmp_path / "main.go").write_text(example)
-    # Go takes no file URL, so Git maps a name to the folder, and may use nothing but files.
+    # Go takes no file URL, so Git maps a name to the folder.
     local = (
         f"export GOPROXY=off GOPRIVATE=git.invalid GOMODCACHE={tmp_path}/_modules GOFLAGS=-modcacherw "
-        f"GIT_ALLOW_PROTOCOL=file GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://{built}/.insteadOf "
+        f"GIT_ALLOW_PROTOCOL=https:file GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://{built}/.insteadOf "
         "GIT_CONFIG_VALUE_0=https://git.invalid/"
     )
     if source == "package":

@@ -21,15 +21,16 @@ OUTAGE, RECOVERY = 12, 6
 
 def measure(language, client, node):
     """From before a write to another node until the driver has reported the callback."""
-    times = []
+    times, writes = [], []
     for number in range(300):
         client.send("changed")
         began = time.perf_counter()
         node.request("PUT", f"/kv/latency/{language}/a", str(number))
+        writes.append((time.perf_counter() - began) * 1000)
         client.receive()
         times.append((time.perf_counter() - began) * 1000)
         time.sleep(0.02)
-    return f"median {statistics.median(times):.1f} ms, 99th percentile {statistics.quantiles(times, n=100)[-1]:.1f} ms"
+    return f"median {statistics.median(times):.1f} ms, and {statistics.median(writes):.1f} ms for the write alone"
 
 
 def work(language, client, stop):
@@ -75,7 +76,11 @@ def content(node):
 
 
 def main(minutes):
-    with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder), 3) as cluster, contextlib.ExitStack() as stack:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        Cluster(Path(folder), 3, session_wait="5s") as cluster,
+        contextlib.ExitStack() as stack,
+    ):
         clients, stop = {}, threading.Event()
         for language in DRIVERS:
             servers = ",".join(node.url for node in cluster.nodes)
