@@ -25,13 +25,20 @@ def test_a_node_without_the_write_does_not_answer_and_a_copy_does_not_go_back(co
 
 
 def test_the_sessions_of_concurrent_requests_are_all_kept_and_merged(client, proxy, key):
-    count = 220
-    arrived, turn = threading.Barrier(count, timeout=DEADLINE), threading.Lock()
+    count = 8
+    arrived = threading.Barrier(count, timeout=DEADLINE)
+
+    def session_of_write(exchange):
+        with exchange.upstream() as response:
+            return response.getheader("kvs-session")
 
     def together(exchange):
+        """Each response has the sessions of 30 writes, as if there were that many times more requests."""
         arrived.wait()
-        with turn:
-            exchange.forward()
+        more = [("kvs-session", ",".join(session_of_write(exchange) for _ in range(3))) for _ in range(10)]
+        with exchange.upstream() as response:
+            exchange.begin(response.status, response.getheaders() + more)
+            exchange.wfile.write(response.read())
 
     proxy.faults = [together] * count
     outcomes = client.parallel(items=[{"op": "put", "key": f"{key}/{n}", "value": n} for n in range(count)])

@@ -45,7 +45,7 @@ class Transport:
         return httpx.AsyncClient(
             verify=self._tls,
             trust_env=not is_local,
-            timeout=httpx.Timeout(None, connect=FIRST_PATIENCE),
+            timeout=None,
             limits=httpx.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=30),
         )
 
@@ -65,7 +65,7 @@ class Transport:
                     await self._check_alive(node)
                 is_sent = True
                 async with self.within(node, deadline - monotonic()):
-                    return _decode(await self._exchange(node, request, session))
+                    return _decode(await self._exchange(node, request, session, connect=patience))
             except UnacknowledgedError:
                 raise
             except asyncio.CancelledError:
@@ -134,8 +134,12 @@ class Transport:
         url = self.urls[node] + request.path
         return self.http.build_request(request.method, url, params=request.query, headers=headers, content=request.body)
 
-    async def _exchange(self, node: int, request: Request, session: Sequence[str]) -> httpx.Response:
-        response = await self.http.send(self.build(node, request, session))
+    async def _exchange(
+        self, node: int, request: Request, session: Sequence[str], connect: float | None = None
+    ) -> httpx.Response:
+        built = self.build(node, request, session)
+        built.extensions["timeout"] = httpx.Timeout(None, connect=connect).as_dict()
+        response = await self.http.send(built)
         if node == self.node:
             self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
         if lost := response.headers.get("kvs-session-lost"):
