@@ -4,7 +4,7 @@ use crate::support::{OneNode, stderr, stdout};
 
 /// The time of the last write.
 fn now(node: &OneNode) -> String {
-    node.json(["history", "-r", "/", "--limit", "1"])["timestamp"].to_string()
+    node.json(["history", "-r", "/", "--limit", "1", "--json"])["timestamp"].to_string()
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_retention_period_is_shortened_or_ended_only_after_a_confirmation() {
     node.run(["retention", "set", "a", "8d"]);
     node.kvs(["retention", "set", "a", "7m"]).assert().code(2);
     node.kvs(["retention", "delete", "a"]).assert().code(2);
-    assert_eq!(node.json(["retention", "list"])["period"], "8d");
+    assert_eq!(node.json(["retention", "list", "--json"])["period"], "8d");
 }
 
 #[test]

@@ -79,7 +79,7 @@ async fn a_violation_that_another_node_has_accepted_is_replicated_and_listed() {
     let preview = RollbackOptions::preview(RollbackTarget::Time(0));
     let notes = second.client().rollback("a", &preview).await.unwrap().notes;
     assert!(notes[0].contains("does not reach 1 of the members"), "{notes:?}");
-    let first = homes[0].start();
+    let first = homes[0].start_ready().await;
     for node in [&first, &second] {
         node.wait_for_value("a/x", "true").await;
         let listed = async || node.client().violations("", None).await.ok()?.items.pop();

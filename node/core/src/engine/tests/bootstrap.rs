@@ -18,9 +18,10 @@ fn greet(engine: &mut Engine, host: &mut Empty, phase: Phase) {
     engine.step(Input::Request { peer: node(2), request }, at(1), 0, host);
 }
 
+/// Answers after [`RETRY`], so that the next request is due at once.
 fn answer(engine: &mut Engine, host: &mut Empty, response: PeerResponse) {
     let (_, request_id) = engine.bootstrap_request.unwrap();
-    engine.step(Input::Response { request_id, response: Ok(response) }, at(1), 0, host);
+    engine.step(Input::Response { request_id, response: Ok(response) }, at(3), 0, host);
 }
 
 fn admitted() -> PeerResponse {
@@ -43,7 +44,7 @@ fn a_page_counts_as_progress_only_once_it_is_written() {
     let page = PeerResponse::FetchedAll(Watermarks::default(), VersionBatch::pack(&[]), half);
     answer(&mut engine, &mut host, page);
     assert_eq!(engine.bootstrap_share(), Some(0.0));
-    engine.step(Input::Tick, at(1), 0, &mut host);
+    engine.step(Input::Tick, at(3), 0, &mut host);
     assert_eq!(engine.bootstrap_share(), Some(0.5));
 }
 
