@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use kvs_core::engine::{Input, LinkEvent};
+use kvs_core::engine::{Input, LinkEvent, Phase};
 use kvs_core::wire::{Forwarded, LinkState, VersionBatch};
 use kvs_core::{NodeId, SiteName};
 use rand::RngExt as _;
@@ -165,9 +165,20 @@ impl World {
                 || error.contains("another store")
         };
         let told = (0..self.machines.len()).filter(|at| self.link_errors(*at).iter().any(is_told));
-        // Of two stores, that of the first site stays.
-        let told = told.max();
-        let Some(site) = told.and_then(|at| self.machines[at].site) else { return };
+        let mut told: BTreeSet<_> = told.filter_map(|at| self.machines[at].site).collect();
+        let serves = |site| self.machines_at(site).any(|at| self.phase(at) == Some(Phase::Serving));
+        let others_serve = (0..self.site_count()).any(|site| !told.contains(&site) && serves(site));
+        if told.len() > 1 && !others_serve {
+            // One store has to stay.
+            told.pop_first();
+        }
+        // They stop together, or one could copy its data from another that is refused.
+        for site in told {
+            self.rejoin_site(site);
+        }
+    }
+
+    fn rejoin_site(&mut self, site: usize) {
         if !self.stores.may_have_split {
             self.stores.violations.push(format!("site {site} is refused without a cause"));
         }

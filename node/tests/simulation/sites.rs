@@ -53,9 +53,13 @@ impl World {
         })
     }
 
-    /// As the operator does. Another site might forget all the members that it knows here, and so split the cluster.
+    /// Only at a node that knows the other nodes of its site. Forgetting a member gives up what only that member knew,
+    /// which may be that it has admitted another one: no proof can cover a node that nobody has heard of.
     fn forget_lost_members_of_site(&mut self, at: usize) {
         let (Some(status), Some(site)) = (self.status(at), self.machines[at].site) else { return };
+        if self.ids_at(site).iter().any(|id| status.members.get(*id).is_none()) {
+            return;
+        }
         for member in status.members.at_site(&site_name(site)) {
             if !self.ids_at(site).contains(&member.node) {
                 self.forget(at, member.node);
