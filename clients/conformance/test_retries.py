@@ -29,11 +29,20 @@ def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
     eventually(lambda: client.value(key) == 1 and proxies[1].count("GET") > 0)
 
 
-def test_the_search_for_a_node_in_contact_asks_for_the_session(connect, proxies, key):
+def test_the_first_requests_avoid_a_node_that_is_cut_off(not_rust, connect, cluster, proxies, key):
     proxies[0].headers["kvs-cut-off"] = "9"
+    proxies[1].down()
+    for command in ({"op": "put", "key": key, "value": 1}, {"op": "get", "key": key}):
+        assert all("ok" in outcome for outcome in connect(*proxies, cluster.nodes[1]).parallel(items=[command] * 3))
+    assert proxies[0].requests == []
+    connect(*proxies).put(key, value=2)
+
+
+def test_the_search_for_a_node_in_contact_asks_for_the_session(connect, proxies, key):
     proxies[1].faults = [respond(503, "session-behind")] * 1000
     client = connect(*proxies)
     client.put(key, value=1)
+    proxies[0].headers["kvs-cut-off"] = "9"
     eventually(lambda: client.value(key) == 1 and proxies[1].count("POST") > 0)
     assert all("kvs-session" in headers for method, headers in proxies[1].requests if method == "POST")
 

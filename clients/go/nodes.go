@@ -17,11 +17,11 @@ type nodes struct {
 	searches int
 }
 
-// current also reports whether the node has responded within the last second.
-func (n *nodes) current() (node int, isAlive bool) {
+// current also returns the time of the last response of the node, or zero.
+func (n *nodes) current() (node int, heardAt time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.index, time.Since(n.heardAt) < time.Second
+	return n.index, n.heardAt
 }
 
 func (n *nodes) heard(node int, isCutOff bool) {
@@ -29,6 +29,9 @@ func (n *nodes) heard(node int, isCutOff bool) {
 	defer n.mu.Unlock()
 	if node == n.index {
 		n.heardAt, n.isCutOff = time.Now(), isCutOff
+		if !isCutOff {
+			n.searchAt = time.Time{}
+		}
 	}
 }
 
@@ -41,13 +44,33 @@ func (n *nodes) move(from, to int) {
 	}
 }
 
-// candidate returns each other node in turn while the current one is cut off, one every five seconds.
-func (n *nodes) candidate() (from, to int, ok bool) {
+// candidates returns the nodes to ask while the current one is cut off. At first, every request asks all other nodes.
+// Later, one request in each turn asks one of them.
+func (n *nodes) candidates() []int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.isCutOff || len(n.urls) == 1 || time.Now().Before(n.searchAt) {
-		return 0, 0, false
+		return nil
 	}
-	n.searchAt, n.searches = time.Now().Add(cutOffTurn), n.searches%(len(n.urls)-1)+1
-	return n.index, (n.index + n.searches) % len(n.urls), true
+	others := n.others(n.index)
+	if n.searchAt.IsZero() {
+		return others
+	}
+	n.searchAt, n.searches = time.Now().Add(cutOffTurn), n.searches+1
+	return []int{others[n.searches%len(others)]}
+}
+
+func (n *nodes) searched() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.searchAt = time.Now().Add(cutOffTurn)
+}
+
+func (n *nodes) others(node int) (others []int) {
+	for other := range n.urls {
+		if other != node {
+			others = append(others, other)
+		}
+	}
+	return others
 }

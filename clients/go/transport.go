@@ -76,12 +76,14 @@ func newTransport(config Config) (*transport, error) {
 func (t *transport) call(ctx context.Context, r request, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
-	t.leaveCutOffNode(ctx)
 	patience, refusals, mayBeApplied := firstPatience, map[int]bool{}, false
 	var cause error
 	for failures := 1; ; failures++ {
-		node, isAlive := t.nodes.current()
-		isSent, err := t.attempt(ctx, node, isAlive, r, patience, result)
+		node, err := t.choose(ctx, r, patience)
+		isSent := false
+		if err == nil {
+			isSent, err = t.attempt(ctx, node, r, patience, result)
+		}
 		if err == nil || errors.Is(err, ErrUnacknowledged) {
 			return err
 		}
@@ -135,9 +137,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 }
 
 // attempt also reports whether a write may have reached the node.
-func (t *transport) attempt(
-	ctx context.Context, node int, isAlive bool, r request, patience time.Duration, result any,
-) (bool, error) {
+func (t *transport) attempt(ctx context.Context, node int, r request, patience time.Duration, result any) (bool, error) {
 	brief, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	session, err := t.sessionFor(brief, node)
@@ -148,13 +148,6 @@ func (t *transport) attempt(
 		_, err = t.exchange(brief, node, r, session, result)
 		return false, err
 	}
-	// A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing.
-	if !isAlive {
-		_, err = t.exchange(brief, node, request{method: http.MethodGet, path: "/livez"}, nil, nil)
-		if err != nil && remedyFor(err) != giveUp {
-			return false, err
-		}
-	}
 	var isSent atomic.Bool
 	trace := &httptrace.ClientTrace{
 		GetConn: func(string) { isSent.Store(false) },
@@ -164,20 +157,44 @@ func (t *transport) attempt(
 	return isSent.Load(), err
 }
 
-// leaveCutOffNode changes to a node that reaches other members, provided that it has what the session has seen.
-func (t *transport) leaveCutOffNode(ctx context.Context) {
-	from, to, ok := t.nodes.candidate()
-	if !ok {
-		return
+// choose returns the node for a request. A write cannot be taken back from a frozen node, and a read can tie the session
+// to one that is cut off.
+func (t *transport) choose(ctx context.Context, r request, patience time.Duration) (int, error) {
+	node, heardAt := t.nodes.current()
+	if heardAt.IsZero() && len(t.nodes.urls) > 1 || r.effect != reads && time.Since(heardAt) > time.Second {
+		brief, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		_, err := t.exchange(brief, node, request{method: http.MethodGet, path: "/livez"}, nil, nil)
+		// A proxy may refuse this route, which shows nothing.
+		if err != nil && remedyFor(err) != giveUp {
+			return node, err
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
+	if others := t.nodes.candidates(); others != nil {
+		if other, ok := t.findInContact(ctx, others); ok {
+			t.nodes.move(node, other)
+		}
+		t.nodes.searched()
+	}
+	if current, _ := t.nodes.current(); current != node {
+		return t.choose(ctx, r, patience)
+	}
+	return node, nil
+}
+
+// findInContact returns the first node that reaches other members and has what the session has seen.
+func (t *transport) findInContact(ctx context.Context, nodes []int) (int, bool) {
 	// An empty batch waits for the session, and needs no permission.
 	probe := request{method: http.MethodPost, path: "/kv/_batch", body: []byte(`{"items":[]}`)}
-	response, err := t.exchange(ctx, to, probe, t.session.get(), nil)
-	if err == nil && response.Header.Get("Kvs-Cut-Off") == "" {
-		t.nodes.move(from, to)
+	for _, node := range nodes {
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		response, err := t.exchange(brief, node, probe, t.session.get(), nil)
+		cancel()
+		if err == nil && response.Header.Get("Kvs-Cut-Off") == "" {
+			return node, true
+		}
 	}
+	return 0, false
 }
 
 // exchange sends a request once, and reads the whole response.

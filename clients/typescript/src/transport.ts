@@ -48,12 +48,12 @@ export class Transport {
     const refusals = new Set<string>();
     let [patience, mayBeApplied] = [FIRST_PATIENCE, false];
     let cause: KvsError | undefined;
-    await this.#leaveCutOffNode(signal);
     for (let failures = 1; ; failures++) {
-      const node = this.node;
+      let node = this.node;
       let isSent = false;
       try {
-        const session = await within(Math.min(patience, left()), signal, (s) => this.#prepare(node, request, s));
+        while (!(await within(left(), signal, (s) => this.#staysWith(node, request, patience, s)))) node = this.node;
+        const session = await within(Math.min(patience, left()), signal, (s) => this.sessionFor(node, s));
         isSent = request.effect !== undefined;
         const limit = isSent ? left() : Math.min(patience, left());
         return decode(...(await within(limit, signal, (s) => this.#exchange(node, request, session, s))));
@@ -87,8 +87,8 @@ export class Transport {
       : new UnavailableError(`no node could serve the request: ${cause.message}`, { ...cause, cause });
   }
 
-  after(node: string, steps = 1): string {
-    return this.urls[(this.urls.indexOf(node) + steps) % this.urls.length] ?? node;
+  after(node: string): string {
+    return this.urls[(this.urls.indexOf(node) + 1) % this.urls.length] ?? node;
   }
 
   /** The tokens of the session, which the node merges until they fit into one header. */
@@ -120,19 +120,24 @@ export class Transport {
     return this.platform.fetch(node + request.path + (query && `?${query}`), { ...init, redirect: "manual" });
   }
 
-  async #prepare(node: string, request: Request, signal: AbortSignal): Promise<string[]> {
-    // A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing.
-    if (request.effect && performance.now() - this.#heardAt > 1000) {
-      await this.#exchange(node, { path: "/livez" }, [], signal).catch((error) => {
+  /** A write cannot be taken back from a frozen node, and a read can tie the session to one that is cut off. */
+  async #staysWith(node: string, request: Request, patience: number, signal: AbortSignal): Promise<boolean> {
+    const isNew = this.#heardAt === -Infinity && this.urls.length > 1;
+    if (isNew || (request.effect && performance.now() - this.#heardAt > 1000)) {
+      await within(patience, signal, (s) => this.#exchange(node, { path: "/livez" }, [], s)).catch((error) => {
+        // A proxy may refuse this route, which shows nothing.
         if (remedyFor(fromNetwork(node, error)) !== "give-up") throw error;
       });
     }
-    return this.sessionFor(node, signal);
+    await this.#leaveCutOffNode(signal);
+    signal.throwIfAborted();
+    return node === this.node;
   }
 
   async #exchange(node: string, request: Request, session: string[], signal: AbortSignal): Promise<[Response, string]> {
     const response = await this.open(node, request, session, signal);
     if (node === this.node) [this.#heardAt, this.#isCutOff] = [performance.now(), response.headers.has("kvs-cut-off")];
+    if (!this.#isCutOff) this.#searchAt = 0;
     const [received, lost] = [sessionOf(response), response.headers.get("kvs-session-lost")];
     if (lost) this.warn(`members were removed with writes that this client has seen: ${lost}`);
     if (received.length || lost) for (const token of session) this.#session.delete(token);
@@ -142,15 +147,33 @@ export class Transport {
     return [response, body];
   }
 
-  /** Changes to a node that reaches other members, provided that it has what the session has seen. */
-  async #leaveCutOffNode(signal?: AbortSignal): Promise<void> {
+  /** At first, every request asks all other nodes. Later, one request in each turn asks one of them. */
+  async #leaveCutOffNode(signal: AbortSignal): Promise<void> {
     if (!this.#isCutOff || this.urls.length === 1 || performance.now() < this.#searchAt) return;
+    const node = this.node;
+    let others = this.others(node);
+    if (this.#searchAt) {
+      this.#searchAt = performance.now() + CUT_OFF_TURN;
+      others = others.splice(this.#searches++ % others.length, 1);
+    }
+    const other = await this.findInContact(others, signal);
     this.#searchAt = performance.now() + CUT_OFF_TURN;
-    const [node, other] = [this.node, this.after(this.node, 1 + (this.#searches++ % (this.urls.length - 1)))];
-    // An empty batch waits for the session, and needs no permission.
-    const probe = within(1000, signal, (s) => this.#exchange(other, batchRequest([]), [...this.#session], s));
-    const [response] = await probe.catch(() => []);
-    if (response && !response.headers.has("kvs-cut-off")) this.#move(node, other);
+    if (other) this.#move(node, other);
+  }
+
+  others(node: string): string[] {
+    return this.urls.filter((other) => other !== node);
+  }
+
+  /** The first node that reaches other members and has what the session has seen. */
+  async findInContact(nodes: string[], signal: AbortSignal): Promise<string | undefined> {
+    for (const node of nodes) {
+      // An empty batch waits for the session, and needs no permission.
+      const probe = within(1000, signal, (s) => this.#exchange(node, batchRequest([]), [...this.#session], s));
+      const [response] = await probe.catch(() => []);
+      if (response && !response.headers.has("kvs-cut-off")) return node;
+    }
+    return undefined;
   }
 
   #allRefuse(refusals: Set<string>, error: KvsError): boolean {

@@ -54,15 +54,15 @@ class Transport:
         deadline, patience, may_be_applied = monotonic() + self.timeout, FIRST_PATIENCE, False
         refusals: set[int] = set()
         cause = KvsError("")
-        await self._leave_cut_off_node()
         for failures in itertools.count(1):
             node, is_sent = self.node, False
             try:
+                while not await self._stays_with(node, request, patience, deadline):
+                    node = self.node
                 async with self.within(node, min(patience, deadline - monotonic())):
                     session = await self.session_for(node)
                     if request.effect == Effect.READS:
                         return _decode(await self._exchange(node, request, session))
-                    await self._check_alive(node)
                 is_sent = True
                 async with self.within(node, deadline - monotonic()):
                     return _decode(await self._exchange(node, request, session, connect=patience))
@@ -142,6 +142,8 @@ class Transport:
         response = await self.http.send(built)
         if node == self.node:
             self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
+            if not self._is_cut_off:
+                self._search_at = -math.inf
         if lost := response.headers.get("kvs-session-lost"):
             log.warning("members were removed with writes that this client has seen: %s", lost)
         if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
@@ -150,27 +152,48 @@ class Transport:
             raise from_response(response)
         return response
 
-    async def _check_alive(self, node: int) -> None:
-        """A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing."""
-        try:
-            if not self._is_alive():
-                await self._exchange(node, Request("GET", "/livez"), ())
-        except KvsError as error:
-            if remedy_for(error) != Remedy.GIVE_UP:
-                raise
+    async def _stays_with(self, node: int, request: Request, patience: float, deadline: float) -> bool:
+        """A write cannot be taken back from a frozen node, and a read can tie the session to one that is cut off."""
+        is_new = self._heard_at == -math.inf and len(self.urls) > 1
+        async with self.within(node, deadline - monotonic()):
+            try:
+                if is_new or (request.effect != Effect.READS and not self._is_alive()):
+                    async with asyncio.timeout(patience):
+                        await self._exchange(node, Request("GET", "/livez"), ())
+            except KvsError as error:
+                # A proxy may refuse this route, which shows nothing.
+                if remedy_for(error) != Remedy.GIVE_UP:
+                    raise
+            await self._leave_cut_off_node()
+        return node == self.node
 
     async def _leave_cut_off_node(self) -> None:
-        """Changes to a node that reaches other members, provided that it has what the session has seen."""
+        """At first, every request asks all other nodes. Later, one request in each turn asks one of them."""
         if not self._is_cut_off or len(self.urls) == 1 or monotonic() < self._search_at:
             return
-        self._search_at, self._searches = monotonic() + CUT_OFF_TURN, self._searches % (len(self.urls) - 1) + 1
-        node, other = self.node, (self.node + self._searches) % len(self.urls)
+        node, others = self.node, self.others(self.node)
+        if self._search_at > -math.inf:
+            self._search_at, self._searches = monotonic() + CUT_OFF_TURN, self._searches + 1
+            others = [others[self._searches % len(others)]]
+        try:
+            if (other := await self.find_in_contact(others)) is not None:
+                self._move(node, other)
+        finally:
+            self._search_at = monotonic() + CUT_OFF_TURN
+
+    def others(self, node: int) -> list[int]:
+        return [other for other in range(len(self.urls)) if other != node]
+
+    async def find_in_contact(self, nodes: list[int]) -> int | None:
+        """The first node that reaches other members and has what the session has seen."""
         # An empty batch waits for the session, and needs no permission.
         probe = Request("POST", "/kv/_batch", body=b'{"items":[]}')
-        with contextlib.suppress(KvsError):
-            async with self.within(other, 1):
-                if "kvs-cut-off" not in (await self._exchange(other, probe, list(self._session))).headers:
-                    self._move(node, other)
+        for node in nodes:
+            with contextlib.suppress(KvsError):
+                async with self.within(node, 1):
+                    if "kvs-cut-off" not in (await self._exchange(node, probe, list(self._session))).headers:
+                        return node
+        return None
 
     def _all_refuse(self, refusals: set[int], node: int, error: KvsError) -> bool:
         refusals.add(node)
