@@ -111,3 +111,27 @@ def test_a_cache_that_cannot_be_written_does_not_stop_a_copy(client, cluster, ke
     client.live(key, cache=str(tmp_path / "missing/cache"))
     cluster.put(f"{key}/a", 1)
     assert client.changed() == ["a"]
+
+
+def test_a_copy_starts_from_a_node_in_contact(not_rust, connect, proxies, other_store, key):
+    other_store.put(f"{key}/a", "stale")
+    proxies[0].node, proxies[0].headers = other_store.nodes[0], {"kvs-cut-off": "9"}
+    client = connect(*proxies)
+    client.live(key)
+    assert client.values() == {}
+
+
+def test_a_node_that_is_cut_off_replaces_only_an_older_cache(
+    not_rust, client, cluster, proxy, other_store, key, tmp_path
+):
+    file = tmp_path / "cache"
+    other_store.put(f"{key}/a", "older")
+    cluster.put(f"{key}/a", "newer")
+    client.live(key, cache=str(file))
+    client.close()
+    proxy.node, proxy.headers = other_store.nodes[0], {"kvs-cut-off": "0"}
+    client.live(key, cache=str(file))
+    assert client.values() == {"a": "newer"}
+    assert "newer" in file.read_text()
+    other_store.put(f"{key}/a", "newest")
+    eventually(client.values, {"a": "newest"})

@@ -105,7 +105,7 @@ func (f *follower) apply(change Change) []string {
 
 // finishLoading replaces the content at once. A node that is cut off may lack what the copy already has.
 func (f *follower) finishLoading() (names []string) {
-	if f.loading == nil || !f.isCaughtUp || f.isLoaded && !f.stream.cutOffAt.IsZero() {
+	if f.loading == nil || !f.isCaughtUp || !f.stream.cutOffAt.IsZero() && !f.coversCache() {
 		return nil
 	}
 	for _, entries := range []map[string]Entry{f.live.entries, f.loading} {
@@ -117,6 +117,16 @@ func (f *follower) finishLoading() (names []string) {
 	}
 	f.live.entries, f.live.currentAt, f.loading, f.isLoaded, f.isUnsaved = f.loading, time.Now(), nil, true, true
 	return names
+}
+
+// coversCache reports whether the loaded content is the first, and has each saved value or a newer one.
+func (f *follower) coversCache() bool {
+	for name, entry := range f.live.entries {
+		if f.loading[name].Timestamp < entry.Timestamp {
+			return false
+		}
+	}
+	return !f.isLoaded
 }
 
 func (f *follower) noteContact() {

@@ -31,6 +31,7 @@ type stream struct {
 	path, cursor string
 	node         int
 	needsSession bool
+	hasSearched  bool
 	// The node's last contact with another member, or zero while it has contact.
 	cutOffAt time.Time
 	// The order of the newest change of each key. After a change of nodes, older ones may follow.
@@ -126,6 +127,14 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 	s.cutOffAt = time.Time{}
 	if header := response.Header.Get("Kvs-Cut-Off"); header != "" {
 		s.cutOffAt = time.Now().Add(-seconds(header))
+		if s.cursor == FromStart && !s.hasSearched {
+			s.hasSearched = true
+			if other, ok := s.transport.findInContact(ctx, s.transport.nodes.others(s.node)); ok {
+				response.Body.Close()
+				s.node = other
+				return s.open(ctx)
+			}
+		}
 	}
 	return response, nil
 }

@@ -34,7 +34,7 @@ export class Content {
       if (isChanged && !this.#loading) names = [name];
     }
     // A node that is cut off may lack what the copy already has.
-    if (this.#loading && this.#isCaughtUp && (cutOffAt === undefined || !this.isLoaded)) {
+    if (this.#loading && this.#isCaughtUp && (cutOffAt === undefined || this.#coversCache(this.#loading))) {
       const [before, after] = [this.entries, this.#loading];
       names = [...before.keys(), ...after.keys()].filter((name) => before.get(name)?.uuid !== after.get(name)?.uuid);
       [this.entries, this.#loading, this.currentAt] = [after, undefined, Date.now()];
@@ -76,6 +76,14 @@ export class Content {
     this.entries = new Map(saved.items.map((item) => [this.#name(item.key), toEntry(item)]));
     this.currentAt = Number(saved.current_at) || 0;
     this.dropExpired();
+  }
+
+  /** Whether this is the first content, and has each saved value or a newer one. */
+  #coversCache(loaded: Map<string, Entry>): boolean {
+    return (
+      !this.isLoaded &&
+      [...this.entries].every(([name, entry]) => (loaded.get(name)?.timestamp ?? 0) >= entry.timestamp)
+    );
   }
 
   #name(key: string): string {

@@ -22,6 +22,7 @@ export class Stream {
   readonly #path: string;
   #node: string;
   #needsSession: boolean;
+  #hasSearched = false;
   /** The order of the newest change of each key. After a change of nodes, older ones may follow. */
   #recent = new Map<string, string>();
   #earlier = new Map<string, string>();
@@ -97,6 +98,12 @@ export class Stream {
     }
     const seconds = response.headers.get("kvs-cut-off");
     this.cutOffAt = seconds ? Date.now() - Number(seconds) * 1000 : undefined;
+    if (seconds && isStart && !this.#hasSearched) {
+      this.#hasSearched = true;
+      await response.body.cancel();
+      this.#node = (await this.transport.findInContact(this.transport.others(this.#node), signal)) ?? this.#node;
+      return this.#open(signal);
+    }
     return response.body.getReader();
   }
 

@@ -42,7 +42,11 @@ class Content:
             case Change(key=key, entry=entry) if key != self.prefix:
                 names = self._set(self._name(key), entry)
         # A node that is cut off may lack what the copy already has.
-        if self._loading is not None and self._is_caught_up and (cut_off_at is None or not self.is_loaded):
+        if (
+            self._loading is not None
+            and self._is_caught_up
+            and (cut_off_at is None or self._covers_cache(self._loading))
+        ):
             names = {name for name, _ in _versions(self.entries) ^ _versions(self._loading)}
             self.entries, self._loading, self.current_at = self._loading, None, monotonic()
             self.is_loaded = self.is_unsaved = True
@@ -60,6 +64,12 @@ class Content:
         for name in names:
             del self.entries[name]
         return names
+
+    def _covers_cache(self, loaded: dict[str, Entry]) -> bool:
+        """Whether this is the first content, and has each saved value or a newer one."""
+        return not self.is_loaded and all(
+            name in loaded and loaded[name].timestamp >= entry.timestamp for name, entry in self.entries.items()
+        )
 
     def _set(self, name: str, entry: Entry | None) -> set[str]:
         entries = self.entries if self._loading is None else self._loading

@@ -29,6 +29,7 @@ class Stream:
     def __init__(self, transport: Transport, prefix: str, cursor: str) -> None:
         self._transport, self._path, self.cursor = transport, key_path(prefix, "/_changes"), cursor
         self._node, self._needs_session = transport.node, cursor == "start"
+        self._has_searched = False
         # The node's last contact with another member, or None while it has contact.
         self.cut_off_at: float | None = None
         # The order of the newest change of each key. After a change of nodes, older ones may follow.
@@ -84,6 +85,11 @@ class Stream:
                 raise from_response(response)
         seconds = response.headers.get("kvs-cut-off", "")
         self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
+        if self.cut_off_at is not None and self.cursor == "start" and not self._has_searched:
+            await response.aclose()
+            other = await self._transport.find_in_contact(self._transport.others(self._node))
+            self._node, self._has_searched = self._node if other is None else other, True
+            return await self._open()
         return response
 
     def _decode(self, event: Event) -> Update:
