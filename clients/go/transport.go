@@ -39,6 +39,8 @@ type request struct {
 	header       map[string]string
 	body         []byte
 	effect       effect
+	// The URL of a node that seems to have another store. It gets no session, and ends the session if it serves the request.
+	stranger string
 }
 
 // transport sends each request to a node that can serve it.
@@ -77,6 +79,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	patience, refusals, mayBeApplied := firstPatience, map[int]bool{}, false
+	withoutStore := map[int]bool{}
 	var cause error
 	for failures := 1; ; failures++ {
 		node, err := t.choose(ctx, r, patience)
@@ -93,6 +96,14 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 		// The reason that one node gives is more useful than the silence of another.
 		if problemOf(err).Status != 0 || problemOf(cause).Status == 0 {
 			cause = err
+		}
+		if code := problemOf(err).Code(); code == "" || code == "session-invalid" {
+			withoutStore[node] = true
+			if code != "" && len(withoutStore) == len(t.nodes.urls) && r.stranger != t.nodes.urls[node] {
+				r.stranger = t.nodes.urls[node]
+				clear(refusals)
+				continue
+			}
 		}
 		remedy := remedyFor(err)
 		if (remedy == anyNode || remedy == otherNode) && !errors.Is(err, context.Canceled) {
@@ -111,12 +122,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 		if remedy == otherNode {
 			refusals[node] = true
 		}
-		isRefusedByAll := len(refusals) == len(t.nodes.urls)
-		if isRefusedByAll && problemOf(err).Code() == "session-invalid" {
-			t.log.Warn("kvs: the servers have another store than before; starting a new session")
-			t.session.replace(t.session.get(), nil)
-			clear(refusals)
-		} else if isRefusedByAll || remedy == giveUp {
+		if len(refusals) == len(t.nodes.urls) || remedy == giveUp {
 			if mayBeApplied {
 				// The refusal is not wrapped, since it would suggest that nothing was written.
 				return fmt.Errorf("%w: %v", ErrOutcomeUnknown, err)
@@ -141,7 +147,9 @@ func (t *transport) attempt(ctx context.Context, node int, r request, patience t
 	brief, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	session, err := t.sessionFor(brief, node)
-	if err != nil {
+	if r.stranger == t.nodes.urls[node] {
+		session = t.session.get()
+	} else if err != nil {
 		return false, err
 	}
 	if r.effect == reads {
@@ -205,6 +213,13 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 	}
 	defer response.Body.Close()
 	t.nodes.heard(node, response.Header.Get("Kvs-Cut-Off") != "")
+	if status := response.StatusCode; r.stranger == t.nodes.urls[node] {
+		if status >= http.StatusMultipleChoices && status != http.StatusNotFound && status != http.StatusPreconditionFailed {
+			return nil, readProblem(response)
+		}
+		t.log.Warn("kvs: the servers have another store than before; starting a new session")
+		t.session.replace(session, nil)
+	}
 	t.updateSession(session, response.Header)
 	if response.StatusCode >= http.StatusMultipleChoices {
 		return nil, readProblem(response)
@@ -238,7 +253,7 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	if token := t.token(); token != "" {
 		out.Header.Set("Authorization", "Bearer "+token)
 	}
-	if len(session) > 0 {
+	if len(session) > 0 && r.stranger != t.nodes.urls[node] {
 		out.Header.Set("Kvs-Session", strings.Join(session, ","))
 	}
 	// Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
