@@ -37,3 +37,23 @@ func TestAWriteThatIsCanceledOnItsWayHasAnUnknownOutcome(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestACallbackCanCloseItsCopy(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		w.Write([]byte("event: caught-up\ndata: {}\n\nevent: put\n" +
+			`data: {"op":"put","key":"a/b","uuid":"u","order":"1","data":1}` + "\n\n"))
+	}))
+	defer server.Close()
+	client, err := New(Config{Servers: []string{server.URL}, Token: "t"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	closed := make(chan struct{})
+	onChange := OnChange(func(config *Live, _ []string) { config.Close(); close(closed) })
+	if _, err := client.Live(context.Background(), "a", onChange); err != nil {
+		t.Fatal(err)
+	}
+	<-closed
+}

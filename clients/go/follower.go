@@ -31,7 +31,7 @@ func (f *follower) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		f.stream.cursor, f.loading, f.isCaughtUp = FromStart, map[string]Entry{}, false
 		for change, err := range f.stream.follow(ctx) {
-			f.step(change, err)
+			f.step(ctx, change, err)
 			if f.live.err == nil && f.loading == nil && time.Now().After(f.reloadAt) {
 				break
 			}
@@ -42,7 +42,7 @@ func (f *follower) run(ctx context.Context) {
 	f.live.err = ctx.Err()
 }
 
-func (f *follower) step(change Change, err error) {
+func (f *follower) step(ctx context.Context, change Change, err error) {
 	wasLoaded, wasHealthy := f.isLoaded, f.live.err == nil
 	var names []string
 	f.live.mu.Lock()
@@ -60,9 +60,15 @@ func (f *follower) step(change Change, err error) {
 		f.stream.transport.log.Warn("kvs: the live copy is not current", "prefix", f.prefix, "error", f.live.err)
 	}
 	f.isUnsaved = f.isUnsaved || len(names) > 0
-	if len(names) > 0 && f.onChange != nil && (wasLoaded || f.isInUse.Load()) {
+	if len(names) > 0 && f.onChange != nil && ctx.Err() == nil && (wasLoaded || f.isInUse.Load()) {
 		slices.Sort(names)
-		f.onChange(f.live, slices.Compact(names))
+		// The callback may call Close, which waits for this goroutine.
+		calling, returned := context.WithCancel(ctx)
+		go func() {
+			defer returned()
+			f.onChange(f.live, slices.Compact(names))
+		}()
+		<-calling.Done()
 	}
 	if isTidying {
 		f.saveCache()

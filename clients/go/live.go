@@ -39,7 +39,7 @@ func (c *Client) Live(ctx context.Context, prefix string, options ...LiveOption)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	live := &Live{close: func() { cancel(); <-done }}
 	f := &follower{live: live, stream: stream, prefix: strings.TrimPrefix(prefix, "/"), started: make(chan error, 1)}
@@ -55,7 +55,7 @@ func (c *Client) Live(ctx context.Context, prefix string, options ...LiveOption)
 	}
 	go func() {
 		defer close(done)
-		f.run(ctx)
+		f.run(running)
 	}()
 	select {
 	case err = <-f.started:
@@ -111,5 +111,5 @@ func (l *Live) Err() error {
 	return l.err
 }
 
-// Close stops the updates, and waits until the cache file is written. It must not be called from [OnChange].
+// Close stops the updates, and waits until the cache file is written. It does not wait for [OnChange], which may call it.
 func (l *Live) Close() { l.close() }
