@@ -72,3 +72,18 @@ def test_asyncio_awaits_callbacks_and_leaves_no_task(cluster, key):
             assert not (await asyncio.wait(others, timeout=DEADLINE))[1]
 
     asyncio.run(main())
+
+
+def test_a_watch_outlasts_a_timeout_of_its_reader(cluster, key):
+    async def main():
+        async with asyncio.timeout(DEADLINE), kvs.AsyncClient(cluster.nodes[0].url, token=cluster.token) as client:
+            changes = await client.watch(key)
+            for value in range(2):
+                await client.put(key, value)
+                assert (await anext(changes)).entry.value == value
+                with pytest.raises(TimeoutError):
+                    await asyncio.wait_for(anext(changes), 0.01)
+            await changes.aclose()
+            assert await anext(changes, None) is None
+
+    asyncio.run(main())

@@ -9,7 +9,7 @@ from . import _batch
 from ._live import AsyncLive, Follower
 from ._request import Copies, PutOptions, Request, WriteOptions, key_path, present, write
 from ._settings import File, Servers, Settings
-from ._stream import Stream
+from ._stream import Stream, Watch
 from ._transport import Transport
 from ._values import Blob, Change, Child, Entry, Revision, Version, encode, to_entry
 
@@ -64,7 +64,7 @@ class AsyncClient:
         """Returns the changes at and below a prefix: `async for change in await client.watch("shop")`."""
         # "Now" is the time of this call, and not that of the first iteration.
         now = await self._transport.call(Request("GET", key_path(prefix, "/_changes"), {"after": "now"}))
-        return Stream(self._transport, prefix, now["cursor"] if after in ("now", "") else after).changes()
+        return Watch(Stream(self._transport, prefix, now["cursor"] if after in ("now", "") else after).changes())
 
     async def live(
         self,

@@ -2,9 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from time import monotonic
-from typing import Literal
+from typing import Any, Literal
 
 import httpx
 
@@ -23,6 +23,33 @@ _MAX_SILENCE = 6
 _REMEMBERED_KEYS = 50_000
 
 Update = Change | Literal["metadata", "alive"]
+
+
+class Watch(AsyncGenerator[Change, None]):
+    """Unlike a plain generator, this goes on after a wait for the next change is cancelled."""
+
+    def __init__(self, changes: AsyncGenerator[Change, None]) -> None:
+        self._changes = changes
+        self._next: asyncio.Future[Change] | None = None
+
+    async def asend(self, _: None) -> Change:
+        pending = self._next = self._next or asyncio.ensure_future(anext(self._changes))
+        await asyncio.wait([pending])
+        self._next = None
+        return pending.result()
+
+    async def athrow(self, error: Any, *_: Any) -> Change:
+        # httpx can swallow a cancellation that coincides with the end of a connection attempt.
+        while self._next and self._next.cancel():
+            await asyncio.wait([self._next], timeout=0.1)
+        self._next = None
+        await self._changes.aclose()
+        raise error
+
+    def __del__(self) -> None:
+        if self._next:
+            with suppress(RuntimeError):  # The loop is closed.
+                self._next.get_loop().call_soon_threadsafe(self._next.cancel)
 
 
 class Stream:
