@@ -87,3 +87,12 @@ def test_a_watch_outlasts_a_timeout_of_its_reader(cluster, key):
             assert await anext(changes, None) is None
 
     asyncio.run(main())
+
+
+def test_modifying_a_value_does_not_change_the_copy(cluster, key):
+    cluster.write("PUT", f"/kv/{key}/a", "[[1.10]]")
+    with kvs.Client(cluster.nodes[0].url, token=cluster.token) as client:
+        config = client.live(key)
+        config["a"][0].append(2)
+        config.snapshot()["a"][0].append(3)
+        assert str(config["a"]) == "[[1.10]]"

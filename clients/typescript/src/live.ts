@@ -4,6 +4,7 @@ import { FIRST_PATIENCE, remedyFor } from "./retry.js";
 import { CUT_OFF, Stream, type Update } from "./stream.js";
 import { aborted, within } from "./time.js";
 import type { Transport } from "./transport.js";
+import { clone } from "./values.js";
 
 export interface LiveOptions {
   /**
@@ -17,7 +18,7 @@ export interface LiveOptions {
   signal?: AbortSignal;
 }
 
-/** The values below a prefix, by their names without the prefix. They are shared, and must not be modified. */
+/** The values below a prefix, by their names without the prefix. Each read returns a copy of the value. */
 export class Live {
   readonly #content: Content;
   readonly #transport: Transport;
@@ -37,12 +38,12 @@ export class Live {
 
   /** Returns the value with a name such as "db/host". Its type is not checked. */
   get<T = unknown>(name: string): T | undefined {
-    return this.#content.entries.get(name)?.value as T | undefined;
+    return clone(this.#content.entries.get(name)?.value) as T | undefined;
   }
 
   /** Returns all values at one moment. */
   snapshot(): Map<string, unknown> {
-    return new Map(Array.from(this.#content.entries, ([name, entry]) => [name, entry.value]));
+    return new Map(Array.from(this.#content.entries, ([name, entry]) => [name, clone(entry.value)]));
   }
 
   /** The time since the copy was last known to be current. Up to two seconds are normal. */

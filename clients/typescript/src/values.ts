@@ -81,3 +81,7 @@ export function toEntry<T>({ key, uuid, timestamp, expires, data, content_type, 
   }
   return { key, uuid, timestamp, value: data as T, ...(expires && { expires }) };
 }
+
+export function clone(value: unknown): unknown {
+  return value instanceof Bytes ? new Bytes(value.data.slice(), value.contentType) : structuredClone(value);
+}

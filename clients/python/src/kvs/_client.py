@@ -23,7 +23,7 @@ _inherited: list[object] = []
 
 
 class Live(View):
-    """The values below a prefix, by their names without the prefix. They are shared, and must not be modified."""
+    """The values below a prefix, by their names without the prefix. Each read returns a copy of the value."""
 
     def __init__(self, follower: Follower, loop: Callable[[], Loop]) -> None:
         def running() -> Follower:

@@ -5,6 +5,7 @@ import inspect
 import math
 from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
 from contextlib import aclosing
+from copy import deepcopy
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -122,7 +123,7 @@ class View(Mapping[str, Any]):
 
     def snapshot(self) -> dict[str, Any]:
         """All values at one moment."""
-        return {name: entry.value for name, entry in self._follower().content.entries.copy().items()}
+        return {name: deepcopy(entry.value) for name, entry in self._follower().content.entries.copy().items()}
 
     def items(self) -> ItemsView[str, Any]:
         return self.snapshot().items()
@@ -131,17 +132,17 @@ class View(Mapping[str, Any]):
         return self.snapshot().values()
 
     def __getitem__(self, name: str) -> Any:
-        return self._follower().content.entries[name].value
+        return deepcopy(self._follower().content.entries[name].value)
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self.snapshot())
+        return iter(self._follower().content.entries.copy())
 
     def __len__(self) -> int:
         return len(self._follower().content.entries)
 
 
 class AsyncLive(View):
-    """The values below a prefix, by their names without the prefix. They are shared, and must not be modified."""
+    """The values below a prefix, by their names without the prefix. Each read returns a copy of the value."""
 
     async def aclose(self) -> None:
         """Stops the updates, and waits until the cache file is written."""
