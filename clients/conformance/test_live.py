@@ -135,3 +135,11 @@ def test_a_node_that_is_cut_off_replaces_only_an_older_cache(
     assert "newer" in file.read_text()
     other_store.put(f"{key}/a", "newest")
     eventually(client.values, {"a": "newest"})
+
+
+def test_a_number_beyond_the_range_of_floats_is_saved(client, cluster, key, tmp_path):
+    file = tmp_path / "cache"
+    cluster.write("PUT", f"/kv/{key}/a", "[1e400, -1e400]")
+    client.live(key, cache=str(file))
+    client.close()
+    assert json.loads(file.read_text())["items"][0]["data"] == [float("inf"), float("-inf")]

@@ -63,11 +63,8 @@ export class Content {
       expires,
       ...valueFields(value, "data"),
     });
-    return stringify({
-      prefix: this.prefix,
-      current_at: this.currentAt,
-      items: Array.from(this.entries.values(), item),
-    });
+    const items = Array.from(this.entries.values(), item);
+    return stringify({ prefix: this.prefix, current_at: this.currentAt, items }, { allowsInfinity: true });
   }
 
   restore(text: string): void {

@@ -2,7 +2,7 @@
 
 /** Marks a string that stands for a bigint. It is random, so that no stored string begins with it. */
 const MARK = `bigint${Math.random().toString(36).slice(2)}:`;
-const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const MARKED = new RegExp(`"${MARK}(-?[\\de]+)"`, "g");
 
 export function parse<T>(text: string): T {
   if (!/[[:,\s]-?\d{16}/.test(` ${text}`)) return JSON.parse(text);
@@ -17,8 +17,10 @@ export function parse<T>(text: string): T {
   );
 }
 
-export function stringify(value: unknown): string {
+/** A stored number such as 1e400 is read as `Infinity`, so a cache has to allow that. */
+export function stringify(value: unknown, { allowsInfinity = false } = {}): string {
   const text: string | undefined = JSON.stringify(value, (_, member) => {
+    if (allowsInfinity && [Infinity, -Infinity].includes(member)) return `${MARK}${Math.sign(member)}e400`;
     if (typeof member === "number" && !Number.isFinite(member)) throw new TypeError(`${member} is not JSON`);
     return typeof member === "bigint" ? MARK + member : member;
   });
