@@ -3,6 +3,7 @@ import subprocess
 
 from cluster import HOST, Cluster, eventually
 from library import fails
+from proxy import respond
 
 
 def test_errors_of_access_have_types(connect, cluster, proxy, key):
@@ -66,3 +67,19 @@ def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_pa
         assert client.values() == {"a": 1}
         with fails("(?i)^Other.*certificate"):
             connect(node).put("shop/a", value=2)
+
+
+def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(
+    not_rust, capfd, connect, cluster, proxy, key, tmp_path
+):
+    file = tmp_path / "token"
+    file.write_text(cluster.token)
+    client = connect(proxy, token="", token_file=file)
+    client.live(key)
+    file.unlink()
+    proxy.faults = [respond(401, "token-expired"), respond(502)] * 2
+    proxy.down()
+    proxy.up()
+    eventually(lambda: proxy.faults, [])
+    log = capfd.readouterr().err
+    assert (log.count("token-expired"), log.count("using the last token")) == (1, 1)

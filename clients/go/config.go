@@ -133,13 +133,18 @@ func (c Config) tokenSource() (func() string, error) {
 		return func() string { return token }, nil
 	}
 	var mu sync.Mutex
+	var isFailing bool
 	last, err := readToken(c.TokenFile)
 	return func() string {
 		mu.Lock()
 		defer mu.Unlock()
-		if token, err := readToken(c.TokenFile); err == nil {
+		token, err := readToken(c.TokenFile)
+		if err == nil {
 			last = token
+		} else if !isFailing {
+			c.Logger.Warn("kvs: using the last token", "error", err)
 		}
+		isFailing = err != nil
 		return last
 	}, err
 }

@@ -24,6 +24,7 @@ type follower struct {
 	loading                         map[string]Entry
 	isCaughtUp, isLoaded, isUnsaved bool
 	reloadAt, tidiedAt              time.Time
+	loggedCode                      string
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -56,7 +57,9 @@ func (f *follower) step(ctx context.Context, change Change, err error) {
 	}
 	f.live.mu.Unlock()
 
-	if wasHealthy && f.live.err != nil {
+	isRefused := err != nil && remedyFor(err) == giveUp
+	if wasHealthy && f.live.err != nil || isRefused && problemOf(err).Code() != f.loggedCode {
+		f.loggedCode = problemOf(err).Code()
 		f.stream.transport.log.Warn("kvs: the live copy is not current", "prefix", f.prefix, "error", f.live.err)
 	}
 	f.isUnsaved = f.isUnsaved || len(names) > 0
@@ -73,7 +76,7 @@ func (f *follower) step(ctx context.Context, change Change, err error) {
 	if isTidying {
 		f.saveCache()
 	}
-	if !wasLoaded && (f.isLoaded || err != nil && remedyFor(err) == giveUp) && len(f.started) == 0 {
+	if !wasLoaded && (f.isLoaded || isRefused) && len(f.started) == 0 {
 		f.started <- err
 	}
 }

@@ -28,6 +28,7 @@ export class Live {
   #error: KvsError | undefined;
   #tidiedAt = -Infinity;
   #isInUse = false;
+  #loggedCode = "";
 
   /** @internal */
   constructor(transport: Transport, prefix: string, options: LiveOptions) {
@@ -106,8 +107,10 @@ export class Live {
     let names = update instanceof KvsError ? [] : content.apply(update, cutOffAt);
     const contactError = cutOffAt === undefined ? undefined : new KvsError(CUT_OFF);
     const error = update instanceof KvsError ? update : contactError;
-    if (error && !this.#error)
+    if (error && (!this.#error || (remedyFor(error) === "give-up" && error.code !== this.#loggedCode))) {
+      this.#loggedCode = error.code;
       this.#transport.warn(`the live copy of "${content.prefix}" is not current: ${error.message}`);
+    }
     this.#error = error;
     const isTidying = performance.now() - this.#tidiedAt > 1000 || content.isLoaded !== wasLoaded;
     if (isTidying) [names, this.#tidiedAt] = [names.concat(content.dropExpired()), performance.now()];

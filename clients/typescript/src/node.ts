@@ -28,7 +28,7 @@ export function platform(settings: Settings): Platform {
   const urlFile = mounted("url");
   return {
     servers: settings.servers?.length ? settings.servers : env.KVS_SERVER || (urlFile && read(urlFile)),
-    token: given.token || (tokenFile && tokenOf(tokenFile)),
+    token: given.token || (tokenFile && tokenOf(tokenFile, settings.warn)),
     fetch: (url, init) => fetch(url, { ...(init as RequestInit), dispatcher }) as Promise<unknown> as Promise<Response>,
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),
     save,
@@ -59,14 +59,15 @@ function pem(file: string | undefined, fault: string, check: (text: string) => v
   }
 }
 
-function tokenOf(file: string): () => string {
+function tokenOf(file: string, warn: Settings["warn"]): () => string {
   const load = () => checkedToken(read(file), `the token file ${file}`);
-  let last = load();
+  let [last, isFailing] = [load(), false];
   return () => {
     try {
-      last = load();
-    } catch {
-      // The file is being replaced.
+      [last, isFailing] = [load(), false];
+    } catch (error) {
+      if (!isFailing) warn?.(`using the last token: ${error}`);
+      isFailing = true;
     }
     return last;
   };

@@ -33,11 +33,11 @@ export class Transport {
   readonly #session = new Set<string>();
 
   constructor(settings: Settings) {
-    this.platform = platform(settings);
+    this.warn = settings.warn ?? ((message) => console.warn(`kvs: ${message}`));
+    this.platform = platform({ ...settings, warn: this.warn });
     this.urls = [...new Set(baseUrls(this.platform.servers))];
     this.node = this.urls[0] as string;
     this.timeout = settings.timeoutMs ?? 30_000;
-    this.warn = settings.warn ?? ((message) => console.warn(`kvs: ${message}`));
     this.#authorization();
   }
 

@@ -26,6 +26,7 @@ class Follower:
         self.on_change: Callable[[list[str]], object] | None = None
         self._file, self._timeout, self._running = Path(cache_file) if cache_file else None, transport.timeout, running
         self._tidied_at, self._is_in_use = -math.inf, False
+        self._logged_code = ""
 
     async def start(self) -> None:
         saved, remark = None, ""
@@ -80,7 +81,9 @@ class Follower:
         else:
             names = self.content.apply(update, self._stream.cut_off_at)
             self.error = None if self._stream.cut_off_at is None else KvsError(CUT_OFF)
-        if was_healthy and self.error:
+        refusal = self.error if self.error and remedy_for(self.error) == Remedy.GIVE_UP else None
+        if self.error and (was_healthy or (refusal and refusal.code != self._logged_code)):
+            self._logged_code = self.error.code
             log.warning("the live copy of %r is not current: %s", self.content.prefix, self.error)
         if is_tidying := monotonic() - self._tidied_at > 1 or self.content.is_loaded != was_loaded:
             names, self._tidied_at = names | self.content.drop_expired(), monotonic()
@@ -92,7 +95,6 @@ class Follower:
                 log.exception("on_change has failed")
         if is_tidying:
             await self._save()
-        refusal = self.error if self.error and remedy_for(self.error) == Remedy.GIVE_UP else None
         if not self._started.done() and (self.content.is_loaded or refusal):
             self._started.set_result(refusal)
 

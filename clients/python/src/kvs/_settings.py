@@ -1,6 +1,7 @@
 """The settings of a client: from arguments, environment variables or a mounted Secret."""
 
 import contextlib
+import logging
 import os
 import re
 import ssl
@@ -35,12 +36,18 @@ class Token:
             text, file = os.getenv("KVS_TOKEN"), os.getenv("KVS_TOKEN_FILE")
         self._file = None if text else file or (None if _cert(settings) else _mounted("token"))
         self._last = _checked(text.strip(), "the token") if text else ""
+        self._is_failing = False
         self._reload()
 
     def current(self) -> str:
         """While the file is being replaced, this is the last token that it had."""
-        with contextlib.suppress(KvsError):
+        try:
             self._reload()
+            self._is_failing = False
+        except KvsError as error:
+            if not self._is_failing:
+                logging.getLogger("kvs").warning("using the last token: %s", error)
+            self._is_failing = True
         return self._last
 
     def _reload(self) -> None:
