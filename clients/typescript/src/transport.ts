@@ -84,7 +84,7 @@ export class Transport {
         if (isTimeout(error)) patience *= 2;
         if (remedy === "give-up" || (remedy === "other-node" && refusals.add(node).size === this.urls.length)) {
           if (mayBeApplied) break;
-          throw error;
+          throw error instanceof NotFoundError ? new NotFoundError(`${request.path}: ${error.message}`, error) : error;
         }
         const [pause, rest] = [backoff(failures, this.urls.length, error), left()];
         await sleep(Math.min(pause, rest), signal);

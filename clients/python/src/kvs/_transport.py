@@ -99,6 +99,7 @@ class Transport:
             if remedy == Remedy.GIVE_UP or len(refusals) == len(self.urls):
                 if may_be_applied:
                     break
+                error.args = (f"{request.method} {request.path}: {error}",)
                 raise error
             await asyncio.sleep(min(backoff(failures, len(self.urls), error), deadline - monotonic()))
             if monotonic() >= deadline:
