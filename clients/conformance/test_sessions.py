@@ -71,7 +71,7 @@ def test_a_session_ends_although_an_address_is_down(not_rust, connect, proxies, 
     assert 400 not in proxies[0].statuses
 
 
-def test_a_session_is_kept_if_the_request_fails_without_it_too(not_rust, client, proxy, key):
+def test_a_session_is_kept_if_the_request_fails_without_it_too(client, proxy, key):
     client.put(key, value=1)
     proxy.faults = [respond(400, "session-invalid"), respond(401, "token-invalid")]
     with fails("Unauthenticated"):
