@@ -1,8 +1,6 @@
 import threading
 
 from cluster import DEADLINE, Cluster, eventually
-from library import fails
-from proxy import respond
 
 
 def test_a_node_without_the_write_does_not_answer_and_a_copy_does_not_go_back(connect, proxies, tmp_path):
@@ -59,36 +57,15 @@ def test_a_session_ends_when_the_store_is_replaced(client, proxy, other_store, k
     assert client.value(key) == "new"
 
 
-def test_a_session_ends_although_an_address_is_down(not_rust, connect, proxies, other_store, key):
-    proxies[1].down()
-    client = connect(*proxies)
-    client.put(key, value="old")
-    proxies[0].node = other_store.nodes[0]
-    with fails("NotFound"):
-        client.get(key)
-    proxies[0].statuses.clear()
-    client.put(key, value="new")
-    assert 400 not in proxies[0].statuses
-
-
-def test_a_session_is_kept_if_the_request_fails_without_it_too(client, proxy, key):
-    client.put(key, value=1)
-    proxy.faults = [respond(400, "session-invalid"), respond(401, "token-invalid")]
-    with fails("Unauthenticated"):
-        client.get(key)
-    client.get(key)
-    assert "kvs-session" in proxy.requests[-1][1]
-
-
 def test_a_single_node_of_another_store_is_not_used(connect, proxies, other_store, key):
     stranger, member = proxies
     stranger.down()
     stranger.node = other_store.nodes[0]
     client = connect(*proxies)
     client.put(key, value=1)
-    member.faults = [respond(503, "syncing")] * 1000
+    member.down()
     stranger.up()
     client.send("get", key)
     eventually(lambda: stranger.statuses.count(400) >= 3)
-    member.faults = []
+    member.up()
     assert client.receive()["value"] == 1

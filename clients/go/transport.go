@@ -39,8 +39,6 @@ type request struct {
 	header       map[string]string
 	body         []byte
 	effect       effect
-	// The URL of a node that seems to have another store. It gets no session, and ends the session if it serves the request.
-	stranger string
 }
 
 // transport sends each request to a node that can serve it.
@@ -79,7 +77,6 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	patience, refusals, mayBeApplied := firstPatience, map[int]bool{}, false
-	withoutStore := map[int]bool{}
 	var cause error
 	for failures := 1; ; failures++ {
 		node, err := t.choose(ctx, r, patience)
@@ -96,14 +93,6 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 		// The reason that one node gives is more useful than the silence of another.
 		if problemOf(err).Status != 0 || problemOf(cause).Status == 0 {
 			cause = err
-		}
-		if code := problemOf(err).Code(); code == "" || code == "session-invalid" {
-			withoutStore[node] = true
-			if code != "" && len(withoutStore) == len(t.nodes.urls) && r.stranger != t.nodes.urls[node] {
-				r.stranger = t.nodes.urls[node]
-				clear(refusals)
-				continue
-			}
 		}
 		remedy := remedyFor(err)
 		if (remedy == anyNode || remedy == otherNode) && !errors.Is(err, context.Canceled) {
@@ -122,7 +111,12 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 		if remedy == otherNode {
 			refusals[node] = true
 		}
-		if len(refusals) == len(t.nodes.urls) || remedy == giveUp {
+		isRefusedByAll := len(refusals) == len(t.nodes.urls)
+		if isRefusedByAll && problemOf(err).Code() == "session-invalid" {
+			t.log.Warn("kvs: the servers have another store than before; starting a new session")
+			t.session.replace(t.session.get(), nil)
+			clear(refusals)
+		} else if isRefusedByAll || remedy == giveUp {
 			if mayBeApplied {
 				// The refusal is not wrapped, since it would suggest that nothing was written.
 				return fmt.Errorf("%w: %v", ErrOutcomeUnknown, err)
@@ -147,9 +141,7 @@ func (t *transport) attempt(ctx context.Context, node int, r request, patience t
 	brief, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	session, err := t.sessionFor(brief, node)
-	if r.stranger == t.nodes.urls[node] {
-		session = t.session.get()
-	} else if err != nil {
+	if err != nil {
 		return false, err
 	}
 	if r.effect == reads {
@@ -213,13 +205,6 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 	}
 	defer response.Body.Close()
 	t.nodes.heard(node, response.Header.Get("Kvs-Cut-Off") != "")
-	if status := response.StatusCode; r.stranger == t.nodes.urls[node] {
-		if status >= http.StatusMultipleChoices && status != http.StatusNotFound && status != http.StatusPreconditionFailed {
-			return nil, readProblem(response)
-		}
-		t.log.Warn("kvs: the servers have another store than before; starting a new session")
-		t.session.replace(session, nil)
-	}
 	t.updateSession(session, response.Header)
 	if response.StatusCode >= http.StatusMultipleChoices {
 		return nil, readProblem(response)
@@ -253,7 +238,7 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	if token := t.token(); token != "" {
 		out.Header.Set("Authorization", "Bearer "+token)
 	}
-	if len(session) > 0 && r.stranger != t.nodes.urls[node] {
+	if len(session) > 0 {
 		out.Header.Set("Kvs-Session", strings.Join(session, ","))
 	}
 	// Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.

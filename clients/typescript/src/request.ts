@@ -34,8 +34,6 @@ export interface Request {
   body?: Bytes;
   /** Whether a write can be repeated if its response is lost. A read has none. */
   effect?: "idempotent" | "once";
-  /** A node that seems to have another store. It gets no session, and ends the session if it serves the request. */
-  stranger?: string;
 }
 
 /** Refuses the keys that would lead to another key or route. The node checks the other rules. */

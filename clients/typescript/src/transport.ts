@@ -45,7 +45,7 @@ export class Transport {
   async call<T>(request: Request, signal?: AbortSignal): Promise<T> {
     const deadline = performance.now() + this.timeout;
     const left = () => deadline - performance.now();
-    const [refusals, withoutStore] = [new Set<string>(), new Set<string>()];
+    const refusals = new Set<string>();
     let [patience, mayBeApplied] = [FIRST_PATIENCE, false];
     let cause: KvsError | undefined;
     for (let failures = 1; ; failures++) {
@@ -53,22 +53,13 @@ export class Transport {
       let isSent = false;
       try {
         while (!(await within(left(), signal, (s) => this.#staysWith(node, request, patience, s)))) node = this.node;
-        const session =
-          node === request.stranger
-            ? [...this.#session]
-            : await within(Math.min(patience, left()), signal, (s) => this.sessionFor(node, s));
+        const session = await within(Math.min(patience, left()), signal, (s) => this.sessionFor(node, s));
         isSent = request.effect !== undefined;
         const limit = isSent ? left() : Math.min(patience, left());
         return decode(...(await within(limit, signal, (s) => this.#exchange(node, request, session, s))));
       } catch (thrown) {
         const error = fromNetwork(node, thrown);
         const remedy = remedyFor(error);
-        if (["", "session-invalid"].includes(error.code)) withoutStore.add(node);
-        if (error.code === "session-invalid" && withoutStore.size === this.urls.length && node !== request.stranger) {
-          request = { ...request, stranger: node };
-          refusals.clear();
-          continue;
-        }
         // A caller with a short timeout of its own has to get past a frozen node too.
         if (signal?.aborted ? isTimeout(error) : remedy.endsWith("node")) this.#move(node, this.after(node));
         signal?.throwIfAborted();
@@ -82,7 +73,7 @@ export class Transport {
           if (request.effect === "once" || isTimeout(error)) break;
         }
         if (isTimeout(error)) patience *= 2;
-        if (remedy === "give-up" || (remedy === "other-node" && refusals.add(node).size === this.urls.length)) {
+        if (remedy === "give-up" || (remedy === "other-node" && this.#allRefuse(refusals.add(node), error))) {
           if (mayBeApplied) break;
           throw error instanceof NotFoundError ? new NotFoundError(`${request.path}: ${error.message}`, error) : error;
         }
@@ -118,7 +109,7 @@ export class Transport {
       ...request.headers,
       authorization: this.#authorization(),
       "content-type": request.body?.contentType,
-      "kvs-session": (node !== request.stranger && session.join()) || undefined,
+      "kvs-session": session.join() || undefined,
       // Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
       prefer: request.effect ? undefined : "wait=1",
     });
@@ -147,11 +138,6 @@ export class Transport {
     const response = await this.open(node, request, session, signal);
     if (node === this.node) [this.#heardAt, this.#isCutOff] = [performance.now(), response.headers.has("kvs-cut-off")];
     if (!this.#isCutOff) this.#searchAt = 0;
-    if (node === request.stranger) {
-      if (!response.ok && ![404, 412].includes(response.status)) throw fromResponse(response, await response.text());
-      this.warn("the servers have another store than before; starting a new session");
-      for (const token of session) this.#session.delete(token);
-    }
     const [received, lost] = [sessionOf(response), response.headers.get("kvs-session-lost")];
     if (lost) this.warn(`members were removed with writes that this client has seen: ${lost}`);
     if (received.length || lost) for (const token of session) this.#session.delete(token);
@@ -188,6 +174,15 @@ export class Transport {
       if (response && !response.headers.has("kvs-cut-off")) return node;
     }
     return undefined;
+  }
+
+  #allRefuse(refusals: Set<string>, error: KvsError): boolean {
+    if (refusals.size === this.urls.length && error.code === "session-invalid") {
+      this.warn("the servers have another store than before; starting a new session");
+      this.#session.clear();
+      refusals.clear();
+    }
+    return refusals.size === this.urls.length;
   }
 
   /** Does nothing if a concurrent request has already left the node. */

@@ -46,8 +46,6 @@ class Request:
     headers: dict[str, str] = field(default_factory=dict)
     body: bytes | None = None
     effect: Effect = Effect.READS
-    stranger: int | None = None
-    """A node that seems to have another store. It gets no session, and ends the session if it serves the request."""
 
 
 def key_path(key: str, route: str = "") -> str:

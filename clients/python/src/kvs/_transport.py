@@ -7,7 +7,6 @@ import logging
 import math
 import re
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import replace
 from time import monotonic
 from typing import Any
 
@@ -54,7 +53,6 @@ class Transport:
         """Repeats a request as long as that is safe and can help, and returns the JSON of the response."""
         deadline, patience, may_be_applied = monotonic() + self.timeout, FIRST_PATIENCE, False
         refusals: set[int] = set()
-        without_store: set[int] = set()
         cause = KvsError("")
         for failures in itertools.count(1):
             node, is_sent = self.node, False
@@ -62,7 +60,7 @@ class Transport:
                 while not await self._stays_with(node, request, patience, deadline):
                     node = self.node
                 async with self.within(node, min(patience, deadline - monotonic())):
-                    session = list(self._session) if node == request.stranger else await self.session_for(node)
+                    session = await self.session_for(node)
                     if request.effect == Effect.READS:
                         return _decode(await self._exchange(node, request, session))
                 is_sent = True
@@ -81,11 +79,6 @@ class Transport:
                 return None
             # The reason that one node gives is more useful than the silence of another.
             cause = error if error.status or not cause.status else cause
-            if error.code in ("", "session-invalid"):
-                without_store.add(node)
-            if error.code == "session-invalid" and len(without_store) == len(self.urls) and node != request.stranger:
-                request, refusals = replace(request, stranger=node), set()
-                continue
             if remedy in (Remedy.ANY_NODE, Remedy.OTHER_NODE):
                 self._move(node, node + 1)
             if is_sent and not is_refusal(error):
@@ -94,9 +87,7 @@ class Transport:
                 if request.effect == Effect.ONCE or is_timeout(error):
                     break
             patience *= 2 if is_timeout(error) else 1
-            if remedy == Remedy.OTHER_NODE:
-                refusals.add(node)
-            if remedy == Remedy.GIVE_UP or len(refusals) == len(self.urls):
+            if remedy == Remedy.GIVE_UP or (remedy == Remedy.OTHER_NODE and self._all_refuse(refusals, node, error)):
                 if may_be_applied:
                     break
                 error.args = (f"{request.method} {request.path}: {error}",)
@@ -136,7 +127,7 @@ class Transport:
                 raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
         if token := self._token.current():
             headers["authorization"] = f"Bearer {token}"
-        if session and node != request.stranger:
+        if session:
             headers["kvs-session"] = ",".join(session)
         # Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
         if request.effect == Effect.READS:
@@ -154,11 +145,6 @@ class Transport:
             self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
             if not self._is_cut_off:
                 self._search_at = -math.inf
-        if node == request.stranger:
-            if not response.is_success and response.status_code not in (404, 412):
-                raise from_response(response)
-            log.warning("the servers have another store than before; starting a new session")
-            self._session.difference_update(session)
         if lost := response.headers.get("kvs-session-lost"):
             log.warning("members were removed with writes that this client has seen: %s", lost)
         if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
@@ -209,6 +195,14 @@ class Transport:
                     if "kvs-cut-off" not in (await self._exchange(node, probe, list(self._session))).headers:
                         return node
         return None
+
+    def _all_refuse(self, refusals: set[int], node: int, error: KvsError) -> bool:
+        refusals.add(node)
+        if len(refusals) == len(self.urls) and error.code == "session-invalid":
+            log.warning("the servers have another store than before; starting a new session")
+            self._session.clear()
+            refusals.clear()
+        return len(refusals) == len(self.urls)
 
     def _is_alive(self) -> bool:
         return monotonic() - self._heard_at < 1
