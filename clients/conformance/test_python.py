@@ -72,3 +72,27 @@ def test_asyncio_awaits_callbacks_and_leaves_no_task(cluster, key):
             assert not (await asyncio.wait(others, timeout=DEADLINE))[1]
 
     asyncio.run(main())
+
+
+def test_a_watch_outlasts_a_timeout_of_its_reader(cluster, key):
+    async def main():
+        async with asyncio.timeout(DEADLINE), kvs.AsyncClient(cluster.nodes[0].url, token=cluster.token) as client:
+            changes = await client.watch(key)
+            for value in range(2):
+                await client.put(key, value)
+                assert (await anext(changes)).entry.value == value
+                with pytest.raises(TimeoutError):
+                    await asyncio.wait_for(anext(changes), 0.01)
+            await changes.aclose()
+            assert await anext(changes, None) is None
+
+    asyncio.run(main())
+
+
+def test_modifying_a_value_does_not_change_the_copy(cluster, key):
+    cluster.write("PUT", f"/kv/{key}/a", "[[1.10]]")
+    with kvs.Client(cluster.nodes[0].url, token=cluster.token) as client:
+        config = client.live(key)
+        config["a"][0].append(2)
+        config.snapshot()["a"][0].append(3)
+        assert str(config["a"]) == "[[1.10]]"

@@ -24,6 +24,7 @@ type follower struct {
 	loading                         map[string]Entry
 	isCaughtUp, isLoaded, isUnsaved bool
 	reloadAt, tidiedAt              time.Time
+	loggedCode                      string
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -31,7 +32,7 @@ func (f *follower) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		f.stream.cursor, f.loading, f.isCaughtUp = FromStart, map[string]Entry{}, false
 		for change, err := range f.stream.follow(ctx) {
-			f.step(change, err)
+			f.step(ctx, change, err)
 			if f.live.err == nil && f.loading == nil && time.Now().After(f.reloadAt) {
 				break
 			}
@@ -42,7 +43,7 @@ func (f *follower) run(ctx context.Context) {
 	f.live.err = ctx.Err()
 }
 
-func (f *follower) step(change Change, err error) {
+func (f *follower) step(ctx context.Context, change Change, err error) {
 	wasLoaded, wasHealthy := f.isLoaded, f.live.err == nil
 	var names []string
 	f.live.mu.Lock()
@@ -56,18 +57,26 @@ func (f *follower) step(change Change, err error) {
 	}
 	f.live.mu.Unlock()
 
-	if wasHealthy && f.live.err != nil {
+	isRefused := err != nil && remedyFor(err) == giveUp
+	if wasHealthy && f.live.err != nil || isRefused && problemOf(err).Code() != f.loggedCode {
+		f.loggedCode = problemOf(err).Code()
 		f.stream.transport.log.Warn("kvs: the live copy is not current", "prefix", f.prefix, "error", f.live.err)
 	}
 	f.isUnsaved = f.isUnsaved || len(names) > 0
-	if len(names) > 0 && f.onChange != nil && (wasLoaded || f.isInUse.Load()) {
+	if len(names) > 0 && f.onChange != nil && ctx.Err() == nil && (wasLoaded || f.isInUse.Load()) {
 		slices.Sort(names)
-		f.onChange(f.live, slices.Compact(names))
+		// The callback may call Close, which waits for this goroutine.
+		calling, returned := context.WithCancel(ctx)
+		go func() {
+			defer returned()
+			f.onChange(f.live, slices.Compact(names))
+		}()
+		<-calling.Done()
 	}
 	if isTidying {
 		f.saveCache()
 	}
-	if !wasLoaded && (f.isLoaded || err != nil && remedyFor(err) == giveUp) && len(f.started) == 0 {
+	if !wasLoaded && (f.isLoaded || isRefused) && len(f.started) == 0 {
 		f.started <- err
 	}
 }
@@ -105,7 +114,7 @@ func (f *follower) apply(change Change) []string {
 
 // finishLoading replaces the content at once. A node that is cut off may lack what the copy already has.
 func (f *follower) finishLoading() (names []string) {
-	if f.loading == nil || !f.isCaughtUp || f.isLoaded && !f.stream.cutOffAt.IsZero() {
+	if f.loading == nil || !f.isCaughtUp || !f.stream.cutOffAt.IsZero() && !f.coversCache() {
 		return nil
 	}
 	for _, entries := range []map[string]Entry{f.live.entries, f.loading} {
@@ -117,6 +126,16 @@ func (f *follower) finishLoading() (names []string) {
 	}
 	f.live.entries, f.live.currentAt, f.loading, f.isLoaded, f.isUnsaved = f.loading, time.Now(), nil, true, true
 	return names
+}
+
+// coversCache reports whether the loaded content is the first, and has each saved value or a newer one.
+func (f *follower) coversCache() bool {
+	for name, entry := range f.live.entries {
+		if f.loading[name].Timestamp < entry.Timestamp {
+			return false
+		}
+	}
+	return !f.isLoaded
 }
 
 func (f *follower) noteContact() {

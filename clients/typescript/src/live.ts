@@ -4,6 +4,7 @@ import { FIRST_PATIENCE, remedyFor } from "./retry.js";
 import { CUT_OFF, Stream, type Update } from "./stream.js";
 import { aborted, within } from "./time.js";
 import type { Transport } from "./transport.js";
+import { clone } from "./values.js";
 
 export interface LiveOptions {
   /**
@@ -17,7 +18,7 @@ export interface LiveOptions {
   signal?: AbortSignal;
 }
 
-/** The values below a prefix, by their names without the prefix. They are shared, and must not be modified. */
+/** The values below a prefix, by their names without the prefix. Each read returns a copy of the value. */
 export class Live {
   readonly #content: Content;
   readonly #transport: Transport;
@@ -27,6 +28,7 @@ export class Live {
   #error: KvsError | undefined;
   #tidiedAt = -Infinity;
   #isInUse = false;
+  #loggedCode = "";
 
   /** @internal */
   constructor(transport: Transport, prefix: string, options: LiveOptions) {
@@ -37,12 +39,12 @@ export class Live {
 
   /** Returns the value with a name such as "db/host". Its type is not checked. */
   get<T = unknown>(name: string): T | undefined {
-    return this.#content.entries.get(name)?.value as T | undefined;
+    return clone(this.#content.entries.get(name)?.value) as T | undefined;
   }
 
   /** Returns all values at one moment. */
   snapshot(): Map<string, unknown> {
-    return new Map(Array.from(this.#content.entries, ([name, entry]) => [name, entry.value]));
+    return new Map(Array.from(this.#content.entries, ([name, entry]) => [name, clone(entry.value)]));
   }
 
   /** The time since the copy was last known to be current. Up to two seconds are normal. */
@@ -105,8 +107,10 @@ export class Live {
     let names = update instanceof KvsError ? [] : content.apply(update, cutOffAt);
     const contactError = cutOffAt === undefined ? undefined : new KvsError(CUT_OFF);
     const error = update instanceof KvsError ? update : contactError;
-    if (error && !this.#error)
+    if (error && (!this.#error || (remedyFor(error) === "give-up" && error.code !== this.#loggedCode))) {
+      this.#loggedCode = error.code;
       this.#transport.warn(`the live copy of "${content.prefix}" is not current: ${error.message}`);
+    }
     this.#error = error;
     const isTidying = performance.now() - this.#tidiedAt > 1000 || content.isLoaded !== wasLoaded;
     if (isTidying) [names, this.#tidiedAt] = [names.concat(content.dropExpired()), performance.now()];

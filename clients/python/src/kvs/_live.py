@@ -5,6 +5,7 @@ import inspect
 import math
 from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
 from contextlib import aclosing
+from copy import deepcopy
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -25,6 +26,7 @@ class Follower:
         self.on_change: Callable[[list[str]], object] | None = None
         self._file, self._timeout, self._running = Path(cache_file) if cache_file else None, transport.timeout, running
         self._tidied_at, self._is_in_use = -math.inf, False
+        self._logged_code = ""
 
     async def start(self) -> None:
         saved, remark = None, ""
@@ -79,7 +81,9 @@ class Follower:
         else:
             names = self.content.apply(update, self._stream.cut_off_at)
             self.error = None if self._stream.cut_off_at is None else KvsError(CUT_OFF)
-        if was_healthy and self.error:
+        refusal = self.error if self.error and remedy_for(self.error) == Remedy.GIVE_UP else None
+        if self.error and (was_healthy or (refusal and refusal.code != self._logged_code)):
+            self._logged_code = self.error.code
             log.warning("the live copy of %r is not current: %s", self.content.prefix, self.error)
         if is_tidying := monotonic() - self._tidied_at > 1 or self.content.is_loaded != was_loaded:
             names, self._tidied_at = names | self.content.drop_expired(), monotonic()
@@ -91,7 +95,6 @@ class Follower:
                 log.exception("on_change has failed")
         if is_tidying:
             await self._save()
-        refusal = self.error if self.error and remedy_for(self.error) == Remedy.GIVE_UP else None
         if not self._started.done() and (self.content.is_loaded or refusal):
             self._started.set_result(refusal)
 
@@ -122,7 +125,7 @@ class View(Mapping[str, Any]):
 
     def snapshot(self) -> dict[str, Any]:
         """All values at one moment."""
-        return {name: entry.value for name, entry in self._follower().content.entries.copy().items()}
+        return {name: deepcopy(entry.value) for name, entry in self._follower().content.entries.copy().items()}
 
     def items(self) -> ItemsView[str, Any]:
         return self.snapshot().items()
@@ -131,17 +134,17 @@ class View(Mapping[str, Any]):
         return self.snapshot().values()
 
     def __getitem__(self, name: str) -> Any:
-        return self._follower().content.entries[name].value
+        return deepcopy(self._follower().content.entries[name].value)
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self.snapshot())
+        return iter(self._follower().content.entries.copy())
 
     def __len__(self) -> int:
         return len(self._follower().content.entries)
 
 
 class AsyncLive(View):
-    """The values below a prefix, by their names without the prefix. They are shared, and must not be modified."""
+    """The values below a prefix, by their names without the prefix. Each read returns a copy of the value."""
 
     async def aclose(self) -> None:
         """Stops the updates, and waits until the cache file is written."""

@@ -2,9 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from time import monotonic
-from typing import Literal
+from typing import Any, Literal
 
 import httpx
 
@@ -25,10 +25,38 @@ _REMEMBERED_KEYS = 50_000
 Update = Change | Literal["metadata", "alive"]
 
 
+class Watch(AsyncGenerator[Change, None]):
+    """Unlike a plain generator, this goes on after a wait for the next change is cancelled."""
+
+    def __init__(self, changes: AsyncGenerator[Change, None]) -> None:
+        self._changes = changes
+        self._next: asyncio.Future[Change] | None = None
+
+    async def asend(self, _: None) -> Change:
+        pending = self._next = self._next or asyncio.ensure_future(anext(self._changes))
+        await asyncio.wait([pending])
+        self._next = None
+        return pending.result()
+
+    async def athrow(self, error: Any, *_: Any) -> Change:
+        # httpx can swallow a cancellation that coincides with the end of a connection attempt.
+        while self._next and self._next.cancel():
+            await asyncio.wait([self._next], timeout=0.1)
+        self._next = None
+        await self._changes.aclose()
+        raise error
+
+    def __del__(self) -> None:
+        if self._next:
+            with suppress(RuntimeError):  # The loop is closed.
+                self._next.get_loop().call_soon_threadsafe(self._next.cancel)
+
+
 class Stream:
     def __init__(self, transport: Transport, prefix: str, cursor: str) -> None:
         self._transport, self._path, self.cursor = transport, key_path(prefix, "/_changes"), cursor
         self._node, self._needs_session = transport.node, cursor == "start"
+        self._has_searched = False
         # The node's last contact with another member, or None while it has contact.
         self.cut_off_at: float | None = None
         # The order of the newest change of each key. After a change of nodes, older ones may follow.
@@ -84,6 +112,11 @@ class Stream:
                 raise from_response(response)
         seconds = response.headers.get("kvs-cut-off", "")
         self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
+        if self.cut_off_at is not None and self.cursor == "start" and not self._has_searched:
+            await response.aclose()
+            other = await self._transport.find_in_contact(self._transport.others(self._node))
+            self._node, self._has_searched = self._node if other is None else other, True
+            return await self._open()
         return response
 
     def _decode(self, event: Event) -> Update:
