@@ -270,6 +270,10 @@ settings! {
         /// of a member, and serves only replication. Default: the peer port + 1. 0 selects a free port.
         link_port: Option<u16> = None, between(0, 65_535);
 
+        /// File with an invitation of `kvs edge invite`, which makes this store an edge: it mirrors prefixes of a hub.
+        /// Every node of the edge needs it, and reads it again when it changes. Default: the store is no edge.
+        edge_file: Option<PathBuf> = None;
+
         /// Interval of digest comparisons with one other member after another. With more than four members, they are
         /// more frequent, so that each member has its turn within three intervals. Longer: less traffic, but writes
         /// that a replication stream missed are found later.

@@ -18,6 +18,7 @@ const MANAGED: &[&str] = &[
     "advertise_address",
     "seed_nodes",
     "cluster_file",
+    "edge_file",
     "peer_port",
     "site",
     "links",
