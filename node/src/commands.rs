@@ -5,6 +5,7 @@ mod arguments;
 mod audit;
 mod backup;
 mod cluster;
+mod edge;
 mod help;
 mod man;
 mod offline;
@@ -106,6 +107,7 @@ enum Command {
     Cluster(cluster::Cluster),
     Member(member::Members),
     Site(site::Sites),
+    Edge(edge::Edges),
     Clock(offline::Clock),
     ResetIdentity(offline::ResetIdentity),
     // It is for demonstrations, and its name is one letter away from `conflicts`.
@@ -193,6 +195,7 @@ impl Command {
             Self::Cluster(cluster) => cluster.run(environment),
             Self::Member(member) => block_on(member.run(&environment)),
             Self::Site(site) => block_on(site.run(&environment)),
+            Self::Edge(edge) => edge.run(environment),
             Self::Clock(clock) => clock.run(environment),
             Self::ResetIdentity(reset) => reset.run(environment),
             Self::Conflict(conflict) => conflict.run(),

@@ -3,6 +3,7 @@
 
 pub mod admin;
 mod attempts;
+pub mod edges;
 mod open;
 mod read;
 pub mod schemas;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::attempts::RecordLocks;
+use self::edges::Edges;
 use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
@@ -65,6 +67,7 @@ pub struct Database {
     /// Which keys may have metadata.
     metadata: Arc<MetaKeys>,
     schemas: Arc<Schemas>,
+    edges: Arc<Edges>,
     admin: AdminState,
     /// When this process opened the store, by both clocks.
     started: UnixMillis,
@@ -301,6 +304,10 @@ impl Database {
 
     pub fn authenticator(&self) -> &Authenticator {
         &self.authenticator
+    }
+
+    pub fn edges(&self) -> &Edges {
+        &self.edges
     }
 
     pub fn schemas(&self) -> &Schemas {

@@ -24,6 +24,7 @@ mod cut_off;
 mod denial;
 mod dispatch;
 mod docs;
+mod edges;
 mod export;
 mod health;
 mod history;

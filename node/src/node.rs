@@ -3,6 +3,7 @@
 
 pub mod accounts;
 mod changes;
+pub mod edge;
 pub mod running;
 pub mod sessions;
 

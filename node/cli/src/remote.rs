@@ -66,7 +66,7 @@ pub struct Remote {
     token_file: Option<PathBuf>,
 
     #[arg(long, value_name = "CONFIG", help = LOCAL_HELP, conflicts_with_all = ["server", "token", "token_file", "cert"])]
-    pub(crate) local: Option<PathBuf>,
+    pub local: Option<PathBuf>,
 
     /// Print JSON, one object a line
     #[arg(long)]
@@ -131,6 +131,21 @@ impl Remote {
             several => several.iter().position(Address::can_be_reached),
         };
         self.client_in_session(&addresses[reached.unwrap_or(0)], environment)
+    }
+
+    /// The addresses of the nodes, without admin sockets.
+    pub fn urls(&self, environment: &Environment) -> Result<Vec<String>, Failure> {
+        Ok(self
+            .addresses(environment)?
+            .iter()
+            .filter_map(Address::url)
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// The file with the CA certificates for the nodes.
+    pub fn authorities<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
+        self.ca.as_deref().or(environment.ca.as_deref())
     }
 
     fn client_in_session(
@@ -268,7 +283,7 @@ impl Remote {
     }
 
     fn certificates<'a>(&'a self, environment: &'a Environment) -> Certificates<'a> {
-        let ca = self.ca.as_deref().or(environment.ca.as_deref());
+        let ca = self.authorities(environment);
         let cert = self.cert.as_deref().or(environment.cert.as_deref());
         Certificates { ca, cert }
     }

@@ -1,6 +1,6 @@
 //! `kvs render`.
 
-pub(crate) mod output;
+pub mod output;
 mod template;
 
 use std::io::{self, Read as _};

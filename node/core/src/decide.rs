@@ -37,6 +37,8 @@ pub enum Command {
     WithContext(VersionVector, Box<Self>),
     /// Run the command only if the record is still as it was when access was granted.
     Guarded(PermissionGuard, Box<Self>),
+    /// Run the command only if this is still the newest version, which may be a tombstone, or if there still is none.
+    IfNewest(Option<VersionId>, Box<Self>),
     /// The command is a step of a rollback, and its version gets this owner. The earlier value must not become that of a
     /// user who has created the key anew since.
     Rollback(Option<UserId>, Box<Self>),
@@ -228,7 +230,10 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
         Command::Guarded(guard, command) if guard == PermissionGuard::of(current, context.now) => {
             decide(current, *command, context)
         }
-        Command::Guarded(..) => Decision::Reject(Rejection::Changed),
+        Command::IfNewest(newest, command) if newest == current.map(|head| head.uuid) => {
+            decide(current, *command, context)
+        }
+        Command::Guarded(..) | Command::IfNewest(..) => Decision::Reject(Rejection::Changed),
         Command::WithContext(_, command) => decide(current, *command, context),
     }
 }

@@ -431,7 +431,7 @@ impl Engine {
 
     fn advance_purge_horizon<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         let step = self.purge_step();
-        let has_risen = self.tracker.advance_purge_horizon(&self.members, step);
+        let has_risen = self.tracker.advance_purge_horizon(&self.members, step, host.purge_limit());
         if has_risen { self.purge(host) } else { Ok(()) }
     }
 

@@ -312,13 +312,18 @@ impl WatermarkTracker {
     }
 
     /// Raises the horizon as far as every member has everything, to a multiple of `step` unless that is zero.
-    /// Returns whether it rose.
-    pub fn advance_purge_horizon(&mut self, members: &MemberRecords, step: Duration) -> bool {
+    /// The hub of an edge counts like a member that has everything up to `limit`. Returns whether the horizon rose.
+    pub fn advance_purge_horizon(
+        &mut self,
+        members: &MemberRecords,
+        step: Duration,
+        limit: Timestamp,
+    ) -> bool {
         let Some(everywhere) = self.replicated_everywhere(members) else { return false };
         if let Some(saved) = &mut self.saved.replicated_everywhere {
             *saved = everywhere.max(*saved);
         }
-        let latest = everywhere.millis().before(self.tombstone_retention).0;
+        let latest = everywhere.min(limit).millis().before(self.tombstone_retention).0;
         let step = u64::try_from(step.as_millis()).unwrap_or(u64::MAX).max(1);
         self.adopt_purge_horizon(Timestamp::at(UnixMillis(latest - latest % step)))
     }

@@ -5,7 +5,7 @@ mod join;
 mod kept;
 mod merge;
 mod new_site;
-mod own_node;
+pub(super) mod own_node;
 mod plain_file;
 
 use std::time::Duration;
@@ -72,7 +72,7 @@ impl Cluster {
 }
 
 /// Polls a node that restarts with a changed configuration.
-async fn until_restarted(has_restarted: impl AsyncFn() -> bool) -> CommandResult {
+pub(super) async fn until_restarted(has_restarted: impl AsyncFn() -> bool) -> CommandResult {
     let waiting = async {
         while !has_restarted().await {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -13,6 +13,7 @@ use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::edges::Edges;
 use super::schemas::Schemas;
 use super::{Database, tasks};
 use crate::audit::Audit;
@@ -72,12 +73,18 @@ impl Opened {
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.now())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let schemas = Arc::new(Schemas::load(&*store)?);
+        let edges = Arc::new(Edges::load(&*store)?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
             digest: digest.clone(),
             tail: tail.clone(),
-            observers: vec![metadata.clone(), authenticator.clone(), schemas.clone()],
+            observers: vec![
+                metadata.clone(),
+                authenticator.clone(),
+                schemas.clone(),
+                edges.clone(),
+            ],
             applier: applier(&state, &settings, &*store)?,
             clock: clock.clone(),
             durability: durability(&settings),
@@ -108,6 +115,7 @@ impl Opened {
             authenticator,
             metadata,
             schemas,
+            edges,
             draining: CancellationToken::new(),
             wants_new_settings: AtomicBool::new(false),
             ending_streams: finishing_requests.child_token(),

@@ -149,8 +149,8 @@ pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
             () = database.ending_tasks.cancelled() => return,
             _ = ticks.tick() => {}
         }
-        let horizon =
-            Timestamp::at(database.now().before(database.settings.tombstone_retention.into()));
+        let confirmed = database.now().min(database.edges.purge_limit().millis());
+        let horizon = Timestamp::at(confirmed.before(database.settings.tombstone_retention.into()));
         database.advance_purge_horizon(horizon);
         let purged =
             database.ending_tasks.run_until_cancelled(database.writer.purge(horizon)).await;

@@ -37,13 +37,13 @@ impl Cursor for NameCursor {
 }
 
 /// The query parameters of lists.
-struct PageQuery {
+pub(super) struct PageQuery {
     limit: usize,
     after: Option<String>,
 }
 
 impl PageQuery {
-    fn take(query: &mut Query) -> Result<Self, Problem> {
+    pub(super) fn take(query: &mut Query) -> Result<Self, Problem> {
         let limit = query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
         let after = query.take("after").map(|text| NameCursor::from_text(&text)).transpose();
         let after = after.map_err(|bad: BadCursor| Problem::from(bad))?;
@@ -51,7 +51,7 @@ impl PageQuery {
     }
 
     /// The page of `items`, which must be sorted by name.
-    fn select<T>(self, items: impl Iterator<Item = (String, T)>) -> Page<T> {
+    pub(super) fn select<T>(self, items: impl Iterator<Item = (String, T)>) -> Page<T> {
         let Self { limit, after } = self;
         let rest = items.filter(|(name, _)| after.as_ref().is_none_or(|after| name > after));
         let mut found: Vec<(String, T)> = rest.take(limit + 1).collect();
@@ -62,14 +62,14 @@ impl PageQuery {
         Page { items: found.into_iter().map(|(_, item)| item).collect(), next }
     }
 
-    fn describe(operation: OperationBuilder) -> OperationBuilder {
+    pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
         operation
             .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
             .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
     }
 }
 
-fn admin(call: &Call) -> AccountAdmin<'_> {
+pub(super) fn admin(call: &Call) -> AccountAdmin<'_> {
     AccountAdmin::for_caller(&call.node, &call.caller)
 }
 
@@ -80,10 +80,10 @@ fn existing_name(what: &'static str, text: &str) -> Result<Name, Problem> {
 }
 
 /// Parses the name for a new user or group.
-fn new_name(text: &str) -> Result<Name, Problem> {
+pub(super) fn new_name(text: &str) -> Result<Name, Problem> {
     text.parse().map_err(|error| Problem::Content(format!("name: {error}")))
 }
 
-fn parse_scopes(texts: &[String]) -> Result<ScopeSet, Problem> {
+pub(super) fn parse_scopes(texts: &[String]) -> Result<ScopeSet, Problem> {
     ScopeSet::parse(texts).map_err(|error| Problem::Content(format!("scopes: {error}")))
 }

@@ -2,9 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
+use std::thread::available_parallelism;
 
 use http::HeaderMap;
 use kvs_config::{Network, Settings};
+use tokio::sync::Semaphore;
 
 use super::client_address::{ClientAddress, Transport, forwarded_for};
 use super::consul::Watches;
@@ -22,6 +24,8 @@ pub struct SharedState {
     pub(super) watchers: Arc<Watchers>,
     pub(super) blocking_queries: Watches,
     pub(super) lingering: Lingering,
+    /// Turns for the comparisons of edges.
+    pub(super) comparisons: Semaphore,
     pub metrics: Metrics,
     trusted_proxies: Vec<Network>,
     /// The address that the server listens on, once it does.
@@ -38,6 +42,7 @@ impl SharedState {
             watchers: Arc::default(),
             blocking_queries: Watches::new(limits.blocking_queries, limits.answer_size.as_len()),
             lingering: Lingering::default(),
+            comparisons: Semaphore::new(available_parallelism().map_or(1, usize::from).div_ceil(2)),
             metrics: Metrics::default(),
             trusted_proxies: trusted_proxies.collect(),
             address: OnceLock::new(),

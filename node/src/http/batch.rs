@@ -10,6 +10,7 @@ use std::collections::HashSet;
 use kvs_client::{BatchRequest, BatchResponse};
 use kvs_core::decide::Expiry;
 use kvs_core::{Command, Key, RecordId, Rejection};
+use kvs_edge::is_within;
 use utoipa::openapi::path::OperationBuilder;
 
 use super::acks::{self, AckParameters, Acks};
@@ -65,7 +66,12 @@ impl Item {
     fn new(call: &Call, operation: Result<Operation, Problem>) -> Self {
         match operation {
             Err(problem) => Self::Finished(Finished::Refused(call.record_denial(problem, None))),
-            Ok(Operation::Get(key)) => Self::Finished(Finished::Get(key)),
+            Ok(Operation::Get(key)) => {
+                match call.node.check_copied(|prefix| is_within(key.as_str(), prefix)) {
+                    Ok(()) => Self::Finished(Finished::Get(key)),
+                    Err(missing) => Self::Finished(Finished::Refused(missing.into())),
+                }
+            }
             Ok(Operation::Change(key, change)) => Self::Pending(key, change),
         }
     }

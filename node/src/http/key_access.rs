@@ -6,7 +6,7 @@ use kvs_core::access::{AccessDecision, Action, Reason, Resource};
 use kvs_core::decide::{Condition, PermissionGuard};
 use kvs_core::{Absence, Head, Key, RecordId, Right, UnixMillis, UserId, Version};
 
-use super::{Call, Denial, Problem, denial};
+use super::{Call, Denial, Problem, auth, denial};
 use crate::storage::records::AclContext;
 
 /// What a write needs besides permission to write.
@@ -39,6 +39,7 @@ pub(super) async fn check_put(
     key: &Key,
     needs: WriteNeeds,
 ) -> Result<Option<PermissionGuard>, Problem> {
+    check_owned(call, key, Right::Write)?;
     if call.caller.is_unrestricted() {
         return Ok(None);
     }
@@ -62,6 +63,13 @@ pub(super) async fn check_put(
     Ok(Some(guard))
 }
 
+/// Refuses keys that an edge or a hub owns. Only callers with the scope learn which one.
+fn check_owned(call: &Call, key: &Key, right: Right) -> Result<(), Problem> {
+    let Err(owner) = call.node.check_owns(key) else { return Ok(()) };
+    auth::check_rights_on(&call.caller, &[right], key)?;
+    Err(owner.into())
+}
+
 /// Whether the value would expire earlier than it does now.
 fn shortens(current: Option<&Head>, ttl: Duration, now: UnixMillis) -> bool {
     current.is_some_and(|head| head.expires_at.is_none_or(|before| now.after(ttl) < before))
@@ -73,6 +81,7 @@ pub(super) async fn check_delete(
     key: &Key,
     needs: WriteNeeds,
 ) -> Result<Option<PermissionGuard>, Problem> {
+    check_owned(call, key, Right::Delete)?;
     if call.caller.is_unrestricted() {
         return Ok(None);
     }

@@ -2,6 +2,7 @@
 //! table and other fixed sets.
 
 mod cluster;
+mod edges;
 mod encoder;
 mod requests;
 mod scrape;
@@ -79,7 +80,8 @@ impl Metrics {
 pub(super) async fn serve(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let cluster = super::cluster::status_of(&call.node).await.ok();
-    let scrape = Scrape { node: call.node, shared: call.shared, cluster };
+    let edge = call.node.edge_status().await.ok().flatten();
+    let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
     // On a blocking thread, since the store takes locks to compute its sizes.
     let text = tokio::task::spawn_blocking(move || write(scrape)).await.map_err(ReadError::from)?;
     Ok(with_type(CONTENT_TYPE, text.map_err(|error| Problem::Internal(error.to_string()))?))

@@ -232,6 +232,10 @@ fn components() -> Components {
     schema::<api::RollbackPage>(&mut schemas);
     schema::<api::Page<api::Retention>>(&mut schemas);
     schema::<api::RetentionRequest>(&mut schemas);
+    schema::<api::Page<kvs_edge::status::Edge>>(&mut schemas);
+    schema::<kvs_edge::status::EdgeStatus>(&mut schemas);
+    schema::<kvs_edge::status::InvitedEdge>(&mut schemas);
+    schema::<kvs_edge::invitation::Grant>(&mut schemas);
     schema::<api::Page<api::SchemaItem>>(&mut schemas);
     schema::<api::Page<api::Violation>>(&mut schemas);
     schema::<api::Validation>(&mut schemas);

@@ -22,6 +22,7 @@ use crate::cluster::LeaveSiteError;
 use crate::database::admin::{Departure, ReadOnlyByConfiguration};
 use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
+use crate::node::edge::{NotCopied, OwnedElsewhere};
 use crate::node::sessions::Behind;
 use crate::storage::records::BadCursor;
 
@@ -79,6 +80,21 @@ pub enum Problem {
     NoRule(&'static str),
     #[error("{0} need data format 4; run `kvs cluster upgrade` first")]
     NeedsUpgrade(&'static str),
+    #[error(transparent)]
+    OwnedElsewhere(#[from] OwnedElsewhere),
+    #[error(transparent)]
+    NotCopied(#[from] NotCopied),
+    /// An edge asks for more than its hub has given it.
+    #[error("{0}")]
+    NotGranted(String),
+    #[error("this node is busy with the comparisons of other edges; try again in a moment")]
+    HubBusy,
+    #[error("this store is no edge; at a hub, `kvs edge list` shows its edges")]
+    NoEdge,
+    #[error(
+        "this node still has an invitation; first remove the setting `edge_file`, and restart it"
+    )]
+    StillInvited,
     #[error("the backup is being unpacked; try again in a moment")]
     Unpacking,
     #[error("there is no backup {0:?}")]
@@ -341,6 +357,12 @@ impl Problem {
             }
             Self::NoRule(_) => info(S::NOT_FOUND, "rule-absent", "No such rule"),
             Self::NeedsUpgrade(_) => info(S::CONFLICT, "upgrade-needed", "Upgrade needed"),
+            Self::OwnedElsewhere(_) => info(S::FORBIDDEN, "mirrored", "Owned by another store"),
+            Self::NotCopied(_) => info(S::SERVICE_UNAVAILABLE, "not-copied", "Not copied yet"),
+            Self::NotGranted(_) => info(S::CONFLICT, "not-invited", "Not invited"),
+            Self::HubBusy => info(S::SERVICE_UNAVAILABLE, "hub-busy", "Hub busy"),
+            Self::NoEdge => info(S::NOT_FOUND, "not-an-edge", "Not an edge"),
+            Self::StillInvited => info(S::CONFLICT, "still-invited", "Still an edge"),
             Self::Unpacking => {
                 info(S::SERVICE_UNAVAILABLE, "backup-unpacking", "Backup being unpacked")
             }

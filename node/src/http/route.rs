@@ -4,6 +4,7 @@ use http::Method;
 use kvs_config::Settings;
 use kvs_core::consul::KeyPath;
 use kvs_core::{Key, KeyError, Prefix, Right};
+use kvs_edge::is_within;
 use percent_encoding::percent_decode_str;
 use utoipa::openapi::path::OperationBuilder;
 
@@ -313,6 +314,21 @@ impl Target {
         match self {
             Self::Key(_, key) => Some(key),
             _ => None,
+        }
+    }
+
+    /// Whether a read of this may return values at or below a prefix.
+    pub(super) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
+        match self {
+            Self::Key(_, key) => is_within(key.as_str(), prefix),
+            Self::Prefix(_, above) if route.sub_resource == "_ls" => {
+                is_within(above.as_str(), prefix)
+            }
+            Self::Prefix(_, above) => above.overlaps(prefix),
+            Self::ConsulKey(_, path) => {
+                is_within(path.as_str(), prefix) || prefix.starts_with(path.as_str())
+            }
+            Self::Plain(_) | Self::Name(..) | Self::TwoNames(..) => false,
         }
     }
 

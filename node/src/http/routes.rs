@@ -7,7 +7,7 @@ use super::cluster::{admin, merge, site};
 use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
-    console, consul, docs, export, health, history, import, kv, listing, metadata, metrics,
+    console, consul, docs, edges, export, health, history, import, kv, listing, metadata, metrics,
     openapi, recent, retention, rollback, schemas, sign_in, transfer,
 };
 
@@ -208,6 +208,24 @@ pub static ROUTES: &[Route] = &[
     Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&admin::upgrade))
         .access(CLUSTER)
         .describe(admin::describe_upgrade),
+    Route::get("list_edges", "/api/edges", Endpoint::Plain(&edges::list))
+        .access(Access::Reading(Right::ReadCluster))
+        .describe(edges::describe_list),
+    Route::put("invite_edge", "/api/edges/{name}", Endpoint::Name(&edges::invite))
+        .access(Access::Accounts(Right::CreateUsers))
+        .body(BodyRule::Value)
+        .describe(edges::describe_invite),
+    Route::get("edge_status", "/api/edge", Endpoint::Plain(&edges::status))
+        .access(Access::Reading(Right::ReadCluster))
+        .describe(edges::describe_status),
+    Route::delete("leave_hub", "/api/edge", Endpoint::Plain(&edges::leave))
+        .access(CLUSTER)
+        .describe(edges::describe_leave),
+    // Without a right, so that an edge which has lost all of its scopes can report that.
+    Route::post("mirror", "/api/mirror", Endpoint::Plain(&edges::mirror::answer))
+        .access(Access::EachItem)
+        .body(BodyRule::Batch)
+        .describe(edges::mirror::describe),
     Route::get("list_backups", "/api/backups", Endpoint::Plain(&backups::list))
         .access(Access::Admin(Right::ReadBackups))
         .describe(backups::describe_list),

@@ -146,6 +146,11 @@ impl RequestSession {
         }
     }
 
+    /// Keeps the writes of other clients out of the session, for a request that writes nothing despite its method.
+    pub(super) fn write_nothing(&self) {
+        self.lock().accepted_before = None;
+    }
+
     /// Lets a write replace what the client knows and this node lacks.
     pub(super) fn add_context(&self, node: &Node, write: Write) -> Write {
         let missing = node.missing(&self.lock().session.known);

@@ -116,6 +116,7 @@ impl<'a> Transfer<'a> {
         auth::check_rights_on(&call.caller, rights, &from)?;
         auth::check_rights_on(&call.caller, &[Right::Write], &to)?;
         dispatch::check_writable(&call.node)?;
+        call.node.check_copied(|prefix| kvs_edge::overlap(from.as_str(), prefix))?;
         Ok(Self {
             call,
             from,

@@ -2,6 +2,7 @@
 //! is decided in [`auth`](crate::auth).
 
 mod change;
+mod edges;
 mod error;
 mod maintenance;
 mod tokens;

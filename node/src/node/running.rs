@@ -23,7 +23,7 @@ use crate::cluster::replication::stored_members;
 use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::Node;
-use crate::node::accounts;
+use crate::node::{accounts, edge};
 use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::storage::writer::WriterThread;
 
@@ -45,6 +45,8 @@ pub enum StartError {
         .room.free >> 20, .room.reserve >> 20, data_dir = .data_dir.display()
     )]
     NoRoom { data_dir: PathBuf, room: DiskSpace },
+    #[error("{0}; run `kvs edge join` again, or remove the setting `edge_file`")]
+    Invitation(String),
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),
     #[error(transparent)]
@@ -99,6 +101,8 @@ impl Running {
         newest: Format,
     ) -> Result<Self, StartError> {
         let data_dir = settings.data_dir.clone();
+        let invitation = settings.edge_file.as_deref().map(edge::load_invitation);
+        let invitation = invitation.transpose().map_err(StartError::Invitation)?;
         let opened = Opened::new(store, &settings, clock.now(), newest)?;
         let plan = cluster::plan(&settings, opened.store(), opened.identity())?;
         let failed = |error: StoreError| OpenError::Failed {
@@ -144,6 +148,7 @@ impl Running {
             // With other members, clustering is only switched off: they still have to receive deletes.
             database.spawn(purge_without_cluster(database.clone()));
         }
+        edge::runner::start(&node, invitation);
         Ok(Self { node, writer: thread, _lock: lock })
     }
 

@@ -47,7 +47,7 @@ impl Node {
     }
 
     /// The secret that all nodes of the cluster have from the first one.
-    fn with_digest_key<T>(&self, read: impl FnOnce(&DigestKey) -> T) -> T {
+    pub(super) fn with_digest_key<T>(&self, read: impl FnOnce(&DigestKey) -> T) -> T {
         match self.cluster() {
             Some(cluster) => read(&cluster.engine.latest().digest_key),
             None => read(&self.database.identity().digest_key),

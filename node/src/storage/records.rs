@@ -11,6 +11,7 @@ mod conflicts;
 mod history;
 mod listing;
 mod meta_keys;
+pub mod mirrored;
 mod page;
 mod past;
 mod past_store;

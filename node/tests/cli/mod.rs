@@ -7,6 +7,7 @@ mod backup_s3;
 mod client;
 mod cluster;
 mod daemon;
+mod edges;
 mod growth;
 mod import;
 mod merge;

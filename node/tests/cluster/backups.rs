@@ -63,7 +63,7 @@ async fn backup_of_three(site: &Site) -> PathBuf {
 }
 
 /// Returns the number of restored records and the path of the cluster file.
-fn restore(file: &Path, home: &Home, cluster: Option<&Path>) -> (u64, PathBuf) {
+pub(super) fn restore(file: &Path, home: &Home, cluster: Option<&Path>) -> (u64, PathBuf) {
     let mut command = kvs();
     command.args(["backup", "restore", "--json"]).arg(file).arg("--data-dir").arg(home.data());
     if let Some(cluster) = cluster {

@@ -12,6 +12,7 @@ mod chaos;
 mod clocks;
 mod conflicts;
 mod consul;
+mod edges;
 mod faulty;
 mod fields;
 mod followers;

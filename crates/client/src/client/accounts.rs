@@ -169,3 +169,22 @@ impl Client {
         }
     }
 }
+
+/// For the program `kvs`: routes whose types are not a part of this crate.
+#[doc(hidden)]
+impl Client {
+    pub async fn call_route<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: &(impl serde::Serialize + Sync),
+    ) -> Result<T, ClientError> {
+        let has_body = matches!(method, Method::POST | Method::PUT);
+        let request = self.request(method, self.route(path));
+        self.call(if has_body { with_json(request, body)? } else { request }).await
+    }
+
+    pub async fn list_route<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ClientError> {
+        self.all_pages(self.route(path)).await
+    }
+}

@@ -18,7 +18,7 @@ const DEFAULT_MODE: u32 = 0o666;
 ///
 /// Readers see either the old file or the new one. An existing file keeps its owner, and its mode unless there is a new one. A
 /// link stays, and its target is replaced.
-pub(crate) fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failure> {
+pub fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failure> {
     let failed = |error| Failure::new(format!("cannot write {}: {error}", path.display()));
     let target = fs::canonicalize(path).unwrap_or_else(|_missing| path.to_owned());
     let old = match fs::metadata(&target) {

@@ -365,6 +365,11 @@ pub trait Host: Replica {
     /// Syncs everything applied so far to disk, with these updates.
     fn persist(&mut self, updates: &[LocalStateUpdate<'_>]) -> Result<(), Self::Error>;
 
+    /// Later tombstones are still needed outside the cluster: an edge has yet to push them to its hub.
+    fn purge_limit(&self) -> Timestamp {
+        Timestamp::MAX
+    }
+
     /// Purges tombstones and expired values up to the horizon.
     fn purge(&mut self, purge_horizon: Timestamp) -> Result<(), Self::Error>;
 

@@ -75,7 +75,7 @@ fn the_purge_horizon_rises_in_whole_steps() {
     let horizons = [99, 100, 199, 250].map(|millis| {
         tracker.record_sync(&two, node(2), at(millis));
         tracker.record_peer(node(2), tracker.watermarks(at(millis)));
-        tracker.advance_purge_horizon(&two, Duration::from_millis(100));
+        tracker.advance_purge_horizon(&two, Duration::from_millis(100), Timestamp::MAX);
         tracker.purge_horizon()
     });
     assert_eq!(horizons, [0, 100, 100, 200].map(at));
@@ -110,11 +110,11 @@ fn the_purge_horizon_ignores_watermarks_of_another_list() {
         member_list: list,
     };
     tracker.record_peer(node(2), theirs(MemberListId(77)));
-    assert!(!tracker.advance_purge_horizon(&two, Duration::ZERO));
+    assert!(!tracker.advance_purge_horizon(&two, Duration::ZERO, Timestamp::MAX));
     tracker.record_peer(node(2), theirs(two.list_id()));
-    assert!(tracker.advance_purge_horizon(&two, Duration::ZERO));
+    assert!(tracker.advance_purge_horizon(&two, Duration::ZERO, Timestamp::MAX));
     assert_eq!(tracker.purge_horizon(), at(45));
-    assert!(!tracker.advance_purge_horizon(&two, Duration::ZERO));
+    assert!(!tracker.advance_purge_horizon(&two, Duration::ZERO, Timestamp::MAX));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_only_member_follows_its_own_clock() {
     let mut tracker = tracker(&one);
     tracker.advance_replicated(&one, at(10_000));
     assert_eq!(tracker.replicated_up_to(), at(8_000));
-    assert!(tracker.advance_purge_horizon(&one, Duration::ZERO));
+    assert!(tracker.advance_purge_horizon(&one, Duration::ZERO, Timestamp::MAX));
     assert_eq!(tracker.purge_horizon(), at(8_000));
 }
 
@@ -197,7 +197,7 @@ proptest! {
                     tracker.set_members(&list);
                 }
             }
-            tracker.advance_purge_horizon(&list, Duration::ZERO);
+            tracker.advance_purge_horizon(&list, Duration::ZERO, Timestamp::MAX);
             let after = (tracker.replicated_up_to(), tracker.purge_horizon());
             prop_assert!(after.0 >= before.0 && after.1 >= before.1);
             before = after;
@@ -225,7 +225,7 @@ fn a_relayed_proof_counts_only_under_its_list_and_in_one_direction() {
             members: [(node(3), proof)].into(),
         });
         tracker.record_sync(&all, node(2), at(90));
-        tracker.advance_purge_horizon(&all, Duration::ZERO);
+        tracker.advance_purge_horizon(&all, Duration::ZERO, Timestamp::MAX);
         assert_eq!(tracker.replicated_up_to(), at(replicated));
         assert_eq!([tracker.saved().shared_up_to(), tracker.purge_horizon()], [at(shared); 2]);
     }

@@ -40,6 +40,11 @@ pub trait Commit {
     /// Moves the clock to at least `to`, after all writes with earlier timestamps are committed.
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError>;
 
+    /// See [`Host::purge_limit`].
+    fn purge_limit(&self) -> Timestamp {
+        Timestamp::MAX
+    }
+
     /// Purges tombstones and expired values from before `horizon`.
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError>;
 
@@ -71,6 +76,10 @@ impl Commit for Arc<Database> {
 
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
         self.writer().raise_clock(to)
+    }
+
+    fn purge_limit(&self) -> Timestamp {
+        self.edges().purge_limit()
     }
 
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {
@@ -252,6 +261,10 @@ impl<C: Commit> Host for NodeHost<C> {
             return Ok(self.store.sync()?);
         }
         self.commit.merge_blocking(Vec::new(), local_rows(updates), Flush::Synced).map(drop)
+    }
+
+    fn purge_limit(&self) -> Timestamp {
+        self.commit.purge_limit()
     }
 
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {

@@ -1,4 +1,4 @@
-//! The node of this machine whose configuration `kvs cluster invite` and `join` change.
+//! The node of this machine whose configuration a command changes, such as `kvs cluster join`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::{MetadataExt as _, chown};
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvs_cli::config::{edit, sources};
+use kvs_cli::render::output::replace;
 use kvs_cli::{CommandResult, Failure, remote, terminal};
 use kvs_client::{Client, ClusterFile};
 use kvs_config::Settings;
@@ -16,17 +17,17 @@ use serde_json::{Value, json};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) struct OwnNode {
-    pub(super) config: PathBuf,
-    pub(super) settings: Settings,
+pub(crate) struct OwnNode {
+    pub(crate) config: PathBuf,
+    pub(crate) settings: Settings,
 }
 
 /// Settings to write, by name.
-pub(super) type Changes = Vec<(&'static str, Value)>;
+pub(crate) type Changes = Vec<(&'static str, Value)>;
 
 impl OwnNode {
     /// Without a name: the node of `config.yaml` in this folder, else the service of the package, else a new one here.
-    pub(super) fn find(
+    pub(crate) fn find(
         named: Option<&Path>,
         environment: Environment,
         flags: Vec<(String, String)>,
@@ -40,7 +41,7 @@ impl OwnNode {
     }
 
     /// A client for its admin socket, if the node runs.
-    pub(super) fn client(&self) -> Result<Option<Client>, Failure> {
+    pub(crate) fn client(&self) -> Result<Option<Client>, Failure> {
         let socket = self.settings.data_dir.join(SOCKET);
         match UnixStream::connect(&socket) {
             Ok(_) => remote::connect_socket(&socket, REQUEST_TIMEOUT).map(Some),
@@ -56,7 +57,7 @@ impl OwnNode {
 
     /// Makes a node that only this machine reaches listen on all addresses. Without authentication, that opens all keys to
     /// the network, so the user has to confirm it.
-    pub(super) fn listen_on_network(&self, is_ipv6: bool, yes: bool) -> Result<Changes, Failure> {
+    pub(crate) fn listen_on_network(&self, is_ipv6: bool, yes: bool) -> Result<Changes, Failure> {
         if !self.settings.bind_address.is_loopback() {
             return Ok(Changes::new());
         }
@@ -70,14 +71,24 @@ impl OwnNode {
         Ok(vec![("bind_address", json!(any))])
     }
 
-    pub(super) fn set(&self, changes: &Changes) -> CommandResult {
+    pub(crate) fn set(&self, changes: &Changes) -> CommandResult {
         edit::set(&self.config, changes)
     }
 
     /// Writes a cluster file that the user of the node can read, also if root runs this.
-    pub(super) fn save(&self, file: &ClusterFile, path: &Path) -> CommandResult {
-        let owner = self.settings.data_dir.metadata()?;
+    pub(crate) fn save(&self, file: &ClusterFile, path: &Path) -> CommandResult {
         file.save(path)?;
+        self.give_to_node(path)
+    }
+
+    /// As [`Self::save`], for a text.
+    pub(crate) fn save_secret(&self, text: &str, path: &Path) -> CommandResult {
+        replace(path, text, Some(0o600))?;
+        self.give_to_node(path)
+    }
+
+    fn give_to_node(&self, path: &Path) -> CommandResult {
+        let owner = self.settings.data_dir.metadata()?;
         if path.metadata()?.uid() != owner.uid() {
             chown(path, Some(owner.uid()), Some(owner.gid()))?;
         }

@@ -62,6 +62,11 @@ impl Watcher {
         })
     }
 
+    /// Shows all changes. Whoever reads them checks the rights of the caller.
+    pub(in crate::http) fn unrestricted(self) -> Self {
+        Self { caller: Caller::local_admin(), ..self }
+    }
+
     pub(in crate::http) const fn node(&self) -> &Arc<Node> {
         &self.node
     }

@@ -72,6 +72,16 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
             MergeStep::Replace(command) => (MergeAction::Replace, command),
             MergeStep::Delete(command) => (MergeAction::Delete, command),
         };
+        if record.kind == Kind::Value
+            && let Err(owner) = call.node.check_owns(&record.key)
+        {
+            merged.records.push(describe_record(
+                &record,
+                MergeAction::Withhold,
+                Some(owner.to_string()),
+            ));
+            continue;
+        }
         written.push(describe_record(&record, action, None));
         writes.push(Write { record, command });
     }

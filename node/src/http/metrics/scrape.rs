@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kvs_client::full::ClusterStatus;
 use kvs_core::{NodeId, Superseded};
+use kvs_edge::status::EdgeStatus;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -24,6 +25,7 @@ pub(super) struct Scrape {
     pub(super) shared: Arc<SharedState>,
     /// `None` if the node is in no cluster, or its replication did not respond.
     pub(super) cluster: Option<ClusterStatus>,
+    pub(super) edge: Option<EdgeStatus>,
 }
 
 impl Collector for Scrape {
@@ -34,6 +36,7 @@ impl Collector for Scrape {
         self.writer(encoder)?;
         self.store(encoder)?;
         self.cluster(encoder)?;
+        self.edges(encoder)?;
         self.backups(encoder)?;
         self.audit(encoder)
     }

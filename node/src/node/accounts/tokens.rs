@@ -52,8 +52,16 @@ impl AccountAdmin<'_> {
     /// another user, the caller needs all scopes of that user, and `admin:resources:update`, since the token
     /// gives access to all keys of that user.
     pub async fn create_token(&self, new: NewToken) -> Result<CreatedToken, AccountError> {
+        self.create_token_within(new, *self.node.database().authenticator().lifetimes()).await
+    }
+
+    pub(super) async fn create_token_within(
+        &self,
+        new: NewToken,
+        lifetimes: Lifetimes,
+    ) -> Result<CreatedToken, AccountError> {
         let replicated = replicated_up_to(self.node).await;
-        let (created, write) = self.prepare_token(new, replicated)?;
+        let (created, write) = self.prepare_token(new, lifetimes, replicated)?;
         self.write(vec![write]).await?;
         Ok(created)
     }
@@ -61,6 +69,7 @@ impl AccountAdmin<'_> {
     fn prepare_token(
         &self,
         new: NewToken,
+        lifetimes: Lifetimes,
         replicated: Timestamp,
     ) -> Result<(CreatedToken, Write), AccountError> {
         let authenticator = self.node.database().authenticator();
@@ -75,7 +84,7 @@ impl AccountAdmin<'_> {
         }
         let scopes = new.scopes.unwrap_or_else(|| holds.intersection(&self.scopes));
         may_change(&self.scopes, &ScopeSet::EMPTY, &scopes)?;
-        let (iat, exp) = Lifetimes::period(now, authenticator.lifetimes().choose(new.ttl)?);
+        let (iat, exp) = Lifetimes::period(now, lifetimes.choose(new.ttl)?);
         let can_sign = |key: &SigningKey| cluster_keys.can_sign_with(key);
         let key = directory.signs(replicated, now, can_sign).ok_or(AccountError::NoKey)?;
         let record = Token {

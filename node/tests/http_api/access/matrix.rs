@@ -22,6 +22,7 @@ fn example(route: &Route, token: &str) -> Example {
     let path = path
         .replace("users/{name}", "users/bob")
         .replace("groups/{name}", "groups/team")
+        .replace("edges/{name}", "edges/shop")
         .replace("{user}", "bob")
         .replace("{file}", "style.css")
         .replace("{token}", token);
@@ -36,7 +37,7 @@ fn example(route: &Route, token: &str) -> Example {
         | "list_audit_entries" | "audit_head" | "consul_read" | "consul_delete"
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
-        | "list_schemas" | "list_violations" | "read_schema" => (nothing(), 200),
+        | "list_schemas" | "list_violations" | "read_schema" | "list_edges" => (nothing(), 200),
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -49,6 +50,8 @@ fn example(route: &Route, token: &str) -> Example {
         "preview_rollback" | "rollback" => (("?to=1", String::new()), 200),
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
         "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
+        "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
+        "mirror" => (("", r#"{"read":["home/x"]}"#.to_owned()), 409),
         "parse_file" => (("?from=env", "A=1".to_owned()), 200),
         "console_root" | "console_without_slash" => (nothing(), 302),
         "delete_value"
@@ -59,9 +62,11 @@ fn example(route: &Route, token: &str) -> Example {
         | "delete_retention"
         | "delete_schema"
         | "revoke_token" => (nothing(), 204),
-        // The node has no cluster.
+        // The node has no cluster and no hub.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin"
-        | "cluster_upgrade" | "site_leave" | "delete_backup" => (nothing(), 404),
+        | "cluster_upgrade" | "site_leave" | "delete_backup" | "edge_status" | "leave_hub" => {
+            (nothing(), 404)
+        }
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
         "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),

@@ -1,0 +1,25 @@
+//! An **edge** is a store of its own that mirrors some prefixes of another store, its **hub**.
+//!
+//! - Each prefix has one owner. The edge *pulls* those of the hub and *pushes* its own, so there are no conflicts.
+//! - Values cross, and versions do not: a copy is an ordinary write. With its original timestamp, a write from weeks
+//!   ago would be older than the other store's purge horizon.
+//! - Changes are hints, and state decides. A change on either side makes the mirror copy what the owner has now.
+//!   Comparisons find what the hints missed, so the hub keeps nothing for an edge and never waits for one.
+//!
+//! Reading order: [`invitation`], [`message`], [`digest`], [`status`], [`mirror`].
+
+pub mod digest;
+pub mod invitation;
+pub mod message;
+pub mod mirror;
+pub mod status;
+
+/// Whether `key` is `prefix` or below it.
+pub fn is_within(key: &str, prefix: &str) -> bool {
+    key.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether a key can be within both prefixes.
+pub fn overlap(one: &str, other: &str) -> bool {
+    is_within(one, other) || is_within(other, one)
+}

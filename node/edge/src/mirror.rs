@@ -1,0 +1,252 @@
+//! The mirror, which one node of an edge runs. Each [step](Mirror::step) does a bounded part of each of these:
+//!
+//! 1. It reports to the hub (`report.rs`).
+//! 2. It copies the keys that have changed at the edge (`copy.rs`).
+//! 3. It compares a page of a prefix (`compare.rs`): after its start, after a long interruption or missed changes, and
+//!    daily. The cursors of both stores are taken before that, so nothing falls between a comparison and the changes.
+//! 4. It waits for changes at the hub, and copies those keys.
+//!
+//! It follows both stores for all prefixes, and not only the owner: a push that timed out can still arrive after a later
+//! one, and so can the copy of another node that ran the mirror before.
+//!
+//! The laws, tested in `tests/edge_simulation`: both sides end equal, with the owner's last write to each key; and no
+//! deleted key returns at its owner, unless a store was restored or replaced.
+
+mod compare;
+mod copy;
+mod host;
+mod report;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kvs_types::Timestamp;
+
+use self::compare::Phase;
+use self::copy::Corrections;
+pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
+use self::report::Reported;
+use crate::message::{Changes, Request, Response};
+use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
+
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+const LONGEST_RETRY: Duration = Duration::from_secs(30);
+/// After this long, a comparison costs the hub less than reading its whole log for one edge.
+const CURSOR_LIFETIME: Duration = Duration::from_mins(2);
+const SHOWN_REFUSALS: usize = 10;
+
+#[derive(Debug)]
+pub struct Mirror<H> {
+    pub host: H,
+    state: State,
+    /// One for each prefix of the state.
+    phases: Vec<Phase>,
+    local_cursor: Option<String>,
+    hub_cursor: Option<String>,
+    /// The uptime at which `hub_cursor` last advanced.
+    followed_at: Duration,
+    is_hub_cut_off: bool,
+    /// Changes may have been missed, and not all prefixes were compared since.
+    is_catching_up: bool,
+    /// Everything up to here was pushed, by now and by the hub's last list of changes.
+    sent_up_to: [Timestamp; 2],
+    /// `None` until the hub has accepted a report, and after each interruption.
+    reported: Option<Reported>,
+    /// Keys that cannot be copied, with the reason.
+    refused: BTreeMap<String, String>,
+    refused_retry: Backoff,
+    corrections: Corrections,
+    retry: Backoff,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Backoff {
+    delay: Duration,
+    /// The uptime of the next attempt.
+    due: Duration,
+}
+
+impl Backoff {
+    fn increase(&mut self, longest: Duration, host: &mut impl Host) {
+        self.delay = (self.delay * 2).clamp(FIRST_RETRY, longest);
+        self.due = host.uptime() + host.jitter(self.delay);
+    }
+}
+
+impl<H: Host> Mirror<H> {
+    pub fn new(host: H, state: State) -> Self {
+        Self {
+            host,
+            phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
+            state,
+            local_cursor: None,
+            hub_cursor: None,
+            followed_at: Duration::ZERO,
+            is_hub_cut_off: false,
+            is_catching_up: true,
+            sent_up_to: [Timestamp::MIN; 2],
+            reported: None,
+            refused: BTreeMap::new(),
+            refused_retry: Backoff::default(),
+            corrections: Corrections::default(),
+            retry: Backoff::default(),
+        }
+    }
+
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Returns the pause before the next step.
+    pub async fn step(&mut self) -> Duration {
+        let shown = self.state.status.error.clone();
+        let fault = self.work().await.err();
+        match fault {
+            None => self.retry = Backoff::default(),
+            Some(_) => self.retry.increase(LONGEST_RETRY, &mut self.host),
+        }
+        if fault == Some(Fault::Reset) {
+            self.hub_cursor = None;
+        }
+        if fault.as_ref().is_some_and(|fault| *fault != Fault::Busy) {
+            self.reported = None;
+        }
+        self.state.status.error = fault.map(|fault| fault.to_string()).or(self.problem());
+        // The other nodes of the edge show what is saved.
+        if self.state.status.error != shown
+            && let Err(fault) = self.save().await
+        {
+            self.state.status.error = Some(fault.to_string());
+        }
+        self.retry.due.saturating_sub(self.host.uptime())
+    }
+
+    async fn work(&mut self) -> Result<(), Fault> {
+        self.begin_due_comparisons().await?;
+        self.report_if_due().await?;
+        if self.hub_cursor.is_none() || self.host.uptime() > self.followed_at + CURSOR_LIFETIME {
+            self.take_cursors().await?;
+        }
+        let has_more = self.follow_edge().await?;
+        self.retry_refused().await?;
+        let has_compared = self.compare_page().await?;
+        self.is_catching_up &= has_compared;
+        let has_news = self.problem() != self.state.status.error;
+        self.follow_hub(!(has_more || has_compared || has_news)).await
+    }
+
+    async fn take_cursors(&mut self) -> Result<(), Fault> {
+        self.hub_cursor = None;
+        self.local_cursor = Some(self.host.changes(None).await?.cursor);
+        self.phases.iter_mut().for_each(Phase::restart);
+        self.is_catching_up = true;
+        self.follow_hub(false).await
+    }
+
+    /// Returns whether there may be more changes already.
+    async fn follow_edge(&mut self) -> Result<bool, Fault> {
+        let changes = self.host.changes(self.local_cursor.as_deref()).await?;
+        self.copy(&changes.keys, &BTreeMap::new()).await?;
+        self.local_cursor = Some(changes.cursor);
+        if !changes.more && self.is_pushing_all() {
+            self.state.pushed_up_to = changes.latest;
+            self.sent_up_to[0] = changes.complete_up_to;
+            self.note_pushed();
+            if !changes.keys.is_empty() {
+                self.save().await?;
+            }
+        }
+        Ok(changes.more)
+    }
+
+    async fn follow_hub(&mut self, wait: bool) -> Result<(), Fault> {
+        let followed = self.state.status.prefixes.iter().zip(&self.phases);
+        let followed = followed.filter(|(_, phase)| phase.is_followed());
+        let prefixes = followed.map(|(mirrored, _)| mirrored.prefix.clone()).collect();
+        let request = Request::Changes { prefixes, after: self.hub_cursor.clone(), wait };
+        let response = if wait {
+            let patience = self.next_due().saturating_sub(self.host.uptime());
+            self.host.poll(request, patience).await?
+        } else {
+            Some(self.host.call(request).await?)
+        };
+        match response {
+            None => Ok(()),
+            Some(Response::Changes(changes)) => self.apply_changes(changes).await,
+            Some(_) => Err(unexpected()),
+        }
+    }
+
+    async fn apply_changes(&mut self, changes: Changes) -> Result<(), Fault> {
+        let Changes { cursor, more, is_cut_off, entries, echoes, mut keys, metadata, refused } =
+            changes;
+        self.is_hub_cut_off = is_cut_off;
+        self.state.status.last_contact = Some(self.host.now().0);
+        for (prefix, reason) in refused {
+            if let Some(at) = self.followed(&prefix) {
+                self.suspend(at, reason);
+            }
+        }
+        for prefix in metadata {
+            if let Some(at) = self.followed(&prefix) {
+                self.phases[at].compare_soon(&mut self.host);
+            }
+        }
+        self.write_pulled(entries).await?;
+        keys.extend(echoes.iter().map(|(key, _)| key.clone()));
+        self.copy(&keys, &echoes.into_iter().collect()).await?;
+        (self.hub_cursor, self.followed_at) = (Some(cursor), self.host.uptime());
+        if !more && !is_cut_off && self.is_pushing_all() {
+            // Only what was sent before this request: a late push of a deleted key would have been in its answer.
+            self.state.confirmed_up_to = self.state.confirmed_up_to.max(self.sent_up_to[1]);
+            self.sent_up_to[1] = self.sent_up_to[0];
+        }
+        Ok(())
+    }
+
+    async fn retry_refused(&mut self) -> Result<(), Fault> {
+        if self.refused.is_empty() {
+            self.refused_retry = Backoff::default();
+        } else if self.refused_retry.due <= self.host.uptime() {
+            self.refused_retry.increase(REPORT_INTERVAL, &mut self.host);
+            let keys: Vec<String> = self.refused.keys().cloned().collect();
+            self.copy(&keys, &BTreeMap::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// The uptime at which there is work without any change.
+    fn next_due(&self) -> Duration {
+        let report = self.reported.as_ref().map_or(Duration::ZERO, |reported| reported.due);
+        let refused = (!self.refused.is_empty()).then_some(self.refused_retry.due);
+        self.phases.iter().map(|phase| phase.next.due).chain(refused).fold(report, Duration::min)
+    }
+
+    /// Whether the changes at the edge are all that the hub lacks.
+    fn is_pushing_all(&self) -> bool {
+        let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
+        prefixes
+            .all(|(mirrored, phase)| mirrored.direction == Direction::Pull || phase.is_compared())
+    }
+
+    /// Updates the refused keys in the status, and returns its most important problem.
+    fn problem(&mut self) -> Option<String> {
+        let status = &mut self.state.status;
+        let shown = self.refused.iter().take(SHOWN_REFUSALS);
+        status.refused =
+            shown.map(|(key, why)| RefusedKey { key: key.clone(), reason: why.clone() }).collect();
+        status.pending_writes = self.refused.len() as u64;
+        let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
+        let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
+        let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
+        status.problem().or(cut_off).or(behind).or_else(|| self.reported.as_ref()?.clock_problem())
+    }
+
+    async fn save(&mut self) -> Result<(), Fault> {
+        self.host.write(&self.state, Vec::new()).await
+    }
+}
+
+fn unexpected() -> Fault {
+    Fault::Unavailable("the answer of the hub does not fit the request".to_owned())
+}

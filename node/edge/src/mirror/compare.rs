@@ -1,0 +1,166 @@
+//! When each prefix is compared, and when it is left alone. A prefix that fails does not stop the others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Backoff, Fault, Host, LONGEST_RETRY, Mirror, unexpected};
+use crate::is_within;
+use crate::message::{Range, Request, Response};
+use crate::status::CopyState;
+
+const COMPARE_INTERVAL: Duration = Duration::from_hours(24);
+/// After a change of metadata. Many such changes then cause one comparison.
+const COMPARE_SOON: Duration = Duration::from_mins(1);
+const OCCUPIED: &str = "it is not pulled, since that would delete the keys that this store has there; \
+                        move or delete them";
+
+#[derive(Debug, Default)]
+pub(super) struct Phase {
+    progress: Progress,
+    /// When the next comparison begins.
+    pub(super) next: Backoff,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Progress {
+    /// Changes are ignored, since the next comparison finds them.
+    #[default]
+    Suspended,
+    Comparing {
+        after: Option<String>,
+    },
+    Compared,
+}
+
+impl Phase {
+    pub(super) fn is_followed(&self) -> bool {
+        self.progress != Progress::Suspended
+    }
+
+    pub(super) fn is_compared(&self) -> bool {
+        self.progress == Progress::Compared
+    }
+
+    pub(super) fn restart(&mut self) {
+        if self.is_followed() {
+            self.progress = Progress::Comparing { after: None };
+        }
+    }
+
+    pub(super) fn compare_soon(&mut self, host: &mut impl Host) {
+        self.next.due = self.next.due.min(host.uptime() + host.jitter(COMPARE_SOON));
+    }
+}
+
+impl<H: Host> Mirror<H> {
+    /// The index of the prefix of a key, unless that is suspended. Nothing else is touched, whatever the hub sends.
+    pub(super) fn followed(&self, key: &str) -> Option<usize> {
+        let at = self.state.status.prefixes.iter().position(|at| is_within(key, &at.prefix))?;
+        self.phases[at].is_followed().then_some(at)
+    }
+
+    pub(super) fn suspend(&mut self, at: usize, reason: String) {
+        if self.phases[at].is_followed() || self.phases[at].next.due <= self.host.uptime() {
+            self.phases[at].next.increase(LONGEST_RETRY, &mut self.host);
+        }
+        self.phases[at].progress = Progress::Suspended;
+        self.state.status.prefixes[at].error = Some(reason);
+    }
+
+    /// Turns a refusal into the problem of one prefix.
+    pub(super) fn confine(&mut self, at: usize, result: Result<(), Fault>) -> Result<(), Fault> {
+        let Err(Fault::Refused(reason)) = result else { return result };
+        self.suspend(at, reason);
+        Ok(())
+    }
+
+    pub(super) async fn begin_due_comparisons(&mut self) -> Result<(), Fault> {
+        for at in 0..self.phases.len() {
+            let Phase { progress, next } = &self.phases[at];
+            if matches!(progress, Progress::Comparing { .. }) || next.due > self.host.uptime() {
+                continue;
+            }
+            if self.state.status.prefixes[at].state != CopyState::Occupied || self.claim(at).await?
+            {
+                self.phases[at].progress = Progress::Comparing { after: None };
+                self.phases[at].next.due = self.host.uptime() + self.host.jitter(COMPARE_INTERVAL);
+            } else {
+                self.suspend(at, OCCUPIED.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes a prefix to the clients of the edge if it is empty.
+    async fn claim(&mut self, at: usize) -> Result<bool, Fault> {
+        if !self.is_empty(at).await? {
+            return Ok(false);
+        }
+        let mut claimed = self.state.clone();
+        claimed.status.prefixes[at].state = CopyState::Copying;
+        claimed.status.prefixes[at].error = None;
+        self.host.write(&claimed, Vec::new()).await?;
+        // A client may have written in between.
+        if !self.is_empty(at).await? {
+            return self.save().await.map(|()| false);
+        }
+        self.state = claimed;
+        Ok(true)
+    }
+
+    async fn is_empty(&mut self, at: usize) -> Result<bool, Fault> {
+        let mut range = Range::whole(&self.state.status.prefixes[at].prefix);
+        loop {
+            let found = self.host.scan(&range).await?;
+            if !found.hashes.is_empty() || found.cut_at.is_none() {
+                return Ok(found.hashes.is_empty());
+            }
+            range.after = found.cut_at;
+        }
+    }
+
+    /// Compares the next page of each prefix that is being compared. Returns whether there was one.
+    pub(super) async fn compare_page(&mut self) -> Result<bool, Fault> {
+        let mut has_compared = false;
+        for at in 0..self.phases.len() {
+            let Progress::Comparing { after } = &self.phases[at].progress else { continue };
+            let range = Range {
+                after: after.clone(),
+                ..Range::whole(&self.state.status.prefixes[at].prefix)
+            };
+            let compared = self.compare(at, range).await;
+            self.confine(at, compared)?;
+            has_compared = true;
+        }
+        Ok(has_compared)
+    }
+
+    async fn compare(&mut self, at: usize, mut range: Range) -> Result<(), Fault> {
+        let mut own = self.host.scan(&range).await?;
+        range.last.clone_from(&own.cut_at);
+        let digest = own.digest();
+        let request = Request::Compare { range: range.clone(), digest: digest.clone() };
+        let Response::Compare(hub) = self.host.call(request).await? else {
+            return Err(unexpected());
+        };
+        if hub.found.cut_at.is_some() {
+            range.last.clone_from(&hub.found.cut_at);
+            own = self.host.scan(&range).await?;
+        }
+        let last = own.cut_at.take().or(range.last);
+        self.copy(&own.differing_keys(&digest, &hub), &BTreeMap::new()).await?;
+        let phase = &mut self.phases[at];
+        match last {
+            _ if !phase.is_followed() => {}
+            Some(_) => phase.progress = Progress::Comparing { after: last },
+            None => {
+                (phase.progress, phase.next.delay) = (Progress::Compared, Duration::ZERO);
+                let mirrored = &mut self.state.status.prefixes[at];
+                (mirrored.state, mirrored.error) = (CopyState::Copied, None);
+                mirrored.last_compared = Some(self.host.now().0);
+                self.save().await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! Makes both stores equal in keys that may differ.
+//!
+//! | the edge has | pulled prefix | pushed prefix |
+//! | --- | --- | --- |
+//! | a value | the hub decides | it is written at the hub |
+//! | a tombstone | the hub decides | the key is deleted at the hub |
+//! | nothing | the hub decides | the hub's value returns, since the edge may be an empty replacement |
+//! | a version from a backup | the hub decides | the later one wins, by the clocks of both stores |
+//!
+//! The last row is the only use of both clocks. If the hub always won, an edge that is restored after weeks offline
+//! would lose the newer values in its backup.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kvs_types::VersionId;
+
+use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
+use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
+use crate::status::Direction;
+
+/// So many corrections of one version within [`CORRECTION_PERIOD`] suspend its prefix for as long.
+const MAX_CORRECTIONS: u32 = 3;
+const CORRECTION_PERIOD: Duration = Duration::from_mins(10);
+const SECOND_WRITER: &str = "pushing pauses for ten minutes, since a second writer keeps changing it at \
+                             the hub; stop the clone of this edge, or give it an invitation of its own";
+const NOT_IN_SYNC: &str = "it returns from the hub once all nodes of this edge are in sync";
+
+/// Hashes that keys had at the hub after a change there.
+type Echoes = BTreeMap<String, Option<u64>>;
+
+/// How often versions had to be pushed because the hub had changed.
+#[derive(Debug, Default)]
+pub(super) struct Corrections {
+    until: Duration,
+    counts: BTreeMap<String, (Option<VersionId>, u32)>,
+}
+
+impl Corrections {
+    fn count(&mut self, local: &Local, uptime: Duration) -> u32 {
+        if uptime >= self.until {
+            *self = Self { until: uptime + CORRECTION_PERIOD, counts: BTreeMap::new() };
+        }
+        let (version, count) = self.counts.entry(local.entry.key.clone()).or_default();
+        *count = if *version == local.version { *count + 1 } else { 1 };
+        *version = local.version;
+        *count
+    }
+}
+
+impl<H: Host> Mirror<H> {
+    pub(super) async fn copy(&mut self, keys: &[String], echoes: &Echoes) -> Result<(), Fault> {
+        let mut by_prefix = BTreeMap::<usize, Vec<String>>::new();
+        for key in keys {
+            if let Some(at) = self.followed(key) {
+                by_prefix.entry(at).or_default().push(key.clone());
+            }
+        }
+        for (at, mut keys) in by_prefix {
+            keys.sort_unstable();
+            keys.dedup();
+            let copied = self.copy_prefix(at, &keys, echoes).await;
+            self.confine(at, copied)?;
+        }
+        Ok(())
+    }
+
+    async fn copy_prefix(
+        &mut self,
+        at: usize,
+        mut keys: &[String],
+        echoes: &Echoes,
+    ) -> Result<(), Fault> {
+        while !keys.is_empty() && self.phases[at].is_followed() {
+            let part = &keys[..keys.len().min(MAX_KEYS)];
+            if self.state.status.prefixes[at].direction == Direction::Pull {
+                let entries = self.read_hub(part.to_vec()).await?;
+                keys = &keys[entries.len()..];
+                self.write_pulled(entries).await?;
+            } else {
+                let locals = self.host.read(part).await?;
+                keys = &keys[locals.len()..];
+                self.settle_pushed(at, locals, echoes).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_hub(&mut self, keys: Vec<String>) -> Result<Vec<Entry>, Fault> {
+        let response = self.host.call(Request::Read(keys.clone())).await?;
+        let Response::Read(entries) = response else { return Err(unexpected()) };
+        let fits =
+            entries.iter().map(|entry| &entry.key).eq(keys.iter().take(entries.len().max(1)));
+        if fits { Ok(entries) } else { Err(unexpected()) }
+    }
+
+    pub(super) async fn write_pulled(&mut self, mut entries: Vec<Entry>) -> Result<(), Fault> {
+        let is_pulled = |at: usize| self.state.status.prefixes[at].direction == Direction::Pull;
+        entries.retain(|entry| self.followed(&entry.key).is_some_and(is_pulled));
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let prefixes: Vec<usize> =
+            entries.iter().filter_map(|entry| self.followed(&entry.key)).collect();
+        // A full disk must not stop the pushes.
+        let written =
+            self.host.write(&self.state, entries.into_iter().map(Incoming::Pulled).collect()).await;
+        prefixes.into_iter().try_for_each(|at| self.confine(at, written.clone()))
+    }
+
+    async fn settle_pushed(
+        &mut self,
+        at: usize,
+        locals: Vec<Local>,
+        echoes: &Echoes,
+    ) -> Result<(), Fault> {
+        let (mut pushed, mut doubtful) = (Vec::new(), Vec::new());
+        for local in locals {
+            if echoes.get(&local.entry.key) == Some(&local.entry.hash()) {
+                continue;
+            }
+            let is_doubtful = local.version.is_none() || local.is_restored;
+            if is_doubtful { &mut doubtful } else { &mut pushed }.push(local);
+        }
+        while !doubtful.is_empty() {
+            let keys = doubtful.iter().map(|local| local.entry.key.clone()).collect();
+            let entries = self.read_hub(keys).await?;
+            let (mut returned, mut settled) = (Vec::new(), Vec::new());
+            for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
+                if local.entry.content == hub.content {
+                    settled.push(hub.key);
+                } else if local.entry.written > hub.written {
+                    pushed.push(local);
+                } else if self.host.is_in_sync() {
+                    settled.push(hub.key.clone());
+                    returned.push(Incoming::Returned(hub, local.version));
+                } else {
+                    self.refused.insert(hub.key, NOT_IN_SYNC.to_owned());
+                }
+            }
+            if !returned.is_empty() {
+                self.host.write(&self.state, returned).await?;
+            }
+            for key in settled {
+                self.refused.remove(&key);
+            }
+        }
+        self.push(at, pushed, echoes).await
+    }
+
+    async fn push(
+        &mut self,
+        at: usize,
+        mut locals: Vec<Local>,
+        echoes: &Echoes,
+    ) -> Result<(), Fault> {
+        let limit = self.reported.as_ref().map_or(usize::MAX, |reported| reported.max_value);
+        for local in locals.extract_if(.., |local| local.entry.size() > limit) {
+            let reason = format!("the hub accepts values of at most {limit} bytes");
+            self.refused.insert(local.entry.key, reason);
+        }
+        if locals.is_empty() {
+            return Ok(());
+        }
+        let request = Request::Write(locals.iter().map(|local| local.entry.clone()).collect());
+        let outcomes = match self.host.call(request).await? {
+            Response::Write(outcomes) if outcomes.len() == locals.len() => outcomes,
+            _ => return Err(unexpected()),
+        };
+        for (local, outcome) in locals.into_iter().zip(outcomes) {
+            let is_correction =
+                outcome == Outcome::Written && echoes.contains_key(&local.entry.key);
+            if is_correction
+                && self.corrections.count(&local, self.host.uptime()) >= MAX_CORRECTIONS
+            {
+                self.yield_to_second_writer(at);
+            }
+            match outcome {
+                Outcome::Refused(reason) => self.refused.insert(local.entry.key, reason),
+                Outcome::Written | Outcome::Unchanged => self.refused.remove(&local.entry.key),
+            };
+        }
+        Ok(())
+    }
+
+    fn yield_to_second_writer(&mut self, at: usize) {
+        self.suspend(at, SECOND_WRITER.to_owned());
+        self.phases[at].next.due = self.host.uptime() + CORRECTION_PERIOD;
+        let prefix = &self.state.status.prefixes[at].prefix;
+        let text =
+            format!("a second writer, such as a clone of this edge, changed {prefix} at the hub");
+        self.state.status.note(self.host.now(), text);
+    }
+}

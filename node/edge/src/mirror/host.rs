@@ -1,0 +1,118 @@
+//! What the mirror needs from the node that runs it.
+
+use std::time::Duration;
+
+use kvs_types::{NodeId, Timestamp, UnixMillis, VersionId};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::digest::Fingerprints;
+use crate::message::{Entry, Range, Report, Request, Response};
+use crate::status::EdgeStatus;
+
+/// The edge's store, its connection to the hub, and its clocks.
+#[expect(
+    async_fn_in_trait,
+    reason = "only the node's host has to be `Send`, not the simulated one"
+)]
+pub trait Host {
+    fn now(&self) -> UnixMillis;
+
+    fn uptime(&self) -> Duration;
+
+    /// A random time between half of `longest` and all of it, so that edges do not act in step.
+    fn jitter(&mut self, longest: Duration) -> Duration;
+
+    /// Sends a request with the session, so that no node of the hub answers with something older than another did.
+    async fn call(&mut self, request: Request) -> Result<Response, Fault>;
+
+    /// As [`Self::call`], but returns `None` after `patience`, or once the edge's store has changed since
+    /// [`Self::changes`]. The next call can continue the same request, unless values of the hub were read in between.
+    async fn poll(
+        &mut self,
+        request: Request,
+        patience: Duration,
+    ) -> Result<Option<Response>, Fault>;
+
+    /// The changes at the edge in the mirrored prefixes, except this node's own copies in pulled ones. Without `after`,
+    /// only the cursor for later changes.
+    async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault>;
+
+    /// Up to [`ScanLimit::EDGE`](crate::digest::ScanLimit::EDGE).
+    async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault>;
+
+    /// The first of these keys, as many as fit into one request, and at least one.
+    async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault>;
+
+    /// Saves the state with the session, and then writes the copies that differ.
+    async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault>;
+
+    /// Whether this node has the writes of all nodes of the edge.
+    fn is_in_sync(&self) -> bool;
+
+    /// A report with the store, the machine and the pending writes.
+    async fn report(&mut self, state: &State) -> Result<Report, Fault>;
+}
+
+/// What the nodes of an edge share about their mirror. It has no cursors: a mirror that starts compares, which costs
+/// little, and is right whatever happened to either store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct State {
+    /// Its `pending_writes` counts only the refused keys.
+    pub status: EdgeStatus,
+    pub hub_store: Option<String>,
+    pub hub_node: Option<NodeId>,
+    /// Later writes count as pending.
+    pub pushed_up_to: Timestamp,
+    /// The hub has the deletes of all nodes up to here. The edge's purge stays `tombstone_retention` behind this.
+    pub confirmed_up_to: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum Fault {
+    /// Nothing can be mirrored now. The request may still be executed, at any time.
+    #[error("{0}")]
+    Unavailable(String),
+    /// This request is refused, and others may work.
+    #[error("{0}")]
+    Refused(String),
+    #[error("the hub is busy with other edges")]
+    Busy,
+    /// A cursor is no longer valid, or the hub has lost writes that the edge has seen.
+    #[error("changes were missed, so all prefixes are compared")]
+    Reset,
+    #[error(
+        "the hub has another store than the one that this edge mirrors, so nothing is copied; to change \
+         the hub, first run `kvs edge leave`"
+    )]
+    OtherStore,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct LocalChanges {
+    pub keys: Vec<String>,
+    pub cursor: String,
+    pub more: bool,
+    /// The latest timestamp on this node before the changes were read.
+    pub latest: Timestamp,
+    /// Up to here, this node had the writes of all nodes by then.
+    pub complete_up_to: Timestamp,
+}
+
+/// A key at the edge.
+#[derive(Clone, Debug)]
+pub struct Local {
+    pub entry: Entry,
+    /// Its newest version, which may be a tombstone.
+    pub version: Option<VersionId>,
+    /// Whether the version comes from a backup.
+    pub is_restored: bool,
+}
+
+/// What the hub has, to be written at the edge.
+#[derive(Clone, Debug)]
+pub enum Incoming {
+    Pulled(Entry),
+    /// A key of a pushed prefix. It is written only if this is still its newest version.
+    Returned(Entry, Option<VersionId>),
+}

@@ -1,0 +1,167 @@
+//! What an edge and its hub show of a mirror. Times are in Unix milliseconds.
+
+use std::time::Duration;
+
+use kvs_types::UnixMillis;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::invitation::Invitation;
+use crate::is_within;
+
+pub const REPORT_INTERVAL: Duration = Duration::from_mins(5);
+/// An edge is silent once it has missed two reports.
+pub const SILENT_AFTER: Duration = Duration::from_mins(11);
+pub const MAX_EVENTS: usize = 5;
+
+/// The state of an edge, as the edge knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EdgeStatus {
+    /// The name of the edge at its hub.
+    pub name: String,
+    /// The addresses of the hub.
+    pub hub: Vec<String>,
+    /// The time of the hub's last answer.
+    pub last_contact: Option<u64>,
+    /// The number of keys whose last change has not reached the hub.
+    pub pending_writes: u64,
+    /// The most important problem, if there is one.
+    pub error: Option<String>,
+    /// The mirrored prefixes.
+    pub prefixes: Vec<MirroredPrefix>,
+    /// The first of the keys that cannot be copied. They are tried again.
+    pub refused: Vec<RefusedKey>,
+    /// The last restores, replacements and similar events, the oldest first.
+    pub events: Vec<Event>,
+}
+
+/// A prefix that an edge pulls or pushes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MirroredPrefix {
+    /// A key, with all keys below it.
+    pub prefix: String,
+    /// Which way its values go.
+    pub direction: Direction,
+    /// How far its first copy is.
+    pub state: CopyState,
+    /// When the last comparison with the hub ended.
+    pub last_compared: Option<u64>,
+    /// Why it is not mirrored now.
+    pub error: Option<String>,
+}
+
+/// `pull` from the hub, or `push` to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Direction {
+    Pull,
+    Push,
+}
+
+/// A prefix is `occupied` if it is to be pulled, but has keys of the edge's own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CopyState {
+    Occupied,
+    Copying,
+    Copied,
+}
+
+/// A key that cannot be copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RefusedKey {
+    /// The key.
+    pub key: String,
+    /// Why it is refused.
+    pub reason: String,
+}
+
+/// Something that happened to an edge or its hub.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = EdgeEvent)]
+pub struct Event {
+    /// When the edge noticed it.
+    pub time: u64,
+    /// What happened, and what follows from it.
+    pub text: String,
+}
+
+/// An edge as its hub knows it, by its last report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Edge {
+    /// The name of its user.
+    pub name: String,
+    /// One of the machines that share an invitation.
+    pub machine: Option<String>,
+    /// `invited` until its first report, then `ok`, `failing`, `silent` or `disabled`.
+    pub state: String,
+    /// Prefixes that the hub owns.
+    pub pull: Vec<String>,
+    /// Prefixes that the edge owns.
+    pub push: Vec<String>,
+    /// The time of its last report.
+    pub last_contact: Option<u64>,
+    /// The number of keys whose last change had not reached the hub.
+    pub pending_writes: u64,
+    /// Its most important problem.
+    pub error: Option<String>,
+    /// Its last events, the oldest first.
+    pub events: Vec<Event>,
+}
+
+/// The answer of a hub that has invited an edge.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct InvitedEdge {
+    /// The first token of the edge. It cannot be read again.
+    pub token: String,
+    /// Whether this node serves its clients with TLS.
+    pub tls: bool,
+}
+
+impl Edge {
+    pub const STATES: [&str; 5] = ["invited", "ok", "failing", "silent", "disabled"];
+}
+
+impl EdgeStatus {
+    /// Takes over the prefixes of an invitation. A pulled one counts as occupied until it is found to be empty, unless it
+    /// was pulled before. Prefixes that are no longer mirrored keep their keys.
+    pub fn follow(&mut self, invitation: &Invitation) {
+        let mirrored = |prefix: &String, direction, state| {
+            let mut earlier = self.prefixes.iter().filter(|old| old.direction == direction);
+            let earlier = earlier.find(|old| is_within(prefix, &old.prefix));
+            let (state, last_compared) =
+                earlier.map_or((state, None), |old| (old.state, old.last_compared));
+            MirroredPrefix { prefix: prefix.clone(), direction, state, last_compared, error: None }
+        };
+        let grant = &invitation.grant;
+        let pulled = grant.pull.iter().map(|at| mirrored(at, Direction::Pull, CopyState::Occupied));
+        let pushed = grant.push.iter().map(|at| mirrored(at, Direction::Push, CopyState::Copying));
+        self.prefixes = pulled.chain(pushed).collect();
+        self.name.clone_from(&invitation.name);
+        self.hub.clone_from(&invitation.hub);
+    }
+
+    pub fn in_direction(&self, direction: Direction) -> impl Iterator<Item = &MirroredPrefix> {
+        self.prefixes.iter().filter(move |mirrored| mirrored.direction == direction)
+    }
+
+    /// Adds an event, in place of an earlier one with the same text.
+    pub fn note(&mut self, time: UnixMillis, text: impl Into<String>) {
+        let text = text.into();
+        self.events.retain(|event| event.text != text);
+        self.events.push(Event { time: time.0, text });
+        self.events.drain(..self.events.len().saturating_sub(MAX_EVENTS));
+    }
+
+    /// The most important problem of a prefix or a key.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let prefixes = || self.prefixes.iter();
+        let failed =
+            prefixes().find_map(|at| Some(format!("{}: {}", at.prefix, at.error.as_ref()?)));
+        let refused =
+            self.refused.first().map(|at| format!("{} is not copied: {}", at.key, at.reason));
+        let copying = prefixes().find(|at| at.state != CopyState::Copied);
+        let copying = copying.map(|at| format!("the first copy of {} is not complete", at.prefix));
+        failed.or(refused).or(copying)
+    }
+}

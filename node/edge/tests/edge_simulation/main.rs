@@ -1,0 +1,107 @@
+//! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
+
+mod host;
+mod store;
+mod timelines;
+mod world;
+
+use kvs_edge::is_within;
+
+use crate::store::Node;
+use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
+
+#[test]
+fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    let first: u64 = number("KVS_SEED", 0);
+    let seeds = first..first + number("KVS_ROUNDS", 100);
+    let failed: Vec<u64> =
+        seeds.filter(|seed| std::panic::catch_unwind(|| trial(*seed)).is_err()).collect();
+    assert!(
+        failed.is_empty(),
+        "the seeds {failed:?} failed; `KVS_SEED=… scripts/rounds edges 1` repeats one"
+    );
+}
+
+fn trial(seed: u64) {
+    let mut simulation = Simulation::new(seed);
+    let keys = 2 + simulation.world().below(40);
+    let mut backups = None;
+    for _ in 0..3 {
+        for _ in 0..600 {
+            act(&mut simulation, keys);
+            simulation.advance(200);
+        }
+        simulation.repair();
+        if let Some(backups) = &backups {
+            lose_a_store(&mut simulation, backups);
+        }
+        let world = simulation.world();
+        backups.get_or_insert_with(|| {
+            [&world.hub, &world.edges[1].store].map(|store| store.nodes[0].clone())
+        });
+    }
+    simulation.repair();
+}
+
+fn act(simulation: &mut Simulation, keys: usize) {
+    let mut world = simulation.world();
+    let edge = world.below(2);
+    let [node, other] = [(); 2].map(|()| world.below(6) % world.edges[edge].store.nodes.len());
+    let prefix = [PULLED, PUSHED[0], PUSHED[1]][world.below(3)];
+    match world.below(400) {
+        choice @ 0..100 => {
+            let key = format!("{prefix}/{}", world.below(keys));
+            world.change(&key, choice < 65);
+        }
+        100..130 => {
+            let (from, to) = (world.hub_node(), world.hub_node());
+            world.hub.replicate(from, to);
+        }
+        130..160 => world.edges[edge].store.replicate(node, other),
+        160..166 => world.deliver_late(),
+        choice @ 166..170 => world.edges[edge].is_offline = choice == 166,
+        170..173 => world.loss = [0.0, 0.02, 0.2][world.below(3)],
+        choice @ 173..176 => world.forbidden = (choice == 173).then_some(prefix),
+        176..180 => world.purge(),
+        180 => {
+            // No request is under way for days, and no node of a store lags for so long.
+            world.deliver_late();
+            world.purge();
+            world.now += DAY * (1 + world.below(30) as u64);
+            world.purge();
+        }
+        181..183 => {
+            drop(world);
+            simulation.start(edge, node);
+        }
+        183 => {
+            drop(world);
+            simulation.restart_alone(edge, node);
+        }
+        _ => {}
+    }
+}
+
+/// Replaces an edge by an empty one, or restores an edge or the hub.
+fn lose_a_store(simulation: &mut Simulation, [hub, edge]: &[Node; 2]) {
+    let mut world = simulation.world();
+    let now = world.tick();
+    match world.below(5) {
+        0 => world.edges[1] = Edge::new(world.edges[1].store.nodes.len(), PUSHED[1]),
+        1 => {
+            world.edges[1].store.restore(edge, now);
+            // Keys can return if both stores have purged their tombstones.
+            world.ledger.retain(|key, content| content.is_some() || !is_within(key, PUSHED[1]));
+        }
+        2 => {
+            world.hub.restore(hub, now);
+            return world
+                .ledger
+                .retain(|key, content| content.is_some() && !is_within(key, PULLED));
+        }
+        _ => return,
+    }
+    drop(world);
+    simulation.restart_alone(1, 0);
+}

@@ -1,0 +1,147 @@
+//! A model of a store: nodes that lag, sessions, cursors and the purge. `node/tests/simulation` shows that a real cluster
+//! keeps these promises.
+
+use std::collections::BTreeMap;
+
+use kvs_edge::digest::Fingerprints;
+use kvs_edge::is_within;
+use kvs_edge::message::{Content, Entry, Range};
+use kvs_types::UnixMillis;
+
+/// The time of the last write of each node: what a node has, a session knows, or a cursor has passed.
+pub(crate) type Seen = [u64; 3];
+
+pub(crate) fn covers(seen: Seen, other: Seen) -> bool {
+    joined(seen, other) == seen
+}
+
+pub(crate) fn joined(seen: Seen, other: Seen) -> Seen {
+    std::array::from_fn(|at| seen[at].max(other[at]))
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Version {
+    /// No two writes have the same.
+    pub(crate) time: u64,
+    pub(crate) origin: usize,
+    pub(crate) content: Option<Content>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Node {
+    pub(crate) versions: BTreeMap<String, Version>,
+    pub(crate) seen: Seen,
+    pub(crate) complete_up_to: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Store {
+    pub(crate) nodes: Vec<Node>,
+    /// A cursor that does not cover this has missed deletes, or is from before a restore.
+    floor: Seen,
+    pub(crate) restored_at: u64,
+}
+
+impl Store {
+    pub(crate) fn new(nodes: usize) -> Self {
+        Self { nodes: vec![Node::default(); nodes], ..Self::default() }
+    }
+
+    /// Returns whether the key had another content.
+    pub(crate) fn write(
+        &mut self,
+        origin: usize,
+        key: &str,
+        content: Option<Content>,
+        time: u64,
+    ) -> bool {
+        let node = &mut self.nodes[origin];
+        if node.entry(key).content == content {
+            return false;
+        }
+        node.versions.insert(key.to_owned(), Version { time, origin, content });
+        node.seen[origin] = time;
+        true
+    }
+
+    pub(crate) fn replicate(&mut self, from: usize, to: usize) {
+        if covers(self.nodes[to].seen, self.nodes[from].seen) {
+            return;
+        }
+        let (from, to) = (self.nodes[from].clone(), &mut self.nodes[to]);
+        for (key, version) in from.versions {
+            if to.versions.get(&key).is_none_or(|own| own.time < version.time) {
+                to.versions.insert(key, version);
+            }
+        }
+        to.seen = joined(to.seen, from.seen);
+    }
+
+    pub(crate) fn converge(&mut self, now: u64) {
+        let count = self.nodes.len();
+        for at in 0..2 * count {
+            self.replicate(at % count, (at + 1) % count);
+            self.nodes[at % count].complete_up_to = now;
+        }
+    }
+
+    /// Only after [`Self::converge`].
+    pub(crate) fn purge(&mut self, horizon: u64) {
+        for node in &mut self.nodes {
+            for (_, purged) in
+                node.versions.extract_if(.., |_, at| at.content.is_none() && at.time < horizon)
+            {
+                self.floor[purged.origin] = self.floor[purged.origin].max(purged.time);
+            }
+        }
+    }
+
+    pub(crate) fn restore(&mut self, backup: &Node, now: u64) {
+        self.nodes.fill(Node { seen: [now; 3], ..backup.clone() });
+        (self.floor, self.restored_at) = ([now; 3], now);
+    }
+
+    /// The changed keys and the next cursor; `None` if the reader has to start over.
+    pub(crate) fn changes(&self, at: usize, after: Option<&str>) -> Option<(Vec<String>, String)> {
+        let node = &self.nodes[at];
+        let after = after.map_or(node.seen, |text| serde_json::from_str(text).unwrap());
+        let changed =
+            node.versions.iter().filter(|(_, version)| version.time > after[version.origin]);
+        let keys = changed.map(|(key, _)| key.clone()).collect();
+        covers(after, self.floor).then(|| (keys, format!("{:?}", joined(after, node.seen))))
+    }
+}
+
+impl Node {
+    pub(crate) fn entry(&self, key: &str) -> Entry {
+        let version = self.versions.get(key);
+        let content = version.and_then(|version| version.content.clone());
+        Entry {
+            key: key.to_owned(),
+            content,
+            written: version.map(|version| UnixMillis(version.time)),
+        }
+    }
+
+    pub(crate) fn scan(&self, range: &Range, limit: usize) -> Fingerprints {
+        let is_inside = |key: &&String| {
+            is_within(key, &range.prefix)
+                && range.after.as_ref() < Some(*key)
+                && range.last.as_ref().is_none_or(|last| *key <= last)
+        };
+        let keys: Vec<&String> = self.versions.keys().filter(is_inside).collect();
+        let hashes = keys
+            .iter()
+            .take(limit)
+            .filter_map(|key| Some(((*key).clone(), self.entry(key).hash()?)));
+        Fingerprints {
+            hashes: hashes.collect(),
+            cut_at: (keys.len() > limit).then(|| keys[limit - 1].clone()),
+        }
+    }
+
+    pub(crate) fn values(&self, prefix: &str) -> BTreeMap<String, Content> {
+        let within = self.versions.iter().filter(|(key, _)| is_within(key, prefix));
+        within.filter_map(|(key, version)| Some((key.clone(), version.content.clone()?))).collect()
+    }
+}

@@ -1,0 +1,131 @@
+//! Timelines that break simpler mirrors. Those about permissions and expiry are in `node/tests/cluster/edges`.
+
+use kvs_edge::message::Content;
+
+use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
+
+const PRICE: &str = "catalog/price";
+const STOCK: &str = "shops/1/stock";
+
+/// Plays a timeline in several worlds in which both keys are mirrored, and checks the laws after it.
+fn play(timeline: impl Fn(&mut Simulation)) {
+    for seed in 0..5 {
+        let mut simulation = Simulation::new(seed);
+        simulation.world().change(PRICE, true);
+        simulation.world().change(STOCK, true);
+        simulation.repair();
+        timeline(&mut simulation);
+        simulation.repair();
+    }
+}
+
+fn pass_days(simulation: &mut Simulation, days: u64) {
+    simulation.advance(days * DAY);
+    simulation.settle();
+    simulation.world().purge();
+}
+
+#[test]
+fn a_write_and_a_delete_arrive_after_weeks_offline() {
+    play(|simulation| {
+        simulation.world().edges[0].is_offline = true;
+        simulation.world().change("shops/1/new", true);
+        simulation.world().change(STOCK, false);
+        pass_days(simulation, 20);
+        simulation.repair();
+        pass_days(simulation, 2);
+        assert_eq!(
+            simulation.world().edges[0].store.nodes[0].entry(STOCK).written,
+            None,
+            "it is purged in the end"
+        );
+    });
+}
+
+#[test]
+fn a_delete_that_the_hub_has_purged_reaches_the_edge() {
+    play(|simulation| {
+        simulation.world().edges[0].is_offline = true;
+        simulation.world().change(PRICE, false);
+        pass_days(simulation, 3);
+        assert_eq!(simulation.world().hub.nodes[0].entry(PRICE).written, None);
+    });
+}
+
+#[test]
+fn an_empty_replacement_gets_the_state_back_instead_of_deleting_it() {
+    play(|simulation| {
+        simulation.world().edges[0] = Edge::new(1, PUSHED[0]);
+        simulation.restart_alone(0, 0);
+    });
+}
+
+#[test]
+fn a_push_that_arrives_after_a_later_one_is_corrected() {
+    play(|simulation| {
+        simulation.world().change(STOCK, true);
+        let first = simulation.world().edges[0].store.nodes[0].entry(STOCK);
+        simulation.world().change(STOCK, true);
+        simulation.repair();
+        simulation.world().late.push(kvs_edge::message::Request::Write(vec![first]));
+    });
+}
+
+#[test]
+fn nodes_of_the_hub_that_lag_never_set_a_value_back() {
+    play(|simulation| {
+        for round in 0..200 {
+            if round % 5 == 0 {
+                simulation.world().change(PRICE, true);
+            }
+            if round % 40 == 0 {
+                simulation.restart_alone(0, 0);
+            }
+            simulation.advance(10);
+        }
+    });
+}
+
+#[test]
+fn a_prefix_without_its_scope_is_kept_and_stops_no_other() {
+    play(|simulation| {
+        simulation.world().forbidden = Some(PULLED);
+        simulation.world().change(STOCK, true);
+        pass_days(simulation, 2);
+        let world = simulation.world();
+        assert_eq!(
+            world.edges[0].saved.0.status.error.as_deref(),
+            Some("catalog: a scope is missing")
+        );
+        assert_eq!(world.edges[0].store.nodes[0].entry(PRICE).content, world.ledger[PRICE]);
+        assert_eq!(world.hub.nodes[0].entry(STOCK).content, world.ledger[STOCK]);
+    });
+}
+
+#[test]
+fn a_backup_with_writes_that_were_never_pushed_wins_against_the_hub() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        world.change(STOCK, true);
+        let (backup, now) = (world.edges[0].store.nodes[0].clone(), world.tick());
+        world.edges[0].store.restore(&backup, now);
+        drop(world);
+        simulation.restart_alone(0, 0);
+    });
+}
+
+#[test]
+fn a_clone_is_reported_and_neither_copy_loses_its_value() {
+    play(|simulation| {
+        let (mut clone, other) = (Edge::new(1, PUSHED[0]), Some(Content::default()));
+        clone.store.write(0, STOCK, other.clone(), simulation.world().tick());
+        simulation.world().edges.push(clone);
+        simulation.start(2, 0);
+        simulation.settle();
+        simulation.mirrors.remove(&(2, 0));
+        let mut world = simulation.world();
+        let mut events = world.edges.iter().flat_map(|edge| &edge.saved.0.status.events);
+        assert!(events.any(|event| event.text.contains("a second writer")));
+        assert_eq!(world.edges.pop().unwrap().store.nodes[0].entry(STOCK).content, other);
+    });
+}

@@ -1,0 +1,268 @@
+//! A hub, its edges and the network, in virtual time. The mirrors are the real ones, and can stop at each `await`.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Waker};
+
+use kvs_edge::is_within;
+use kvs_edge::message::{Changes, Content, Outcome, Request, Response, Welcome};
+use kvs_edge::mirror::{Fault, State};
+use kvs_types::{NodeId, UnixMillis};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::host;
+use crate::store::{Seen, Store};
+
+pub(crate) const PULLED: &str = "catalog";
+/// By edge.
+pub(crate) const PUSHED: [&str; 2] = ["shops/1", "shops/10"];
+pub(crate) const DAY: u64 = 86_400_000;
+
+pub(crate) struct World {
+    pub(crate) random: StdRng,
+    pub(crate) now: u64,
+    pub(crate) hub: Store,
+    pub(crate) edges: Vec<Edge>,
+    /// The share of requests that fail, before or after the hub has them.
+    pub(crate) loss: f64,
+    /// Pushes that have timed out, and still arrive.
+    pub(crate) late: Vec<Request>,
+    /// A prefix whose scope was removed.
+    pub(crate) forbidden: Option<&'static str>,
+    /// The records of a page at an edge.
+    pub(crate) page: usize,
+    /// The owner's last write to each key whose fate is certain.
+    pub(crate) ledger: BTreeMap<String, Option<Content>>,
+}
+
+pub(crate) struct Edge {
+    pub(crate) store: Store,
+    pub(crate) pushed: &'static str,
+    pub(crate) is_offline: bool,
+    pub(crate) saved: (State, Seen),
+    /// The time of the hub's version in the last copy of each key.
+    pub(crate) copied: BTreeMap<String, UnixMillis>,
+}
+
+impl Edge {
+    pub(crate) fn new(nodes: usize, pushed: &'static str) -> Self {
+        Self {
+            store: Store::new(nodes),
+            pushed,
+            is_offline: false,
+            saved: Default::default(),
+            copied: BTreeMap::new(),
+        }
+    }
+}
+
+impl World {
+    pub(crate) fn tick(&mut self) -> u64 {
+        self.now += 1;
+        self.now
+    }
+
+    pub(crate) fn below(&mut self, count: usize) -> usize {
+        self.random.random_range(..count)
+    }
+
+    pub(crate) fn hub_node(&mut self) -> usize {
+        self.below(self.hub.nodes.len())
+    }
+
+    /// A client writes a new value at any node of the key's owner, or deletes the key.
+    pub(crate) fn change(&mut self, key: &str, has_value: bool) {
+        let (time, node) = (self.tick(), self.below(6));
+        let content =
+            has_value.then(|| Content { data: time.to_string().into(), ..Content::default() });
+        let edge = self.edges.iter_mut().find(|edge| is_within(key, edge.pushed));
+        let store = edge.map_or(&mut self.hub, |edge| &mut edge.store);
+        if store.write(node % store.nodes.len(), key, content.clone(), time) {
+            self.ledger.insert(key.to_owned(), content);
+        }
+    }
+
+    pub(crate) fn deliver_late(&mut self) {
+        while let Some(request) = self.late.pop() {
+            let node = self.hub_node();
+            let _nobody_waits = self.answer(node, &request);
+        }
+    }
+
+    /// The nodes of each store converge and purge. The hub does so whatever its edges have.
+    pub(crate) fn purge(&mut self) {
+        self.hub.converge(self.now);
+        self.hub.purge(self.now.saturating_sub(DAY));
+        for edge in &mut self.edges {
+            edge.store.converge(self.now);
+            edge.store.purge(edge.saved.0.confirmed_up_to.millis().0.saturating_sub(DAY));
+        }
+    }
+
+    fn check(&self, key: &str) -> Result<(), Fault> {
+        let is_forbidden = self.forbidden.is_some_and(|prefix| is_within(key, prefix));
+        if is_forbidden { Err(Fault::Refused("a scope is missing".to_owned())) } else { Ok(()) }
+    }
+
+    pub(crate) fn answer(&mut self, at: usize, request: &Request) -> Result<Response, Fault> {
+        let node = &self.hub.nodes[at];
+        Ok(match request {
+            Request::Report(report) => {
+                let node: NodeId = format!("{:032x}", self.hub.restored_at).parse().unwrap();
+                let is_restored = report.hub_node.is_some_and(|last| last != node);
+                let (store, time) = ("hub".to_owned(), UnixMillis(self.now));
+                Response::Report(Welcome {
+                    store,
+                    node,
+                    time,
+                    max_value: 100,
+                    is_restored,
+                    replaces: None,
+                    token: None,
+                })
+            }
+            Request::Changes { prefixes, after, .. } => {
+                Response::Changes(self.changes(at, prefixes, after.as_deref())?)
+            }
+            Request::Compare { range, digest } => {
+                self.check(&range.prefix)?;
+                Response::Compare(node.scan(range, 2 * self.page).differences(digest))
+            }
+            Request::Read(keys) => {
+                self.check(&keys[0])?;
+                Response::Read(keys.iter().take(self.page).map(|key| node.entry(key)).collect())
+            }
+            Request::Write(entries) => {
+                self.check(&entries[0].key)?;
+                let outcomes = entries.iter().map(|entry| {
+                    let time = self.tick();
+                    let is_written = self.hub.write(at, &entry.key, entry.content.clone(), time);
+                    if is_written { Outcome::Written } else { Outcome::Unchanged }
+                });
+                Response::Write(outcomes.collect())
+            }
+        })
+    }
+
+    fn changes(
+        &self,
+        at: usize,
+        prefixes: &[String],
+        after: Option<&str>,
+    ) -> Result<Changes, Fault> {
+        let (keys, cursor) = self.hub.changes(at, after).ok_or(Fault::Reset)?;
+        let mut changes = Changes { cursor, ..Changes::default() };
+        for prefix in prefixes {
+            if let Err(fault) = self.check(prefix) {
+                changes.refused.push((prefix.clone(), fault.to_string()));
+                continue;
+            }
+            for key in keys.iter().filter(|key| is_within(key, prefix)) {
+                let entry = self.hub.nodes[at].entry(key);
+                match prefix.as_str() {
+                    PULLED if changes.entries.len() < self.page => changes.entries.push(entry),
+                    PULLED => changes.keys.push(entry.key),
+                    _ => changes.echoes.push((key.clone(), entry.hash())),
+                }
+            }
+        }
+        Ok(changes)
+    }
+}
+
+type Task = Pin<Box<dyn Future<Output = ()>>>;
+
+pub(crate) struct Simulation {
+    world: Rc<RefCell<World>>,
+    /// By edge and node.
+    pub(crate) mirrors: BTreeMap<(usize, usize), Task>,
+}
+
+impl Simulation {
+    /// The first edge has one node, and the second up to three.
+    pub(crate) fn new(seed: u64) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let world = World {
+            now: DAY,
+            hub: Store::new(random.random_range(1..=3)),
+            edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
+            loss: 0.0,
+            late: Vec::new(),
+            forbidden: None,
+            page: [2, 5, 40][random.random_range(..3_usize)],
+            ledger: BTreeMap::new(),
+            random,
+        };
+        let mut simulation = Self { world: Rc::new(world.into()), mirrors: BTreeMap::new() };
+        simulation.start(0, 0);
+        simulation.start(1, 0);
+        simulation
+    }
+
+    pub(crate) fn world(&self) -> RefMut<'_, World> {
+        self.world.borrow_mut()
+    }
+
+    /// Kills the mirror on this node, if there is one.
+    pub(crate) fn start(&mut self, edge: usize, node: usize) {
+        self.mirrors.insert((edge, node), Box::pin(host::run(self.world.clone(), edge, node)));
+    }
+
+    pub(crate) fn restart_alone(&mut self, edge: usize, node: usize) {
+        self.mirrors.retain(|(of, _), _| *of != edge);
+        self.start(edge, node);
+    }
+
+    /// Most mirrors run until their next `await`.
+    pub(crate) fn advance(&mut self, millis: u64) {
+        self.world().now += millis;
+        for mirror in self.mirrors.values_mut() {
+            if self.world.borrow_mut().below(4) > 0 {
+                assert!(mirror.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            }
+        }
+    }
+
+    /// Fifteen minutes with stores whose nodes are in sync: longer than any pause, and far less than the time to the daily
+    /// comparison, which would hide a missed change.
+    pub(crate) fn settle(&mut self) {
+        for _ in 0..900 {
+            self.advance(1_000);
+            let world = &mut *self.world();
+            world.hub.converge(world.now);
+            world.edges.iter_mut().for_each(|edge| edge.store.converge(world.now));
+        }
+    }
+
+    /// Ends all faults, and checks the laws.
+    pub(crate) fn repair(&mut self) {
+        {
+            let mut world = self.world();
+            world.deliver_late();
+            (world.loss, world.forbidden) = (0.0, None);
+            world.edges.iter_mut().for_each(|edge| edge.is_offline = false);
+        }
+        // The remaining mirror does not restart, since it would then compare.
+        let mut last = None;
+        self.mirrors.retain(|(edge, _), _| last.replace(*edge) != Some(*edge));
+        self.settle();
+        let world = self.world();
+        let hub = &world.hub.nodes[0];
+        for edge in &world.edges {
+            assert_eq!(edge.saved.0.status.error, None);
+            for prefix in [PULLED, edge.pushed] {
+                assert_eq!(
+                    edge.store.nodes[0].values(prefix),
+                    hub.values(prefix),
+                    "both sides end equal"
+                );
+            }
+        }
+        for (key, content) in &world.ledger {
+            assert_eq!(hub.entry(key).content, *content, "{key} has the last write of its owner");
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! `kvs edge join` and `kvs edge leave`.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure, format, output, terminal};
+use kvs_client::Client;
+use kvs_config::Settings;
+use kvs_edge::invitation::Invitation;
+use kvs_edge::message::{Request, Response};
+use kvs_edge::status::{CopyState, Edge, EdgeStatus};
+use kvs_system::config::Environment;
+use kvs_system::data_dir::DataLock;
+use kvs_system::time::{Clock as _, SystemClock, monotonic};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::status;
+use crate::commands::cluster::own_node::{Changes, OwnNode};
+use crate::commands::cluster::until_restarted;
+use crate::database::edges::OwnMirror;
+use crate::node::edge::{HubConnection, load_invitation, read_invitation};
+
+/// In the data directory.
+const FILE: &str = "edge.json";
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long `join` waits while the status stays the same.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Make the store of this machine an edge.
+///
+/// This saves the invitation of `kvs edge invite`, and sets `edge_file` and small caches. A running node restarts, and the
+/// command waits for the first copy. Keys outside the mirrored prefixes stay local. Run this on each node of the edge.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  sudo kvs edge join shop-17.edge")]
+pub(super) struct Join {
+    /// Invitation, or - for standard input
+    file: PathBuf,
+
+    /// Configuration file of the node [default: config.yaml, or that of the package]
+    #[arg(value_name = "CONFIG")]
+    config: Option<PathBuf>,
+
+    /// Keep the default sizes of the caches, for an edge with much data or many clients
+    #[arg(long)]
+    keep_caches: bool,
+}
+
+impl Join {
+    pub(super) async fn run(self, environment: Environment) -> CommandResult {
+        let invitation = if self.file == Path::new("-") {
+            read_invitation(io::stdin())
+                .map_err(|error| format!("cannot use the invitation on standard input: {error}"))
+        } else {
+            load_invitation(&self.file)
+        };
+        let invitation = invitation.map_err(Failure::new)?;
+        let node = OwnNode::find(self.config.as_deref(), environment, Vec::new())?;
+        let client = node.client()?;
+        // A stopped node may be prepared far from its hub.
+        if let Some(client) = &client {
+            check_hub(&invitation, client)
+                .await
+                .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
+        }
+        self.configure(&node, &invitation)?;
+        let Some(client) = client else {
+            let (config, name) = (node.config.display(), format::key(&invitation.name));
+            return output::line(format_args!(
+                "the node of {config} is the edge {name} once it starts"
+            ));
+        };
+        client.restart().await?;
+        until_copied(&client, &invitation, SystemClock.now().0).await
+    }
+
+    fn configure(&self, node: &OwnNode, invitation: &Invitation) -> CommandResult {
+        let settings = &node.settings;
+        if !settings.data_dir.exists() {
+            drop(DataLock::take(&settings.data_dir)?);
+        }
+        let path = std::path::absolute(settings.data_dir.join(FILE))?;
+        node.save_secret(&invitation.to_text(), &path)?;
+        // Relative, so that a copy of the folder does not use the file of the original.
+        let config = std::path::absolute(&node.config)?;
+        let near = config.parent().and_then(|folder| path.strip_prefix(folder).ok());
+        let mut changes = vec![("edge_file", json!(near.unwrap_or(&path)))];
+        if !self.keep_caches && settings.edge_file.is_none() {
+            changes.extend(small_caches(settings));
+        }
+        node.set(&changes)
+    }
+}
+
+/// For the settings that nobody has changed.
+fn small_caches(settings: &Settings) -> Changes {
+    let default = Settings::default();
+    let small = [
+        (settings.block_cache == default.block_cache).then(|| ("block_cache", json!("8MiB"))),
+        (settings.write_buffer == default.write_buffer).then(|| ("write_buffer", json!("4MiB"))),
+        (settings.digest_leaves == default.digest_leaves).then(|| ("digest_leaves", json!(65_536))),
+    ];
+    small.into_iter().flatten().collect()
+}
+
+async fn check_hub(invitation: &Invitation, own: &Client) -> Result<(), String> {
+    let edges: Vec<Edge> = own.list_route("api/edges").await.map_err(|error| error.to_string())?;
+    if edges.iter().any(|edge| edge.name == invitation.name) {
+        return Err(
+            "this store has invited an edge of this name, and cannot be its own edge".to_owned()
+        );
+    }
+    let mut hub =
+        HubConnection::new(invitation, &OwnMirror::default()).map_err(|fault| fault.to_string())?;
+    let request = Request::Changes {
+        prefixes: invitation.grant.prefixes().cloned().collect(),
+        after: None,
+        wait: false,
+    };
+    let mut answer = hub.call(request.clone()).await;
+    for _ in 1..invitation.hub.len() {
+        if answer.is_err() {
+            answer = hub.call(request.clone()).await;
+        }
+    }
+    match answer.map_err(|fault| fault.to_string())? {
+        Response::Changes(mut changes) => {
+            changes.refused.pop().map_or(Ok(()), |(_, reason)| Err(reason))
+        }
+        _ => Err("the address of the invitation is not that of a hub".to_owned()),
+    }
+}
+
+async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> CommandResult {
+    let (mut last, mut changed) = (None, monotonic());
+    while changed.elapsed() < PATIENCE {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let Ok(status) = status::of(client).await else { continue };
+        let is_mirrored = status.name == invitation.name
+            && status.prefixes.iter().map(|at| &at.prefix).eq(invitation.grant.prefixes());
+        let is_settled =
+            status.prefixes.iter().all(|at| at.state == CopyState::Copied || at.error.is_some());
+        let has_cause =
+            !status.refused.is_empty() || status.prefixes.iter().any(|at| at.error.is_some());
+        // At first, the node shows the errors from before its restart.
+        let has_failed = has_cause && status.last_contact > Some(began);
+        if is_mirrored && is_settled && (status.error.is_none() || has_failed) {
+            return status::print(&status);
+        }
+        if last
+            .as_ref()
+            .is_none_or(|last: &EdgeStatus| last.last_contact != status.last_contact && !is_settled)
+        {
+            changed = monotonic();
+        }
+        last = Some(status);
+    }
+    last.as_ref().map(status::print).transpose()?;
+    Err(Failure::new(
+        "the edge does not use this invitation yet; run this on each of its nodes, and check that no variable \
+         or option overrides `edge_file`",
+    ))
+}
+
+/// Stop mirroring, and keep all keys.
+///
+/// The pulled prefixes become writable. For a node on this machine, this also removes `edge_file` from its configuration
+/// and restarts it; run it on each node of the edge. At the hub, `kvs user delete NAME` removes the edge.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  sudo kvs edge leave")]
+pub(super) struct Leave {
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Leave {
+    pub(super) async fn run(self, environment: Environment) -> CommandResult {
+        let client = self.remote.node_client(&environment)?;
+        let pending = status::of(&client).await?.pending_writes;
+        let question = format!(
+            "This store stops mirroring, with {} that the hub lacks. Continue?",
+            format::counted(pending, "write")
+        );
+        terminal::confirm(self.yes, &question)?;
+        let leave = async || client.call_route::<EdgeStatus>(Method::DELETE, "api/edge", &()).await;
+        if let Err(refusal) = leave().await {
+            if refusal.status() != Some(409) || !self.remote.urls(&environment)?.is_empty() {
+                return Err(refusal.into());
+            }
+            let node = OwnNode::find(self.remote.local.as_deref(), environment, Vec::new())?;
+            let Some(own) = node.client()? else { return Err(refusal.into()) };
+            if own.health().await?.node_id != client.health().await?.node_id {
+                return Err(refusal.into());
+            }
+            node.set(&vec![("edge_file", Value::Null)])?;
+            client.restart().await?;
+            until_restarted(async || {
+                leave().await.err().is_none_or(|error| error.status() == Some(404))
+            })
+            .await?;
+        }
+        output::line("this store is no edge any more, and has kept its keys")
+    }
+}

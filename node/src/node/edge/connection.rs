@@ -1,0 +1,180 @@
+//! The requests of an edge to its hub: addresses, the token, the session, and what each failure means.
+
+use std::time::Duration;
+
+use kvs_cli::failure::with_cause;
+use kvs_client::{Client, ClientError, SESSION_INVALID};
+use kvs_core::cursor_key::CursorKey;
+use kvs_edge::invitation::Invitation;
+use kvs_edge::message::{Request, Response, WAIT_SECONDS};
+use kvs_edge::mirror::Fault;
+use reqwest::{Certificate, Method};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::database::edges::OwnMirror;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest silence of the hub. It ends a half-open connection.
+const READ_TIMEOUT: Duration = Duration::from_secs(WAIT_SECONDS + 15);
+
+type Answer = Result<Response, Fault>;
+
+pub struct HubConnection {
+    invitation: Invitation,
+    http: reqwest::Client,
+    /// The index of the address in use.
+    address: usize,
+    /// Has the session, which all requests share.
+    session: Client,
+    renewed_token: Option<String>,
+    /// A request that waits for changes. To cancel it for each push would cost a new connection.
+    waiting: Option<(Request, AbortOnDropHandle<Answer>)>,
+}
+
+impl std::fmt::Debug for HubConnection {
+    /// Omits the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("HubConnection").field(&self.invitation).finish()
+    }
+}
+
+impl HubConnection {
+    pub fn new(invitation: &Invitation, saved: &OwnMirror) -> Result<Self, Fault> {
+        let (http, address) = (http(invitation)?, rand::random_range(..invitation.hub.len()));
+        let session = Client::with_http(&invitation.hub[address], None, http.clone())
+            .map_err(|error| fault(&error))?;
+        session.join_session(saved.session.as_deref().unwrap_or_default());
+        // A new invitation cannot decrypt it, and begins with its own token.
+        let renewed_token =
+            saved.token.as_ref().and_then(|token| token_key(invitation)?.decrypt(token));
+        Ok(Self {
+            invitation: invitation.clone(),
+            http,
+            address,
+            session,
+            renewed_token,
+            waiting: None,
+        })
+    }
+
+    /// The session and the token.
+    pub(super) fn to_save(&self) -> OwnMirror {
+        let token = self
+            .renewed_token
+            .as_ref()
+            .and_then(|token| Some(token_key(&self.invitation)?.encrypt(token)));
+        OwnMirror { session: self.session.session(), token, ..OwnMirror::default() }
+    }
+
+    pub async fn call(&mut self, request: Request) -> Answer {
+        if !matches!(request, Request::Write(_) | Request::Report(_)) {
+            // Its answer could have older values than this one.
+            self.waiting = None;
+        }
+        let answer = send(self.client()?, request).await;
+        self.finish(answer)
+    }
+
+    /// If this is cancelled, the next call with the same request continues it.
+    pub(super) async fn poll(&mut self, request: Request) -> Answer {
+        let waiting = match self.waiting.take() {
+            Some(waiting) if waiting.0 == request => waiting,
+            _ => {
+                let sending =
+                    tokio::runtime::Handle::current().spawn(send(self.client()?, request.clone()));
+                (request, AbortOnDropHandle::new(sending))
+            }
+        };
+        let answer = (&mut self.waiting.insert(waiting).1).await;
+        self.waiting = None;
+        self.finish(answer.unwrap_or_else(|error| Err(Fault::Unavailable(error.to_string()))))
+    }
+
+    fn finish(&mut self, answer: Answer) -> Answer {
+        match &answer {
+            Ok(Response::Report(welcome)) if welcome.token.is_some() => {
+                self.renewed_token.clone_from(&welcome.token);
+            }
+            Err(Fault::Unavailable(_) | Fault::OtherStore) => self.change_node()?,
+            Ok(Response::Changes(changes)) if changes.is_cut_off => self.change_node()?,
+            _ => {}
+        }
+        if self.session.take_lost_members().is_some() { Err(Fault::Reset) } else { answer }
+    }
+
+    /// With new connections, which a load balancer may give to another node.
+    fn change_node(&mut self) -> Result<(), Fault> {
+        self.address = (self.address + 1) % self.invitation.hub.len();
+        self.waiting = None;
+        self.http = http(&self.invitation)?;
+        Ok(())
+    }
+
+    fn client(&self) -> Result<Client, Fault> {
+        let token = match &self.invitation.token_file {
+            Some(path) => Some(kvs_system::text::read(path).map_err(|error| {
+                Fault::Unavailable(format!("cannot read the token in {}: {error}", path.display()))
+            })?),
+            None => self.renewed_token.clone().or_else(|| self.invitation.token.clone()),
+        };
+        let client = Client::with_http(
+            &self.invitation.hub[self.address],
+            token.as_deref().map(str::trim),
+            self.http.clone(),
+        );
+        Ok(client
+            .map_err(|error| fault(&error))?
+            .with_session_of(&self.session)
+            .with_strict_session())
+    }
+}
+
+async fn send(client: Client, request: Request) -> Answer {
+    client.call_route(Method::POST, "api/mirror", &request).await.map_err(|error| fault(&error))
+}
+
+fn http(invitation: &Invitation) -> Result<reqwest::Client, Fault> {
+    let authorities = invitation
+        .ca
+        .as_ref()
+        .map(|pem| Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default());
+    if authorities.as_ref().is_some_and(Vec::is_empty) {
+        return Err(Fault::Unavailable(
+            "the authority of the hub has no certificate in PEM".to_owned(),
+        ));
+    }
+    let builder = || {
+        let http = reqwest::Client::builder()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(READ_TIMEOUT)
+            // Probes would add a third to the traffic of an idle edge.
+            .tcp_keepalive(None)
+            .tcp_keepalive_interval(None)
+            .tcp_keepalive_retries(None)
+            .redirect(reqwest::redirect::Policy::none());
+        authorities.iter().cloned().fold(http, reqwest::ClientBuilder::tls_certs_only)
+    };
+    kvs_client::http_client(&invitation.hub[0], builder)
+        .map_err(|error| Fault::Unavailable(with_cause(&error)))
+}
+
+fn token_key(invitation: &Invitation) -> Option<CursorKey> {
+    Some(CursorKey::derive(blake3::hash(invitation.token.as_ref()?.as_bytes()).as_bytes()))
+}
+
+fn fault(error: &ClientError) -> Fault {
+    let Some(problem) = error.problem() else {
+        // Only a push can be too large for a proxy.
+        return if error.status() == Some(413) { Fault::Refused } else { Fault::Unavailable }(
+            with_cause(error),
+        );
+    };
+    let text = format!("the hub answers: {}", problem.detail);
+    match (problem.status, problem.kind.rsplit(':').next().unwrap_or_default()) {
+        _ if problem.kind == SESSION_INVALID => Fault::OtherStore,
+        (_, "cursor-unknown" | "cursor-malformed") => Fault::Reset,
+        (_, "hub-busy") => Fault::Busy,
+        (403 | 409 | 413 | 422 | 500 | 507, _) | (_, "not-copied") => Fault::Refused(text),
+        _ => Fault::Unavailable(text),
+    }
+}

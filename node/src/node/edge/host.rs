@@ -1,0 +1,226 @@
+//! Connects the mirror to this node's store, its clocks and the hub.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::{Command, ContentType, Key, Prefix, RecordId, UnixMillis, Value};
+use kvs_edge::digest::{Fingerprints, ScanLimit};
+use kvs_edge::invitation::Invitation;
+use kvs_edge::message::{MAX_KEYS, Range, Report, Request, Response};
+use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, State};
+use kvs_edge::status::Direction;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::{HubConnection, status};
+use crate::database::edges::{EdgeRecord, OwnMirror};
+use crate::node::Node;
+use crate::storage::caller::Caller;
+use crate::storage::records::mirrored::{self, RowRange};
+use crate::storage::records::{
+    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View,
+};
+use crate::storage::store::StoreError;
+use crate::storage::writer::{Write, WriteError};
+
+/// A link of 64 kbit/s carries this within the hub's `request_timeout`.
+const PUSH_BYTES: usize = 128 << 10;
+/// What an entry takes besides its key and value.
+const ENTRY_BYTES: usize = 50;
+/// Writes within this time are pushed together.
+const PUSH_DELAY: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(super) struct MirrorHost {
+    node: Arc<Node>,
+    hub: HubConnection,
+    pulled: Vec<Prefix>,
+    pushed: Vec<Prefix>,
+    committed: watch::Receiver<u64>,
+}
+
+impl MirrorHost {
+    pub(super) fn new(
+        node: Arc<Node>,
+        invitation: &Invitation,
+        saved: &OwnMirror,
+    ) -> Result<Self, Fault> {
+        Ok(Self {
+            hub: HubConnection::new(invitation, saved)?,
+            pulled: status::prefixes(&saved.state.status, Direction::Pull),
+            pushed: status::prefixes(&saved.state.status, Direction::Push),
+            committed: node.database.writer().committed(),
+            node,
+        })
+    }
+
+    async fn view<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Fault> {
+        self.node.database.view(&Caller::local_admin(), read).await.map_err(failed)
+    }
+
+    async fn local(&self, key: &Key) -> Result<Local, Fault> {
+        let newest =
+            self.node.database.version(&RecordId::value(key.clone())).await.map_err(failed)?;
+        Ok(Local {
+            entry: mirrored::entry(key, newest.as_ref(), self.now()).map_err(failed)?,
+            version: newest.as_ref().map(|version| version.uuid),
+            is_restored: newest.is_some_and(|version| !self.node.knows_member(version.origin.node)),
+        })
+    }
+
+    /// As for versions of other nodes, the schemas and limits of the edge do not apply: the copy must equal its owner's.
+    async fn prepare(&self, copy: Incoming) -> Result<Option<Write>, Fault> {
+        let (entry, expected) = match copy {
+            Incoming::Pulled(entry) => (entry, None),
+            Incoming::Returned(entry, version) => (entry, Some(version)),
+        };
+        let (key, settings) =
+            (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
+        let current = self.local(&key).await?.entry;
+        let command =
+            mirrored::command(&current, entry.content, (None, self.now()), |kind, bytes| {
+                let kind = ContentType::parse(kind).map_err(failed)?;
+                Ok(if settings.compression_enabled {
+                    Value::compressed(kind, bytes, settings.compression_level)
+                } else {
+                    Value::plain(kind, bytes)
+                })
+            })?;
+        let guarded = |command| match expected {
+            Some(version) => Command::IfNewest(version, Box::new(command)),
+            None => command,
+        };
+        Ok(command.map(|command| Write { record: RecordId::value(key), command: guarded(command) }))
+    }
+
+    fn is_hint(&self, change: &Change<ChangesCursor>) -> bool {
+        let is_of_other_node = change.head.origin.node != self.node.database.identity().node;
+        match change.operation {
+            Operation::Put | Operation::Delete => {
+                is_of_other_node || self.pushed.includes(&change.key)
+            }
+            // The hub may have an earlier value, which does not expire.
+            Operation::Expire => self.pushed.includes(&change.key),
+            Operation::Metadata | Operation::Conflict => false,
+        }
+    }
+}
+
+impl Host for MirrorHost {
+    fn now(&self) -> UnixMillis {
+        self.node.database.now()
+    }
+
+    fn uptime(&self) -> Duration {
+        self.node.database.uptime()
+    }
+
+    fn jitter(&mut self, longest: Duration) -> Duration {
+        rand::random_range(longest / 2..=longest)
+    }
+
+    async fn call(&mut self, request: Request) -> Result<Response, Fault> {
+        self.hub.call(request).await
+    }
+
+    async fn poll(
+        &mut self,
+        request: Request,
+        patience: Duration,
+    ) -> Result<Option<Response>, Fault> {
+        let changed = async {
+            // It fails if the node stops.
+            let _ = self.committed.changed().await;
+            sleep(PUSH_DELAY).await;
+        };
+        tokio::select! {
+            biased;
+            response = self.hub.poll(request) => response.map(Some),
+            _ = tokio::time::timeout(patience, changed) => Ok(None),
+        }
+    }
+
+    async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault> {
+        self.committed.mark_unchanged();
+        let (latest, present) = (self.node.database.writer().last_timestamp(), self.node.present());
+        let others = present.coverage.as_ref().filter(|coverage| !coverage.is_only_member);
+        let complete_up_to = others.map_or(latest, |coverage| coverage.seen.complete_up_to());
+        let from = after.map_or_else(|| Ok(ChangesCursor::end(&present)), ChangesCursor::from_text);
+        let (from, prefixes) =
+            (from.map_err(failed)?, [self.pulled.as_slice(), &self.pushed].concat());
+        let page = self.view(move |view| view.changes_since(&prefixes, &from, MAX_KEYS, &present));
+        let page = page.await?.ok_or(Fault::Reset)?;
+        let keys = page
+            .items
+            .iter()
+            .filter(|change| self.is_hint(change))
+            .map(|change| change.key.to_string());
+        Ok(LocalChanges {
+            keys: keys.collect(),
+            cursor: page.next.to_text(),
+            more: page.more,
+            latest,
+            complete_up_to,
+        })
+    }
+
+    async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
+        let rows = RowRange::try_from(range).map_err(failed)?;
+        self.view(move |view| view.fingerprints(&rows, ScanLimit::EDGE)).await
+    }
+
+    async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault> {
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for key in keys {
+            let local = self.local(&Key::client(key).map_err(failed)?).await?;
+            bytes += ENTRY_BYTES + key.len() + local.entry.size();
+            if bytes > PUSH_BYTES && !found.is_empty() {
+                break;
+            }
+            found.push(local);
+        }
+        Ok(found)
+    }
+
+    async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
+        self.node.check_writable().map_err(failed)?;
+        let runner = Some(self.node.database.identity().node);
+        let own = OwnMirror { state: state.clone(), runner, ..self.hub.to_save() };
+        let mut writes = vec![EdgeRecord::Own(Some(Box::new(own))).to_write().map_err(failed)?];
+        for copy in copies {
+            writes.extend(self.prepare(copy).await?);
+        }
+        let results = self.node.database.write(writes).await.map_err(failed)?;
+        // A rejected key has changed meanwhile, which is a hint of its own.
+        let mut errors = results.into_iter().filter_map(Result::err);
+        errors
+            .find(|error| !matches!(error, WriteError::Rejected(_)))
+            .map_or(Ok(()), |error| Err(failed(error)))
+    }
+
+    fn is_in_sync(&self) -> bool {
+        self.node.cluster().is_none_or(|cluster| {
+            let coverage = &cluster.engine.latest().coverage;
+            !coverage.awaits_seen
+                && coverage.site_members.iter().all(|node| coverage.confirming.contains(node))
+        })
+    }
+
+    async fn report(&mut self, state: &State) -> Result<Report, Fault> {
+        let pending_writes = self.node.pending_writes(state).await.map_err(failed)?;
+        Ok(Report {
+            store: self.node.store_id(),
+            machine: self.node.database.name(),
+            pending_writes,
+            ..Report::default()
+        })
+    }
+}
+
+fn failed(error: impl Display) -> Fault {
+    Fault::Refused(format!("at the edge: {error}"))
+}

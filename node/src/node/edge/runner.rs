@@ -1,0 +1,182 @@
+//! Decides whether this node runs the mirror of its edge, and runs it.
+//!
+//! The saved state names the node that does. Another one takes over if it cannot reach that node. Two may run for a
+//! while, which the mirror tolerates; the one that reads the name of the other stops.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::Format;
+use kvs_edge::invitation::Invitation;
+use kvs_edge::mirror::{Fault, Host as _, Mirror};
+use tokio::time::sleep;
+
+use super::host::MirrorHost;
+use super::load_invitation;
+use crate::database::edges::EdgeRecord;
+use crate::node::Node;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const STARTING: &str = "the mirror is starting";
+
+/// `invitation` is the content of `edge_file`.
+pub(in crate::node) fn start(node: &Arc<Node>, invitation: Option<Invitation>) {
+    let runner = node.database.settings().edge_file.clone().zip(invitation);
+    let runner =
+        runner.map(|(path, invitation)| Runner { node: node.clone(), path, invitation, waited: 0 });
+    if let Some(runner) = &runner {
+        let mut known = node.database.edges().write();
+        known.invited.clone_from(&runner.invitation.grant.pull);
+        known.obstacle = Some("this node has not caught up with its cluster yet".to_owned());
+    } else if node.database.edges().own().is_none() {
+        return;
+    }
+    let (database, node) = (node.database.clone(), node.clone());
+    database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(async move {
+        node.wait_until_synced().await;
+        match runner {
+            Some(runner) => Box::pin(runner.run()).await,
+            None => resign(&node).await,
+        }
+    }));
+}
+
+/// Lets another node take over from this one, which no longer has an invitation.
+async fn resign(node: &Node) {
+    let me = Some(node.database.identity().node);
+    let Some(mut own) = node.database.edges().own().filter(|own| own.runner == me) else { return };
+    own.runner = None;
+    let writes = EdgeRecord::Own(Some(own)).to_write().into_iter().collect();
+    if let Err(error) = node.database.write(writes).await {
+        tracing::warn!(%error, "cannot hand the mirror over to another node");
+    }
+}
+
+struct Runner {
+    node: Arc<Node>,
+    path: PathBuf,
+    invitation: Invitation,
+    /// For how many checks no node has run the mirror.
+    waited: usize,
+}
+
+impl Runner {
+    async fn run(mut self) {
+        loop {
+            if self.check().await {
+                let (node, invitation) = (self.node.clone(), self.invitation.clone());
+                let fault = tokio::select! {
+                    fault = mirror(&node, &invitation) => Some(fault),
+                    () = self.until_superseded(&invitation) => None,
+                };
+                let mut known = node.database.edges().write();
+                known.running = None;
+                known.obstacle = fault.map(|fault| fault.to_string()).or(known.obstacle.take());
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    async fn until_superseded(&mut self, invitation: &Invitation) {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            if !self.check().await || self.invitation != *invitation {
+                return;
+            }
+        }
+    }
+
+    /// Reads the invitation again, and returns whether this node is to run the mirror.
+    async fn check(&mut self) -> bool {
+        let path = self.path.clone();
+        let loaded = tokio::task::spawn_blocking(move || load_invitation(&path)).await;
+        // The last valid one stays in use.
+        let unreadable =
+            loaded.ok().and_then(|loaded| loaded.map(|new| self.invitation = new).err());
+        let has_turn = self.has_turn();
+        let mut known = self.node.database.edges().write();
+        known.invited.clone_from(&self.invitation.grant.pull);
+        if has_turn == Ok(true) && known.running.is_none() {
+            // The saved status is that of an earlier run.
+            known.obstacle.get_or_insert_with(|| STARTING.to_owned());
+            return true;
+        }
+        known.obstacle = has_turn.err().map(str::to_owned).or(unreadable);
+        has_turn == Ok(true)
+    }
+
+    fn has_turn(&mut self) -> Result<bool, &'static str> {
+        let database = &self.node.database;
+        if database.writer().format() < Format::Four {
+            return Err("an edge needs data format 4; run `kvs cluster upgrade` first");
+        }
+        if database.admin().departure().is_some() || !self.node.is_synced() {
+            return Err("this node does not serve its cluster");
+        }
+        let Some(cluster) = self.node.cluster() else { return Ok(true) };
+        let (me, coverage) = (database.identity().node, cluster.engine.latest().coverage.clone());
+        // Both sides of a partition would push their own values in turn.
+        if 2 * (coverage.confirming.len() + 1) <= coverage.site_members.len() {
+            return Err(
+                "this node reaches fewer than half of the nodes of its edge, and leaves the mirror to \
+                        them; if they are lost, run `kvs member forget`",
+            );
+        }
+        let is_alive = |node| {
+            let is_remote =
+                coverage.others_with_data.contains(&node) && !coverage.site_members.contains(&node);
+            node == me || is_remote || coverage.confirming.contains(&node)
+        };
+        if let Some(runner) =
+            database.edges().own().and_then(|own| own.runner).filter(|node| is_alive(*node))
+        {
+            self.waited = 0;
+            return Ok(runner == me);
+        }
+        // One after the other, since the first may have no invitation.
+        self.waited += 1;
+        Ok(self.waited > 3 * coverage.confirming.iter().filter(|node| **node < me).count())
+    }
+}
+
+/// Returns only if the mirror cannot start.
+async fn mirror(node: &Arc<Node>, invitation: &Invitation) -> Fault {
+    let mut mirror = match take_over(node, invitation).await {
+        Ok(mirror) => mirror,
+        Err(fault) => return fault,
+    };
+    let mut has_failed = None;
+    loop {
+        let pause = mirror.step().await;
+        node.database.edges().write().running = Some(mirror.state().clone());
+        let fails = mirror.state().status.error.is_some();
+        match (has_failed.replace(fails) == Some(fails), fails) {
+            (true, _) => {}
+            // The reason may name keys, which the log never has.
+            (false, true) => {
+                tracing::warn!("this edge is not in sync with its hub: see `kvs edge status`");
+            }
+            (false, false) => tracing::info!("this edge mirrors its hub"),
+        }
+        sleep(pause).await;
+    }
+}
+
+async fn take_over(node: &Arc<Node>, invitation: &Invitation) -> Result<Mirror<MirrorHost>, Fault> {
+    let mut own = node.database.edges().own().unwrap_or_default();
+    let status = &mut own.state.status;
+    status.follow(invitation);
+    status.error = Some(STARTING.to_owned());
+    if own.runner.is_some_and(|runner| !node.knows_member(runner)) {
+        let text =
+            "this edge was restored from a backup: later values of pushed keys return from the hub";
+        status.note(node.database.now(), text);
+    }
+    let mut host = MirrorHost::new(node.clone(), invitation, &own)?;
+    // This also waits for the last writes of an earlier mirror on this node.
+    host.write(&own.state, Vec::new()).await?;
+    let mut known = node.database.edges().write();
+    (known.running, known.obstacle) = (Some(own.state.clone()), None);
+    Ok(Mirror::new(host, own.state))
+}

@@ -1,0 +1,94 @@
+//! The status of this edge, and of the edges of this hub.
+
+use kvs_core::account::User;
+use kvs_core::{Key, Prefix, UnixMillis};
+use kvs_edge::invitation::Grant;
+use kvs_edge::mirror::State;
+use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
+
+use crate::database::ReadError;
+use crate::database::edges::Received;
+use crate::node::Node;
+use crate::storage::caller::Caller;
+
+const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs edge join`, or \
+                             `kvs edge leave` to make the pulled prefixes writable";
+
+impl Node {
+    /// `None` if this store is no edge.
+    pub async fn edge_status(&self) -> Result<Option<EdgeStatus>, ReadError> {
+        let Some(state) = self.mirror_state() else { return Ok(None) };
+        Ok(Some(EdgeStatus { pending_writes: self.pending_writes(&state).await?, ..state.status }))
+    }
+
+    fn mirror_state(&self) -> Option<State> {
+        let known = self.database.edges().read()?;
+        let is_invited = self.database.settings().edge_file.is_some();
+        let saved = || Some(known.own.as_ref()?.state.clone());
+        let mut state =
+            known.running.clone().or_else(saved).or_else(|| is_invited.then(State::default))?;
+        let obstacle =
+            if is_invited { known.obstacle.clone() } else { Some(NO_INVITATION.to_owned()) };
+        let silence = self.database.now().since(UnixMillis(state.status.last_contact.unwrap_or(0)));
+        let silent =
+            (silence > SILENT_AFTER).then(|| "there is no recent contact with the hub".to_owned());
+        state.status.error = obstacle.or(state.status.error).or(silent);
+        Some(state)
+    }
+
+    pub(super) async fn pending_writes(&self, state: &State) -> Result<u64, ReadError> {
+        let (pushed, after) = (prefixes(&state.status, Direction::Push), state.pushed_up_to);
+        let caller = Caller::local_admin();
+        let changed = self.database.view(&caller, move |view| view.count_changed(&pushed, after));
+        Ok(changed.await? + state.status.pending_writes)
+    }
+
+    /// Sorted by name and machine.
+    pub fn edges(&self) -> Vec<Edge> {
+        let Some(known) = self.database.edges().read() else { return Vec::new() };
+        let (directory, now) = (self.database.authenticator().directory(), self.database.now());
+        let mut edges = Vec::new();
+        for user in directory.users(now) {
+            let Some(grant) = known.grants.get(&user.id) else { continue };
+            let reports = known.reports.get(&user.id).into_iter().flatten();
+            let reports = reports
+                .filter(|(machine, last)| machine.is_some() == grant.shared && last.is_valid(now));
+            let before = edges.len();
+            edges.extend(reports.map(|(_, last)| describe(user, grant, Some(last), now)));
+            if edges.len() == before {
+                edges.push(describe(user, grant, None, now));
+            }
+        }
+        edges
+    }
+}
+
+pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix> {
+    status
+        .in_direction(direction)
+        .filter_map(|at| Key::client(&at.prefix).ok())
+        .map(Prefix::Under)
+        .collect()
+}
+
+fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: UnixMillis) -> Edge {
+    let state = match last {
+        _ if user.disabled => "disabled",
+        None => "invited",
+        Some(last) if now.since(last.at) > SILENT_AFTER => "silent",
+        Some(last) if last.report.error.is_some() => "failing",
+        Some(_) => "ok",
+    };
+    let report = last.map(|last| last.report.clone()).unwrap_or_default();
+    Edge {
+        name: user.name.to_string(),
+        machine: (grant.shared && last.is_some()).then_some(report.machine),
+        state: state.to_owned(),
+        pull: grant.pull.clone(),
+        push: grant.push.clone(),
+        last_contact: last.map(|last| last.at.0),
+        pending_writes: report.pending_writes,
+        error: report.error,
+        events: report.events,
+    }
+}

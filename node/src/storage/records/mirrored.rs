@@ -1,0 +1,123 @@
+//! Values as they cross between an edge and its hub.
+
+use kvs_core::flags::{flags, has_double_slash, with_double_slash, with_flags};
+use kvs_core::{
+    Body, Command, Condition, Expiry, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, UserId,
+    Value, Version, VersionId,
+};
+use kvs_edge::digest::{Fingerprints, ScanLimit};
+use kvs_edge::message::{Content, Entry, Range};
+use uuid::Uuid;
+
+use super::acl::ListAccess;
+use super::{KeyFilter as _, View, decode, record_of};
+use crate::storage::store::{Column, StoreError, rows};
+
+/// A [`Range`] of valid keys, as rows.
+#[derive(Debug)]
+pub struct RowRange(Vec<u8>, Vec<u8>);
+
+impl TryFrom<&Range> for RowRange {
+    type Error = kvs_core::KeyError;
+
+    fn try_from(range: &Range) -> Result<Self, Self::Error> {
+        let (start, end) = Prefix::Under(Key::client(&range.prefix)?).range_with_own(Kind::Value);
+        let past = |key: &str| {
+            Key::client(key).map(|key| [RecordId::value(key).encode(), vec![0]].concat())
+        };
+        let after = range.after.as_deref().map(past).transpose()?;
+        let last = range.last.as_deref().map(past).transpose()?;
+        let end = last.into_iter().fold(end, Vec::min);
+        Ok(Self(after.into_iter().fold(start, Vec::max).min(end.clone()), end))
+    }
+}
+
+impl View<'_> {
+    /// The values in a range that the caller may read.
+    pub fn fingerprints(
+        &self,
+        range: &RowRange,
+        limit: ScanLimit,
+    ) -> Result<Fingerprints, StoreError> {
+        let mut rows = self.read.scan(Column::Data, &range.0, &range.1);
+        let (mut found, mut access) = (Fingerprints::default(), ListAccess::new(self));
+        let (mut records, mut bytes) = (0, 0);
+        while let Some((row_key, value)) = rows.next()? {
+            let (key, (_, version)) = (record_of(row_key)?.key, decode(row_key, value.to_vec())?);
+            let head = version.head();
+            records += 1;
+            // A page does not end at a hidden key, which would reveal its name.
+            if !access.may_read(&key, &head)? {
+                continue;
+            }
+            self.note(&head);
+            let entry = entry(&key, Some(&version), self.now)?;
+            bytes += entry.size();
+            found.hashes.extend(entry.hash().map(|hash| (entry.key, hash)));
+            if records >= limit.records || bytes >= limit.bytes {
+                found.cut_at = rows.next()?.map(|_| key.to_string());
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The number of keys in these prefixes that were written or deleted after a time.
+    pub fn count_changed(&self, prefixes: &[Prefix], after: Timestamp) -> Result<u64, StoreError> {
+        let mut index =
+            self.read.scan(Column::ByTime, &after.next().bits().to_be_bytes(), &[0xff; 9]);
+        let mut count = 0;
+        while !prefixes.is_empty()
+            && let Some((row_key, _)) = index.next()?
+        {
+            let (_, record) = rows::read_timed(Column::ByTime, row_key)?;
+            count += u64::from(record.kind == Kind::Value && prefixes.includes(&record.key));
+        }
+        Ok(count)
+    }
+}
+
+/// A key with its newest version.
+pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Entry, StoreError> {
+    let content = match newest.filter(|version| version.absence(now).is_none()) {
+        Some(Version { body: Body::Value(value), uuid, expires_at, .. }) => Some(Content {
+            data: value.bytes().map_err(|error| StoreError::Failed(error.to_string()))?,
+            content_type: (!value.content_type.is_json())
+                .then(|| value.content_type.as_str().to_owned()),
+            expires: *expires_at,
+            consul: Some((flags(*uuid), has_double_slash(*uuid))).filter(|set| *set != (0, false)),
+        }),
+        _ => None,
+    };
+    Ok(Entry {
+        key: key.to_string(),
+        content,
+        written: newest.map(|version| version.timestamp.millis()),
+    })
+}
+
+/// The command that turns `current` into `wanted`. There is none if they are equal, so an echo ends after one step.
+pub fn command<E>(
+    current: &Entry,
+    wanted: Option<Content>,
+    (author, now): (Option<UserId>, UnixMillis),
+    build: impl FnOnce(&str, bytes::Bytes) -> Result<Value, E>,
+) -> Result<Option<Command>, E> {
+    let wanted = wanted.filter(|content| content.expires.is_none_or(|expires| now < expires));
+    if wanted == current.content {
+        return Ok(None);
+    }
+    let uuid = VersionId::new(Uuid::new_v4());
+    let Some(Content { data, content_type, expires, consul }) = wanted else {
+        return Ok(Some(Command::delete(uuid)));
+    };
+    let (flags, has_double_slash) = consul.unwrap_or_default();
+    let uuid = with_flags(uuid, flags);
+    Ok(Some(Command::Put {
+        body: Body::Value(build(content_type.as_deref().unwrap_or("application/json"), data)?),
+        expiry: expires.map_or(Expiry::Never, Expiry::At),
+        condition: Condition::Always,
+        uuid: if has_double_slash { with_double_slash(uuid) } else { uuid },
+        author,
+    }))
+}

@@ -1,0 +1,60 @@
+//! `kvs edge`.
+
+use super::growth::start;
+use crate::support::{Machine, one_line, stderr, wait};
+
+#[test]
+fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
+    let machine = Machine::new();
+    start(&machine, "hub", "");
+    machine.run(["put", "catalog/a", "1"]);
+    let invitation =
+        machine.run(["edge", "invite", "shop", "--pull", "catalog/", "--push", "state"]);
+    machine.file("shop.edge", &format!("\u{feff}{}", invitation.replace('\n', "\r\n")));
+    assert!(machine.run(["edge", "list"]).contains("invited"));
+    let shop = start(&machine, "shop", "auth_enabled: false\n");
+    machine.put(&shop, "catalog/own", "2");
+    let joined = machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().code(1);
+    assert!(stderr(&joined).contains("move or delete them"), "{}", stderr(&joined));
+
+    machine.run(["mv", "catalog/own", "state/own", "--local", "shop"]);
+    machine.run(["edge", "join", "shop.edge", "shop"]);
+    assert_eq!(machine.run(["get", "catalog/a", "--local", "shop"]), "1\n");
+    assert_eq!(machine.run(["get", "state/own", "--local", "hub"]), "2\n");
+    wait::block_until("the edge is listed", || {
+        machine.run(["edge", "list", "--local", "hub"]).contains(" ok ")
+    });
+
+    machine.run(["edge", "leave", "--local", "shop", "--yes"]);
+    one_line(&machine.kvs(["edge", "status", "--local", "shop"]).assert().code(1), ["no edge"]);
+    machine.wait_for(&shop, "catalog/a", "1");
+    machine.put(&shop, "catalog/a", "3");
+
+    machine.run(["stop", "hub"]);
+    one_line(
+        &machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().code(1),
+        ["cannot connect", "nothing was changed"],
+    );
+}
+
+#[test]
+fn an_invitation_takes_no_prefix_or_user_away() {
+    let machine = Machine::new();
+    start(&machine, "hub", "");
+    machine.file("one.edge", &machine.run(["edge", "invite", "one", "--push", "shops/1"]));
+    one_line(
+        &machine.kvs(["edge", "join", "one.edge", "hub"]).assert().code(1),
+        ["its own edge", "nothing was changed"],
+    );
+    machine.run(["user", "disable", "one"]);
+    for (name, prefix, cause) in [
+        ("two", "shops", "the edge one pushes shops/1"),
+        ("root", "a", "already"),
+        ("one", "a", "disabled"),
+    ] {
+        one_line(
+            &machine.kvs(["edge", "invite", name, "--push", prefix]).assert().code(1),
+            [cause],
+        );
+    }
+}

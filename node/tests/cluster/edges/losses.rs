@@ -1,0 +1,85 @@
+//! A hub or an edge is restored, replaced or cloned: nothing is deleted by mistake, and the status says what happened.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::{Hub, SHOP, administrator, run, start_edge, until_error, until_value};
+use crate::cluster::backups;
+use crate::support::Home;
+
+/// Moves a new backup and the cluster file out of the data directory.
+fn back_up(home: &Home) -> PathBuf {
+    run(home, "backup create");
+    let folder = home.folder().join("backups");
+    fs::rename(home.data().join("backups"), &folder).unwrap();
+    fs::copy(home.data().join("cluster.kvs"), folder.join("cluster.kvs")).unwrap();
+    let mut files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    files.find(|path| path.extension().is_some_and(|end| end == "zst")).unwrap()
+}
+
+fn restore(backup: &Path, home: &Home) {
+    home.wipe();
+    backups::restore(backup, home, Some(&backup.with_file_name("cluster.kvs")));
+}
+
+async fn until_event(hub: &Hub, words: &str) {
+    hub.until_listed(|edge| edge.events.iter().any(|event| event.text.contains(words))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_hub_gets_pushed_keys_again_and_an_empty_one_changes_nothing() {
+    let mut hub = Hub::start("sync_interval: 1s\n").await;
+    let (_, edge) = hub.shop("").await;
+    let backup = back_up(&hub.home);
+    hub.put("catalog/a", "2").await;
+    edge.put("state/b", "2").await;
+    edge.delete("state/a").await;
+    edge.wait_for_value("catalog/a", "2").await;
+    until_value(&hub.root, "state/a", None).await;
+    hub.process.kill();
+    restore(&backup, &hub.home);
+    (hub.process, hub.root) = (hub.home.start_ready().await, administrator(&hub.home));
+    edge.wait_for_value("catalog/a", "1").await;
+    until_value(&hub.root, "state/b", Some("2")).await;
+    until_value(&hub.root, "state/a", None).await;
+    until_event(&hub, "the hub was restored").await;
+
+    let empty = Hub::start("").await;
+    empty.invite(SHOP);
+    fs::copy(empty.home.folder().join("invitation"), hub.home.folder().join("invitation")).unwrap();
+    until_error(&edge, "another store").await;
+    assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_or_empty_edge_gets_its_last_values_back() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    let backup = back_up(&home);
+    edge.put("state/a", "2").await;
+    until_value(&hub.root, "state/a", Some("2")).await;
+    edge.kill();
+    restore(&backup, &home);
+    for event in ["this edge was restored", "took the place of another"] {
+        let edge = start_edge(&home).await;
+        assert_eq!(edge.text("state/a").await.unwrap(), "2");
+        until_event(&hub, event).await;
+        edge.kill();
+        home.wipe();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cloned_edge_is_reported_and_both_keep_their_values() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("clustering_enabled: false\n").await;
+    edge.stop().await;
+    let clone = start_edge(&home.copied("clone", (hub.site.ip(3), 8080).into())).await;
+    let edge = start_edge(&home).await;
+    clone.delete("state/a").await;
+    until_event(&hub, "a second writer").await;
+    assert_eq!(
+        (edge.text("state/a").await, clone.text("state/a").await),
+        (Some("1".to_owned()), None)
+    );
+}
