@@ -85,6 +85,9 @@ impl Server {
     ) -> impl Future<Output = ()> + Send {
         // The limit at the start: one that is lowered for a moment would refuse clients for ever.
         let files = OpenFiles::current();
+        // At once, since the node may say that it is ready before the future is first polled.
+        let data_dir = node.database().settings().data_dir.clone();
+        let admin_listener = admin_socket::listen(&data_dir);
         async move {
             let drain_timeout = node.database().settings().drain_timeout.into();
             if let Some(tls) = &self.tls {
@@ -93,8 +96,8 @@ impl Server {
             let app = App::new(node.clone()).at(self.address);
             node.set_operator_api(Arc::new(OperatorApi::new(&app)));
             let connections = Connections::new(app, self.tls, &shutdown);
-            let data_dir = node.database().settings().data_dir.clone();
             let admin_socket = admin_socket::accept_until(
+                admin_listener,
                 &data_dir,
                 |stream| connections.serve_admin(stream),
                 &shutdown,

@@ -32,11 +32,12 @@ pub(super) fn listen(data_dir: &Path) -> io::Result<UnixListener> {
 
 /// Passes each connection to `begin` until `shutdown`, and then removes the socket.
 pub(super) async fn accept_until(
+    listener: io::Result<UnixListener>,
     data_dir: &Path,
     begin: impl Fn(UnixStream),
     shutdown: &CancellationToken,
 ) {
-    let listener = match listen(data_dir) {
+    let listener = match listener {
         Ok(listener) => listener,
         Err(error) => {
             tracing::warn!(%error, "cannot create {SOCKET}: administration requires a token");
