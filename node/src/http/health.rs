@@ -123,7 +123,13 @@ fn reason(node: &Node, status: Option<&ReplicationStatus>) -> Option<String> {
     let cluster = node.cluster().filter(|_| status.is_some_and(|status| status.is_cut_off));
     let cut_off = cluster.map(|cluster| cluster.why_cut_off(node.database().settings()));
     let refusal = unwritable(node).map(|why| format!("it refuses writes: {why}"));
-    refusal.into_iter().chain(cut_off).reduce(|first, second| format!("{first}; {second}"))
+    let mirror = node.mirror_state().and_then(|state| state.status.error);
+    let mirror = mirror.map(|why| format!("it is not in sync with its hub: {why}"));
+    refusal
+        .into_iter()
+        .chain(cut_off)
+        .chain(mirror)
+        .reduce(|first, second| format!("{first}; {second}"))
 }
 
 /// Why the node refuses writes although nobody has asked for that.

@@ -21,7 +21,7 @@ impl Node {
         Ok(Some(EdgeStatus { pending_writes: self.pending_writes(&state).await?, ..state.status }))
     }
 
-    fn mirror_state(&self) -> Option<State> {
+    pub(crate) fn mirror_state(&self) -> Option<State> {
         let known = self.database.edges().read()?;
         let is_invited = self.database.settings().edge_file.is_some();
         let saved = || Some(known.own.as_ref()?.state.clone());
