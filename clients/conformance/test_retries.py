@@ -29,7 +29,7 @@ def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
     eventually(lambda: client.value(key) == 1 and proxies[1].count("GET") > 0)
 
 
-def test_the_first_requests_avoid_a_node_that_is_cut_off(not_rust, connect, cluster, proxies, key):
+def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxies, key):
     proxies[0].headers["kvs-cut-off"] = "9"
     proxies[1].down()
     for command in ({"op": "put", "key": key, "value": 1}, {"op": "get", "key": key}):

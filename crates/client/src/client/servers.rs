@@ -5,6 +5,7 @@ mod call;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use reqwest::{Method, Request, Response, Url};
 use tokio::time::{Instant, timeout};
 
@@ -34,8 +35,8 @@ struct Choice {
     node: usize,
     heard_at: Option<Instant>,
     is_cut_off: bool,
-    searched_at: Option<Instant>,
-    searches: usize,
+    /// When the first and the last search for another node began, since this one is cut off.
+    searches: Option<(Instant, Instant)>,
 }
 
 impl Servers {
@@ -68,7 +69,6 @@ impl Servers {
         request: Request,
     ) -> Result<Response, ClientError> {
         if request.url().path().starts_with(client.route("kv/").path()) {
-            self.leave_cut_off_node(client).await;
             return Call::new(self, client, request).run().await;
         }
         // A repeated request to leave the cluster would remove the next node.
@@ -76,30 +76,42 @@ impl Servers {
         first.execute_in_session(redirect(request, client, &first)).await
     }
 
-    /// Changes to a node that reaches other members, provided that it has what the session has seen.
-    async fn leave_cut_off_node(&self, client: &Client) {
-        let Some((from, to)) = self.candidate() else { return };
-        let other = self.at(to, client).with_strict_session();
-        // An empty batch waits for the session, and needs no permission.
-        let probe = other.request(Method::POST, other.route("kv/_batch")).body(r#"{"items":[]}"#);
-        if let Ok(probe) = probe.build()
-            && let Ok(Ok(response)) = timeout(SECOND, other.execute_in_session(probe)).await
-            && response.status().is_success()
-            && !response.headers().contains_key(CUT_OFF_HEADER)
-        {
-            self.change(from, to);
-        }
+    /// The first other node to report that it reaches other members and has what the session has seen.
+    pub(super) async fn find_in_contact(
+        &self,
+        except: usize,
+        client: &Client,
+        limit: Duration,
+    ) -> Option<usize> {
+        let probe = |node| async move {
+            let other =
+                Client { cut_off: Arc::default(), ..self.at(node, client).with_strict_session() };
+            // An empty batch waits for the session, and needs no permission.
+            let batch =
+                other.request(Method::POST, other.route("kv/_batch")).body(r#"{"items":[]}"#);
+            let response =
+                timeout(limit, other.execute_in_session(batch.build().ok()?)).await.ok()?.ok()?;
+            (response.status().is_success() && other.cut_off().is_none()).then_some(node)
+        };
+        let others = (0..self.urls.len()).filter(|node| *node != except);
+        let probes: FuturesUnordered<_> = others.map(probe).collect();
+        probes.filter_map(std::future::ready).next().await
     }
 
-    /// The current node and each other one in turn, if a search is due.
-    fn candidate(&self) -> Option<(usize, usize)> {
-        let mut choice = self.choice();
-        if !choice.is_cut_off || choice.searched_at.is_some_and(|at| at.elapsed() < CUT_OFF_TURN) {
-            return None;
+    /// Whether a request has to search for another node. All do while the first search may last, and later one in each turn.
+    fn claim_search(&self) -> bool {
+        let (mut choice, now) = (self.choice(), Instant::now());
+        let (first, last) = choice.searches.unwrap_or((now, now));
+        let is_due = choice.is_cut_off && (now < first + SECOND || now > last + CUT_OFF_TURN);
+        if is_due {
+            choice.searches = Some((first, now));
         }
-        choice.searches = choice.searches.checked_rem(self.urls.len() - 1)? + 1;
-        choice.searched_at = Some(Instant::now());
-        Some((choice.node, (choice.node + choice.searches) % self.urls.len()))
+        is_due
+    }
+
+    /// Whether the current node has yet to respond, and another one could take its place.
+    fn is_untried(&self) -> bool {
+        self.urls.len() > 1 && self.choice().heard_at.is_none()
     }
 
     fn is_alive(&self) -> bool {
@@ -111,6 +123,7 @@ impl Servers {
         if choice.node == node {
             choice.heard_at = Some(Instant::now());
             choice.is_cut_off = response.headers().contains_key(CUT_OFF_HEADER);
+            choice.searches = choice.searches.filter(|_| choice.is_cut_off);
         }
     }
 
@@ -118,7 +131,7 @@ impl Servers {
     fn change(&self, from: usize, to: usize) {
         let mut choice = self.choice();
         if choice.node == from {
-            (choice.node, choice.heard_at, choice.is_cut_off) = (to % self.urls.len(), None, false);
+            *choice = Choice { node: to % self.urls.len(), ..Choice::default() };
         }
     }
 

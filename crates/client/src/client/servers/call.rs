@@ -7,7 +7,7 @@ use reqwest::header::{ACCEPT, HeaderValue};
 use reqwest::{Method, Request, Response, ResponseBuilderExt as _, StatusCode};
 use tokio::time::{Instant, sleep};
 
-use super::{FIRST_PATIENCE, Servers, redirect};
+use super::{FIRST_PATIENCE, SECOND, Servers, redirect};
 use crate::client::retry::{self, Effect, Remedy, within};
 use crate::client::{Client, failure, read_body, seconds, watch::EVENT_STREAM};
 use crate::{ClientError, SESSION_INVALID};
@@ -64,7 +64,11 @@ impl<'a> Call<'a> {
         loop {
             let node = self.servers.current();
             (self.pending, self.is_sent, self.retry_after) = (Some(node), false, Duration::ZERO);
-            let result = self.attempt(node).await;
+            let result = match self.check_node(node).await {
+                Ok(()) if self.servers.current() != node => continue,
+                Ok(()) => self.attempt(node).await,
+                Err(error) => Err(error),
+            };
             self.pending = None;
             let Err(error) = result else { return result };
             if self.may_be_applied
@@ -126,20 +130,37 @@ impl<'a> Call<'a> {
             || (is_other_store && std::mem::take(&mut self.keeps_session))
     }
 
+    /// Fails if the node is frozen, since a write cannot be taken back from it. Tries to leave the node if it is cut off,
+    /// since even a read can tie the session to it.
+    async fn check_node(&mut self, node: usize) -> Result<(), ClientError> {
+        if self.servers.is_untried() || (self.effect != Effect::Reads && !self.servers.is_alive()) {
+            let (client, limit) =
+                (self.servers.at(node, self.client), self.patience.min(self.left()));
+            let probe = client.execute(Request::new(Method::GET, client.route("livez")));
+            let probe = async { self.receive(node, probe.await?).await };
+            match within(limit, &client.base, probe).await {
+                Err(error) if Remedy::of(&error) != Remedy::GiveUp => return Err(error),
+                // A proxy may refuse this route, which shows nothing.
+                _ => {}
+            }
+        }
+        if self.servers.claim_search() {
+            // The node is not at fault if the caller gives up during the search.
+            self.pending = None;
+            let limit = SECOND.min(self.left() / 2);
+            if let Some(other) = self.servers.find_in_contact(node, self.client, limit).await {
+                self.servers.change(node, other);
+            }
+            self.pending = Some(node);
+        }
+        Ok(())
+    }
+
     async fn attempt(&mut self, node: usize) -> Result<Response, ClientError> {
         let mut client = self.servers.at(node, self.client);
         client.is_session_strict |= self.keeps_session;
         let mut limit = self.patience.min(self.left());
         if self.effect != Effect::Reads {
-            // A write cannot be taken back from a frozen node. A proxy may refuse this route, which shows nothing.
-            if !self.servers.is_alive() {
-                let probe = client.execute(Request::new(Method::GET, client.route("livez")));
-                let probe = async { self.receive(node, probe.await?).await };
-                match within(limit, &client.base, probe).await {
-                    Err(error) if Remedy::of(&error) != Remedy::GiveUp => return Err(error),
-                    _ => {}
-                }
-            }
             (self.is_sent, limit) = (true, self.left());
         }
         let no_copy = || retry::unavailable("a streamed body cannot be repeated".to_owned());
