@@ -113,7 +113,7 @@ def test_a_cache_that_cannot_be_written_does_not_stop_a_copy(client, cluster, ke
     assert client.changed() == ["a"]
 
 
-def test_a_copy_starts_from_a_node_in_contact(not_rust, connect, proxies, other_store, key):
+def test_a_copy_starts_from_a_node_in_contact(connect, proxies, other_store, key):
     other_store.put(f"{key}/a", "stale")
     proxies[0].node, proxies[0].headers = other_store.nodes[0], {"kvs-cut-off": "9"}
     client = connect(*proxies)
@@ -121,9 +121,7 @@ def test_a_copy_starts_from_a_node_in_contact(not_rust, connect, proxies, other_
     assert client.values() == {}
 
 
-def test_a_node_that_is_cut_off_replaces_only_an_older_cache(
-    not_rust, client, cluster, proxy, other_store, key, tmp_path
-):
+def test_a_node_that_is_cut_off_replaces_only_an_older_cache(client, cluster, proxy, other_store, key, tmp_path):
     file = tmp_path / "cache"
     other_store.put(f"{key}/a", "older")
     cluster.put(f"{key}/a", "newer")

@@ -25,6 +25,7 @@ pub struct Follow {
     connected_at: Option<Instant>,
     retry_at: Instant,
     failures: usize,
+    has_searched: bool,
     /// For how long the node had reached no other member, and when it reported that.
     cut_off: Option<(Duration, Instant)>,
 }
@@ -53,6 +54,7 @@ impl Follow {
             connected_at: None,
             retry_at: Instant::now(),
             failures: 0,
+            has_searched: false,
             cut_off: None,
         }
     }
@@ -137,7 +139,16 @@ impl Follow {
             within(MAX_SILENCE, &client.base, watch.reconnect_to(&client)).await?;
         } else {
             let opening = client.watch_with(self.query.clone());
-            self.watch = Some(within(MAX_SILENCE, &client.base, opening).await?);
+            let watch = within(MAX_SILENCE, &client.base, opening).await?;
+            if client.cut_off().is_some()
+                && !std::mem::replace(&mut self.has_searched, true)
+                && let Some(other) =
+                    self.servers.find_in_contact(self.node, &self.client, SECOND).await
+            {
+                self.node = other;
+                return Ok(());
+            }
+            self.watch = Some(watch);
         }
         self.connected_at = Some(Instant::now());
         self.cut_off = client.cut_off().zip(self.connected_at);

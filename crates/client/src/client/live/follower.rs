@@ -1,5 +1,6 @@
 //! The task of a live copy. It feeds a [`Content`] with a stream and with reads, and publishes the result.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
@@ -11,7 +12,8 @@ use crate::client::follow::{CUT_OFF, MAX_SILENCE};
 use crate::client::retry::{self, Remedy, within};
 use crate::client::servers::SECOND;
 use crate::{
-    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeOptions, WatchUpdate,
+    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeItem, TreeOptions,
+    WatchUpdate,
 };
 
 /// The most time for a page of a read.
@@ -139,6 +141,11 @@ impl Follower {
         while let Some(item) = within(patience, &client.base, tree.try_next()).await? {
             items.push(item);
         }
+        self.patience = MAX_SILENCE;
+        if self.phase == Phase::Starting && client.cut_off().is_some() && !self.covers_cache(&items)
+        {
+            return Err(retry::unavailable(CUT_OFF.to_owned()));
+        }
         self.content.merge_items(items, &client, now());
         self.state.send_modify(|state| {
             let values = self.content.values();
@@ -148,8 +155,18 @@ impl Follower {
             }
         });
         self.session = client.session().unwrap_or_default();
-        (self.phase, self.patience, self.is_unsaved) = (Phase::Following, MAX_SILENCE, true);
+        (self.phase, self.is_unsaved) = (Phase::Following, true);
         Ok(())
+    }
+
+    /// Whether a read has each saved value or a newer one.
+    fn covers_cache(&self, items: &[TreeItem]) -> bool {
+        let read: BTreeMap<_, _> = items.iter().map(|item| (&item.key, item.timestamp)).collect();
+        self.state
+            .borrow()
+            .items
+            .values()
+            .all(|saved| read.get(&saved.key) >= Some(&saved.timestamp))
     }
 
     async fn tidy(&mut self) {
