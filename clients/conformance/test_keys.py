@@ -103,7 +103,7 @@ def test_each_operation_of_a_batch_has_its_own_result(client, key):
     assert client.batch(items=[]) == []
 
 
-def test_the_error_names_a_missing_key(not_rust, client, key):
+def test_the_error_names_a_missing_key(client, key):
     for op in ("get", "delete"):
         with fails(f"NotFound.*{key}"):
             client.call(op, key)

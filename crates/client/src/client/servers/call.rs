@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
 use reqwest::header::{ACCEPT, HeaderValue};
 use reqwest::{Method, Request, Response, ResponseBuilderExt as _, StatusCode};
 use tokio::time::{Instant, sleep};
@@ -81,7 +82,7 @@ impl<'a> Call<'a> {
                 return Err(if self.may_be_applied {
                     retry::outcome_unknown(&error)
                 } else {
-                    error
+                    self.name_missing_key(error)
                 });
             }
             failures += 1;
@@ -100,6 +101,19 @@ impl<'a> Call<'a> {
                 });
             }
         }
+    }
+
+    /// The node's problem omits the key, and an application may log the error far from its request.
+    fn name_missing_key(&self, mut error: ClientError) -> ClientError {
+        if let ClientError::Problem(problem) = &mut error
+            && problem.absence.is_some()
+            && let Some(key) =
+                self.request.url().path().strip_prefix(self.client.route("kv/").path())
+        {
+            problem.detail =
+                format!("{}: {}", percent_decode_str(key).decode_utf8_lossy(), problem.detail);
+        }
+        error
     }
 
     fn may_repeat(&mut self, node: usize, error: &ClientError) -> bool {
