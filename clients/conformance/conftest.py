@@ -33,12 +33,6 @@ def language(request):
 
 
 @pytest.fixture
-def not_rust(language):
-    if language == "rust":
-        pytest.skip("The library for Rust does not do this.")
-
-
-@pytest.fixture
 def connect(language, cluster):
     """Starts the library with some proxies or nodes, and with variables such as `token_file` for KVS_TOKEN_FILE."""
     started = []

@@ -69,9 +69,7 @@ def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_pa
             connect(node).put("shop/a", value=2)
 
 
-def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(
-    not_rust, capfd, connect, cluster, proxy, key, tmp_path
-):
+def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(capfd, connect, cluster, proxy, key, tmp_path):
     file = tmp_path / "token"
     file.write_text(cluster.token)
     client = connect(proxy, token="", token_file=file)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::io::{Write as _, stdin, stdout};
+use std::io::{Write as _, stderr, stdin, stdout};
 use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -51,8 +51,24 @@ struct Driver {
     live: Option<Live>,
 }
 
+struct Logger;
+
+impl log::Log for Logger {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        drop(writeln!(stderr(), "{}", record.args()));
+    }
+
+    fn flush(&self) {}
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    log::set_logger(&Logger).expect("the first logger");
+    log::set_max_level(log::LevelFilter::Warn);
     let mut driver = Driver::default();
     for line in stdin().lines() {
         writeln!(stdout(), "{}", report(driver.run(&serde_json::from_str(&line?)?).await))?;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -77,7 +78,11 @@ impl Client {
         }
         let token_file = token_file.or_else(|| mounted("token").filter(|_| cert.is_none()));
         let credentials = match (token, token_file) {
-            (None, Some(file)) => Credentials::File { last: read_token(&file)?.into(), file },
+            (None, Some(file)) => Credentials::File {
+                last: read_token(&file)?.into(),
+                file,
+                is_failing: false.into(),
+            },
             (token, _) => Credentials::Fixed(token.map(|text| bearer(text.trim())).transpose()?),
         };
         let urls = urls(&servers)?;
@@ -104,7 +109,7 @@ pub fn with_scheme(server: &str) -> Cow<'_, str> {
 #[derive(Debug)]
 pub(super) enum Credentials {
     Fixed(Option<HeaderValue>),
-    File { file: PathBuf, last: Mutex<HeaderValue> },
+    File { file: PathBuf, last: Mutex<HeaderValue>, is_failing: AtomicBool },
 }
 
 impl Credentials {
@@ -112,10 +117,14 @@ impl Credentials {
     pub(super) fn authorization(&self) -> Option<HeaderValue> {
         match self {
             Self::Fixed(value) => value.clone(),
-            Self::File { file, last } => {
+            Self::File { file, last, is_failing } => {
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-                if let Ok(value) = read_token(file) {
-                    *last = value;
+                let token = read_token(file);
+                let was_failing = is_failing.swap(token.is_err(), Ordering::Relaxed);
+                match token {
+                    Ok(value) => *last = value,
+                    Err(_) if was_failing => {}
+                    Err(error) => log::warn!("using the last token: {error}"),
                 }
                 Some(last.clone())
             }

@@ -30,6 +30,8 @@ pub(super) struct Follower {
     state: watch::Sender<State>,
     cache: Option<Cache>,
     is_unsaved: bool,
+    /// The problem type of the last warning.
+    logged_kind: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,7 @@ impl Follower {
             state,
             cache,
             is_unsaved: false,
+            logged_kind: None,
         }
     }
 
@@ -74,7 +77,7 @@ impl Follower {
             if let Err(error) = &result {
                 self.stream.leave_node(error);
                 self.content.note_reconnect();
-                self.state.send_modify(|state| state.error = Some(retry::describe(error)));
+                self.report(error);
             }
             if started.is_some() || tidied_at.elapsed() > SECOND {
                 self.tidy().await;
@@ -102,6 +105,9 @@ impl Follower {
         if self.content.until_read(now()).is_zero() && !is_held {
             self.read().await?;
         }
+        if self.stream.is_cut_off() {
+            self.report(&retry::unavailable(CUT_OFF.to_owned()));
+        }
         self.state.send_modify(|state| {
             state.error = self.stream.is_cut_off().then(|| CUT_OFF.to_owned());
             if !is_held {
@@ -109,6 +115,19 @@ impl Follower {
             }
         });
         Ok(())
+    }
+
+    /// Publishes the error. Logs only the first one of an outage, and each new kind of refusal.
+    fn report(&mut self, error: &ClientError) {
+        let (text, kind) =
+            (retry::describe(error), error.problem().map(|problem| problem.kind.clone()));
+        let is_new_refusal = Remedy::of(error) == Remedy::GiveUp && kind != self.logged_kind;
+        if is_new_refusal || self.state.borrow().error.is_none() {
+            let suffix = kind.as_ref().map(|kind| format!(" [{kind}]")).unwrap_or_default();
+            log::warn!("the live copy of {:?} is not current: {text}{suffix}", self.prefix);
+            self.logged_kind = kind;
+        }
+        self.state.send_modify(|state| state.error = Some(text));
     }
 
     fn apply(&mut self, update: &WatchUpdate) {
