@@ -1,3 +1,7 @@
+import time
+
+import pytest
+
 from cluster import eventually
 from library import fails
 from proxy import hang, lose_response, respond, too_few_acks, truncate_body
@@ -117,6 +121,23 @@ def test_nothing_is_sent_before_retry_after(connect, proxy, key):
     proxy.faults = [respond(429, "too-many-requests", retry_after=3600)]
     with fails("Unavailable"):
         connect(proxy, timeout=1).get(key)
+
+
+@pytest.mark.parametrize(("start", "wait"), [("watch", "next"), ("live", "changed")])
+def test_a_stream_does_not_reconnect_before_retry_after(client, cluster, proxy, key, start, wait):
+    times = []
+
+    def refuse(exchange):
+        times.append(time.monotonic())
+        respond(429, "too-many-requests", retry_after=2)(exchange)
+
+    client.call(start, key)
+    proxy.down()
+    cluster.put(f"{key}/a", 1)
+    proxy.faults = [refuse]
+    proxy.up()
+    client.call(wait)
+    assert time.monotonic() - times[0] >= 2
 
 
 def test_without_a_node_the_error_names_the_address(connect, proxy, key):

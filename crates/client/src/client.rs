@@ -1,7 +1,7 @@
 //! The client: its address and credentials, and how a response becomes a value or an error.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -79,14 +79,20 @@ pub struct Client {
     is_session_strict: bool,
     /// Set by [`Client::with_optional_session`].
     is_behind: Option<Arc<AtomicBool>>,
-    /// See [`Client::cut_off`].
-    cut_off: Arc<Mutex<Option<Duration>>>,
+    last_response: Arc<Mutex<LastResponse>>,
     /// On how many nodes writes must be: see [`Client::with_acks`].
     acks: Option<Arc<str>>,
     /// See [`Client::with_sites`].
     sites: Option<u8>,
     /// See [`Client::at`].
     at: Option<past::At>,
+}
+
+/// The headers of the last response that outlast its conversion to a value or an error.
+#[derive(Debug, Default)]
+struct LastResponse {
+    cut_off: Option<Duration>,
+    retry_after: Option<Duration>,
 }
 
 impl Client {
@@ -121,7 +127,7 @@ impl Client {
             session_wait: None,
             is_session_strict: false,
             is_behind: None,
-            cut_off: Arc::default(),
+            last_response: Arc::default(),
             acks: None,
             sites: None,
             at: None,
@@ -146,12 +152,16 @@ impl Client {
     /// For how long the node had reached no other member, if it was cut off at its last response to this client or a clone. Such
     /// a node serves what it has, which lacks the writes of other nodes.
     pub fn cut_off(&self) -> Option<Duration> {
-        *self.cut_off.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_response().cut_off
     }
 
     /// The URL of the server.
     pub fn base_url(&self) -> &Url {
         &self.base
+    }
+
+    fn last_response(&self) -> MutexGuard<'_, LastResponse> {
+        self.last_response.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn request(&self, method: Method, url: Url) -> RequestBuilder {
@@ -219,8 +229,10 @@ impl Client {
         let url = request.url().clone();
         let response = self.http.execute(request).await;
         let response = response.map_err(|error| ClientError::transport(url, error))?;
-        *self.cut_off.lock().unwrap_or_else(PoisonError::into_inner) =
-            seconds(&response, CUT_OFF_HEADER);
+        *self.last_response() = LastResponse {
+            cut_off: seconds(&response, CUT_OFF_HEADER),
+            retry_after: seconds(&response, "retry-after"),
+        };
         Ok(response)
     }
 

@@ -48,7 +48,7 @@ impl Follow {
         Self {
             node: servers.current(),
             servers,
-            client: client.clone(),
+            client: Client { last_response: Arc::default(), ..client.clone() },
             query,
             watch: None,
             connected_at: None,
@@ -102,22 +102,19 @@ impl Follow {
         self.failures = if was_healthy { 1 } else { self.failures + 1 };
         let servers = self.servers.urls.len();
         self.node = (self.node + 1) % servers;
-        self.retry_at = Instant::now()
-            + retry::backoff(self.failures, servers, Remedy::of(error)).unwrap_or_default();
+        let retry_after = self.client.last_response().retry_after.take().unwrap_or_default();
+        let pause = retry::backoff(self.failures, servers, Remedy::of(error));
+        self.retry_at = Instant::now() + pause.map_or(Duration::ZERO, |pause| pause + retry_after);
     }
 
     /// A client of the stream's node, without a session.
     pub(super) fn node_client(&self) -> Client {
-        Client {
-            sessions: Arc::default(),
-            cut_off: Arc::default(),
-            ..self.servers.at(self.node, &self.client)
-        }
+        Client { sessions: Arc::default(), ..self.servers.at(self.node, &self.client) }
     }
 
     /// Until then, the stream may still begin with a reset.
     pub(super) fn has_begun(&self) -> bool {
-        self.watch.as_ref().is_some_and(|watch| watch.has_begun)
+        self.connected_at.is_some() && self.watch.as_ref().is_some_and(|watch| watch.has_begun)
     }
 
     pub(super) const fn is_cut_off(&self) -> bool {
@@ -133,7 +130,10 @@ impl Follow {
     }
 
     async fn connect(&mut self) -> Result<(), ClientError> {
-        sleep_until(self.retry_at).await;
+        // A live copy has to remove expired values during a long pause too.
+        if timeout(SECOND, sleep_until(self.retry_at)).await.is_err() {
+            return Ok(());
+        }
         let client = self.node_client();
         if let Some(watch) = &mut self.watch {
             within(MAX_SILENCE, &client.base, watch.reconnect_to(&client)).await?;

@@ -84,8 +84,10 @@ impl Servers {
         limit: Duration,
     ) -> Option<usize> {
         let probe = |node| async move {
-            let other =
-                Client { cut_off: Arc::default(), ..self.at(node, client).with_strict_session() };
+            let other = Client {
+                last_response: Arc::default(),
+                ..self.at(node, client).with_strict_session()
+            };
             // An empty batch waits for the session, and needs no permission.
             let batch =
                 other.request(Method::POST, other.route("kv/_batch")).body(r#"{"items":[]}"#);
