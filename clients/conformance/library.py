@@ -6,12 +6,13 @@ import queue
 import subprocess
 import sys
 import threading
+import time
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from cluster import DEADLINE, ENVIRONMENT
+from cluster import DEADLINE, ENVIRONMENT, eventually
 
 CLIENTS = Path(__file__).resolve().parents[1]
 DRIVERS = {
@@ -28,6 +29,19 @@ class LibraryError(Exception):
 
 def fails(pattern):
     return pytest.raises(LibraryError, match=pattern)
+
+
+def check_search(new_client, avoids_node):
+    """A library searches for a node in contact for one second. So an attempt that fails later than that is repeated."""
+
+    def attempt():
+        client, began = new_client(), time.monotonic()
+        is_avoided = avoids_node(client)
+        assert is_avoided or time.monotonic() - began > 0.9, "the client has used the node that is cut off"
+        client.kill()
+        return is_avoided
+
+    eventually(attempt)
 
 
 class Library:

@@ -2,7 +2,7 @@ import json
 import time
 
 from cluster import eventually
-from library import DRIVERS, fails
+from library import DRIVERS, check_search, fails
 
 
 def test_a_copy_has_the_content_and_reports_each_change(client, cluster, key):
@@ -116,9 +116,12 @@ def test_a_cache_that_cannot_be_written_does_not_stop_a_copy(client, cluster, ke
 def test_a_copy_starts_from_a_node_in_contact(connect, proxies, other_store, key):
     other_store.put(f"{key}/a", "stale")
     proxies[0].node, proxies[0].headers = other_store.nodes[0], {"kvs-cut-off": "9"}
-    client = connect(*proxies)
-    client.live(key)
-    assert client.values() == {}
+
+    def avoids_node(client):
+        client.live(key)
+        return client.values() == {}
+
+    check_search(lambda: connect(*proxies), avoids_node)
 
 
 def test_a_node_that_is_cut_off_replaces_only_an_older_cache(client, cluster, proxy, other_store, key, tmp_path):

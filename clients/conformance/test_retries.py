@@ -3,7 +3,7 @@ import time
 import pytest
 
 from cluster import eventually
-from library import fails
+from library import check_search, fails
 from proxy import hang, lose_response, respond, too_few_acks, truncate_body
 
 
@@ -33,12 +33,17 @@ def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
     eventually(lambda: client.value(key) == 1 and proxies[1].count("GET") > 0)
 
 
-def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxies, key):
+@pytest.mark.parametrize("op", ["put", "get"])
+def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxies, key, op):
+    def avoids_node(client):
+        proxies[0].requests.clear()
+        assert all("ok" in outcome for outcome in client.parallel(items=[{"op": op, "key": key, "value": 1}] * 3))
+        return proxies[0].requests == []
+
+    connect(cluster.nodes[1]).put(key, value=1, acks="2")
     proxies[0].headers["kvs-cut-off"] = "9"
     proxies[1].down()
-    for command in ({"op": "put", "key": key, "value": 1}, {"op": "get", "key": key}):
-        assert all("ok" in outcome for outcome in connect(*proxies, cluster.nodes[1]).parallel(items=[command] * 3))
-    assert proxies[0].requests == []
+    check_search(lambda: connect(*proxies, cluster.nodes[1]), avoids_node)
     connect(*proxies).put(key, value=2)
 
 
