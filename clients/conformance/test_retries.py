@@ -1,5 +1,9 @@
+import time
+
+import pytest
+
 from cluster import eventually
-from library import fails
+from library import check_search, fails
 from proxy import hang, lose_response, respond, too_few_acks, truncate_body
 
 
@@ -29,12 +33,17 @@ def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
     eventually(lambda: client.value(key) == 1 and proxies[1].count("GET") > 0)
 
 
-def test_the_first_requests_avoid_a_node_that_is_cut_off(not_rust, connect, cluster, proxies, key):
+@pytest.mark.parametrize("op", ["put", "get"])
+def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxies, key, op):
+    def avoids_node(client):
+        proxies[0].requests.clear()
+        assert all("ok" in outcome for outcome in client.parallel(items=[{"op": op, "key": key, "value": 1}] * 3))
+        return proxies[0].requests == []
+
+    connect(cluster.nodes[1]).put(key, value=1, acks="2")
     proxies[0].headers["kvs-cut-off"] = "9"
     proxies[1].down()
-    for command in ({"op": "put", "key": key, "value": 1}, {"op": "get", "key": key}):
-        assert all("ok" in outcome for outcome in connect(*proxies, cluster.nodes[1]).parallel(items=[command] * 3))
-    assert proxies[0].requests == []
+    check_search(lambda: connect(*proxies, cluster.nodes[1]), avoids_node)
     connect(*proxies).put(key, value=2)
 
 
@@ -117,6 +126,23 @@ def test_nothing_is_sent_before_retry_after(connect, proxy, key):
     proxy.faults = [respond(429, "too-many-requests", retry_after=3600)]
     with fails("Unavailable"):
         connect(proxy, timeout=1).get(key)
+
+
+@pytest.mark.parametrize(("start", "wait"), [("watch", "next"), ("live", "changed")])
+def test_a_stream_does_not_reconnect_before_retry_after(client, cluster, proxy, key, start, wait):
+    times = []
+
+    def refuse(exchange):
+        times.append(time.monotonic())
+        respond(429, "too-many-requests", retry_after=2)(exchange)
+
+    client.call(start, key)
+    proxy.down()
+    cluster.put(f"{key}/a", 1)
+    proxy.faults = [refuse]
+    proxy.up()
+    client.call(wait)
+    assert time.monotonic() - times[0] >= 2
 
 
 def test_without_a_node_the_error_names_the_address(connect, proxy, key):
