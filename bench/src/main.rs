@@ -2,14 +2,15 @@
 //!
 //! In reading order: a [`target`] sends requests over one connection, and [`load`] drives many of
 //! them. [`watchers`] wait for changes. [`server`] starts the servers to measure, and [`cluster`]
-//! observes a cluster of nodes. A [`scenario`] measures them and returns its [`results`], which the
-//! [`report`] presents.
+//! observes a cluster of nodes. [`edges`] mirror a hub. A [`scenario`] measures them and returns its
+//! [`results`], which the [`report`] presents.
 
 mod bare;
 mod cli;
 mod cluster;
 mod console;
 mod disk;
+mod edges;
 mod load;
 mod machine;
 mod number;
@@ -66,8 +67,15 @@ async fn execute(Cli { command, scenarios, page, options }: Cli) -> Result<()> {
         None => measure(&scenarios, &options).await.map(drop),
         Some(Command::Smoke) => {
             let (keys, watchers, other_stores) = (Some(1_000), Some(100), false);
-            let options =
-                Options { rounds: 1, seconds: 1, keys, watchers, other_stores, ..options };
+            let options = Options {
+                rounds: 1,
+                seconds: 1,
+                idle_seconds: 1,
+                keys,
+                watchers,
+                other_stores,
+                ..options
+            };
             measure(&Scenario::OF_THE_SMOKE_TEST, &options).await.map(drop)
         }
         Some(Command::Load(arguments)) => load::of_running_server(arguments).await,

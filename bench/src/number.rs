@@ -9,6 +9,9 @@ pub fn count(number: u64) -> String {
 
 /// `1234567` as `1,234,567`.
 pub fn grouped(number: f64) -> String {
+    if number < 0.0 {
+        return format!("-{}", grouped(-number));
+    }
     let digits = format!("{number:.0}");
     let mut text = String::new();
     for (place, digit) in digits.chars().enumerate() {

@@ -72,6 +72,7 @@ pub enum Unit {
     Bytes,
     PerSecond,
     Times,
+    Count,
 }
 
 impl Section {
@@ -122,6 +123,7 @@ impl Unit {
             Self::Bytes => format!("{} B", grouped(figure)),
             Self::PerSecond => format!("{}/s", grouped(figure)),
             Self::Times => format!("{figure:.2} ×"),
+            Self::Count => grouped(figure),
         }
     }
 }

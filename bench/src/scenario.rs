@@ -20,6 +20,7 @@ mod attack;
 mod bootstrap;
 mod bulk;
 mod comparison;
+mod edges;
 mod fan_out;
 mod growth;
 mod idle_streams;
@@ -86,6 +87,8 @@ pub enum Scenario {
     ClusterBootstrap,
     /// Delay, bytes, failover and bulk transfers on the link between two sites
     Sites,
+    /// A hub with thousands of edges, and the traffic and memory of one edge
+    Edges,
     /// Duration of an import, an initial sync and a restore
     Bulk,
     /// Duration of a rollback on three nodes, beside that of the import
@@ -111,7 +114,7 @@ impl Scenario {
         Self::ClusterSessions,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 7] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 8] = [
         Self::Guarded,
         Self::Bare,
         Self::List,
@@ -119,6 +122,7 @@ impl Scenario {
         Self::FanOut,
         Self::ClusterMajority,
         Self::ClusterVisible,
+        Self::Edges,
     ];
 
     pub async fn run(self, options: &Options) -> Result<Section> {
@@ -147,6 +151,7 @@ impl Scenario {
             Self::ClusterRepair => repair::measure(options, products).await,
             Self::ClusterBootstrap => bootstrap::measure(options, products).await,
             Self::Sites => sites::measure(options, products).await,
+            Self::Edges => Box::pin(edges::measure(options)).await,
             Self::Bulk => bulk::measure(options, products).await,
             Self::Rollback => rollback::measure(options).await,
             Self::Schema => schema::measure(options).await,

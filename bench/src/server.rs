@@ -149,10 +149,14 @@ impl Server {
     }
 
     /// Sends a request that is not measured. On KVS, it has the token of root.
-    async fn request(&self, method: Method, path: &str) -> Result<Bytes> {
+    pub async fn request(&self, method: Method, path: &str) -> Result<Bytes> {
+        Ok(self.connect_as_root().await?.succeed(method, path, Bytes::new()).await?)
+    }
+
+    pub async fn connect_as_root(&self) -> Result<HttpConnection> {
         let mut connection = HttpConnection::connect(self.endpoint().address).await?;
         connection.set_token(self.tokens.map(|tokens| tokens.root));
-        Ok(connection.succeed(method, path, Bytes::new()).await?)
+        Ok(connection)
     }
 
     /// The value of a metric without labels.

@@ -19,7 +19,7 @@ pub mod stub;
 
 pub use consul::ConsulConnection;
 pub use error::TargetError;
-pub use http::{HttpConnection, refused};
+pub use http::{HttpConnection, KVS_SESSION, refused};
 pub use kvs::KvsConnection;
 
 use gateway::GatewayConnection;

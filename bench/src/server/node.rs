@@ -1,6 +1,6 @@
 //! What only a server of KVS can do.
 
-use std::path::PathBuf;
+use std::{fs, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use hyper::{Method, StatusCode};
@@ -43,6 +43,14 @@ impl Server {
         node.tokens = self.tokens;
         node.wait_until_ready(TIMEOUT).await?;
         Ok(node)
+    }
+
+    /// Makes it an edge, and waits for its first copy.
+    pub async fn join_hub(&self, invitation: &str) -> Result<()> {
+        const FILE: &str = "invitation.edge";
+        fs::write(self.folder.path().join(FILE), invitation)?;
+        let config = self.arguments.last().context("the node has no configuration file")?;
+        self.command(&["edge", "join", FILE, config]).await.map(drop)
     }
 
     /// Status of the node and its peers.

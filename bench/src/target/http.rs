@@ -24,7 +24,7 @@ use tokio::net::TcpStream;
 use super::TargetError;
 
 /// Header with which nodes of KVS know what a client has written and read.
-pub(super) const KVS_SESSION: HeaderName = HeaderName::from_static("kvs-session");
+pub const KVS_SESSION: HeaderName = HeaderName::from_static("kvs-session");
 
 /// Maximum length of a response body in errors.
 const MAX_ERROR_BODY: usize = 300;
@@ -61,7 +61,7 @@ impl HttpConnection {
     }
 
     /// Sends this `Kvs-Session` with every request from now on.
-    pub(super) fn set_session(&mut self, session: HeaderValue) {
+    pub fn set_session(&mut self, session: HeaderValue) {
         self.session = Some(session);
     }
 
