@@ -33,6 +33,8 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
 /// After this long, a comparison costs the hub less than reading its whole log for one edge.
 const CURSOR_LIFETIME: Duration = Duration::from_mins(2);
+/// During a comparison, the hub is asked for changes at most this often.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 const SHOWN_REFUSALS: usize = 10;
 
 #[derive(Debug)]
@@ -129,7 +131,15 @@ impl<H: Host> Mirror<H> {
         }
         let has_more = self.follow_edge().await?;
         self.retry_refused().await?;
-        let has_compared = self.compare_page().await?;
+        let compared = self.compare_page().await;
+        if compared == Err(Fault::Busy) {
+            // Changes go on while the comparison waits for its turn, and the cursor stays valid.
+            self.follow_hub(false).await?;
+        }
+        let has_compared = compared?;
+        if has_compared && self.host.uptime() < self.followed_at + FOLLOW_INTERVAL {
+            return Ok(());
+        }
         self.is_catching_up &= has_compared;
         let has_news = self.problem() != self.state.status.error;
         self.follow_hub(!(has_more || has_compared || has_news)).await

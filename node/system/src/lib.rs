@@ -6,6 +6,7 @@ pub mod data_dir;
 pub mod listener;
 pub mod log_throttle;
 pub mod logging;
+pub mod memory;
 pub mod open_files;
 pub mod profile;
 pub mod text;

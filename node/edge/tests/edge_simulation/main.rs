@@ -79,6 +79,7 @@ fn act(simulation: &mut Simulation, keys: usize) {
             drop(world);
             simulation.restart_alone(edge, node);
         }
+        choice @ 184..187 => world.is_busy = choice == 184,
         _ => {}
     }
 }

@@ -129,3 +129,16 @@ fn a_clone_is_reported_and_neither_copy_loses_its_value() {
         assert_eq!(world.edges.pop().unwrap().store.nodes[0].entry(STOCK).content, other);
     });
 }
+
+#[test]
+fn changes_arrive_while_the_hub_is_too_busy_to_compare() {
+    play(|simulation| {
+        simulation.world().is_busy = true;
+        simulation.restart_alone(0, 0);
+        simulation.settle();
+        simulation.world().change(PRICE, true);
+        simulation.settle();
+        let world = simulation.world();
+        assert_eq!(world.edges[0].store.nodes[0].entry(PRICE).content, world.ledger[PRICE]);
+    });
+}

@@ -28,6 +28,7 @@ pub(crate) struct World {
     pub(crate) edges: Vec<Edge>,
     /// The share of requests that fail, before or after the hub has them.
     pub(crate) loss: f64,
+    pub(crate) is_busy: bool,
     /// Pushes that have timed out, and still arrive.
     pub(crate) late: Vec<Request>,
     /// A prefix whose scope was removed.
@@ -127,6 +128,7 @@ impl World {
             Request::Changes { prefixes, after, .. } => {
                 Response::Changes(self.changes(at, prefixes, after.as_deref())?)
             }
+            Request::Compare { .. } if self.is_busy => return Err(Fault::Busy),
             Request::Compare { range, digest } => {
                 self.check(&range.prefix)?;
                 Response::Compare(node.scan(range, 2 * self.page).differences(digest))
@@ -190,6 +192,7 @@ impl Simulation {
             hub: Store::new(random.random_range(1..=3)),
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
+            is_busy: false,
             late: Vec::new(),
             forbidden: None,
             page: [2, 5, 40][random.random_range(..3_usize)],
@@ -242,7 +245,7 @@ impl Simulation {
         {
             let mut world = self.world();
             world.deliver_late();
-            (world.loss, world.forbidden) = (0.0, None);
+            (world.loss, world.forbidden, world.is_busy) = (0.0, None, false);
             world.edges.iter_mut().for_each(|edge| edge.is_offline = false);
         }
         // The remaining mirror does not restart, since it would then compare.

@@ -58,6 +58,7 @@ pub(super) async fn run(
             return Ok(());
         }
         let settings = reload.settings().clone();
+        kvs_system::memory::fit_to(&settings);
         // The port is first: if it is taken, the data directory is not touched.
         let server = Server::bind_again(&settings, port);
         let server = server.map_err(|error| instance.bind_failure(&error))?;
