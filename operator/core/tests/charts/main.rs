@@ -49,7 +49,7 @@ fn generated_definitions_are_committed_in_the_chart() {
 
 #[test]
 fn charts_have_the_current_version() {
-    for chart in ["kvs-operator", "kvs-cluster"] {
+    for chart in ["kvs-operator", "kvs-cluster", "kvs-edge"] {
         let chart = yaml(&format!("{chart}/Chart.yaml"));
         assert_eq!(chart["version"], env!("CARGO_PKG_VERSION"));
         assert_eq!(chart["appVersion"], env!("CARGO_PKG_VERSION"));

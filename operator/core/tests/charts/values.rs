@@ -1,4 +1,4 @@
-//! Checks that all values of `kvs-operator` have a comment and are in the schema.
+//! Checks that all values of `kvs-operator` and `kvs-edge` have a comment and are in the schema.
 
 use super::{check, json, read, yaml};
 
@@ -54,7 +54,16 @@ If the images are in a registry, set `image.repository` and `nodeImage` as well.
 - **Before you uninstall**, while the operator runs, delete the KvsUsers (`kubectl delete kvsusers --all -A`), and the
   KvsClusters if you want to remove everything. Only a running operator removes the finalizers of KvsUsers. Without one,
   neither they nor their namespaces can be deleted.
+";
 
+const EDGE_HEAD: &str = "# kvs-edge
+
+A small edge of Kalzu KVS on every machine of a Kubernetes cluster. Pods read their configuration from their own machine,
+even while the hub is unreachable. The chart does not need the operator.
+[Edges on Kubernetes](../../docs/edges-kubernetes.md#run-an-edge-on-every-machine) shows how to install it.
+";
+
+const TABLE_HEAD: &str = "
 ## Values
 
 Generated from values.yaml by `make manifests`.
@@ -64,20 +73,34 @@ Generated from values.yaml by `make manifests`.
 ";
 
 #[test]
-fn generated_readme_of_the_operator_lists_every_value() {
-    let rows =
-        told(&read("kvs-operator/values.yaml")).into_iter().map(|Told { path, default, text }| {
+fn generated_readmes_list_every_value() {
+    check_readme("kvs-operator", HEAD);
+    check_readme("kvs-edge", EDGE_HEAD);
+}
+
+fn check_readme(chart: &str, head: &str) {
+    let rows = told(&read(&format!("{chart}/values.yaml"))).into_iter().map(
+        |Told { path, default, text }| {
             let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
             format!("| `{path}` | {default} | {text} |\n")
-        });
-    check("kvs-operator/README.md", &format!("{HEAD}{}", rows.collect::<String>()));
+        },
+    );
+    check(
+        &format!("{chart}/README.md"),
+        &format!("{head}{TABLE_HEAD}{}", rows.collect::<String>()),
+    );
 }
 
 #[test]
 fn every_value_is_described_and_in_the_schema() {
+    check_values("kvs-operator");
+    check_values("kvs-edge");
+}
+
+fn check_values(chart: &str) {
     let (values, schema) =
-        (yaml("kvs-operator/values.yaml"), json("kvs-operator/values.schema.json"));
-    let told = told(&read("kvs-operator/values.yaml"));
+        (yaml(&format!("{chart}/values.yaml")), json(&format!("{chart}/values.schema.json")));
+    let told = told(&read(&format!("{chart}/values.yaml")));
     for (name, value) in values.as_object().unwrap() {
         let known = &schema["properties"][name];
         assert!(known.is_object(), "{name} is not in the schema");

@@ -1,0 +1,40 @@
+{{- define "edge.selector" -}}
+app.kubernetes.io/name: kvs-edge
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "edge.metadata" -}}
+name: {{ .Release.Name | quote }}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "edge.selector" . | nindent 2 }}
+  app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+  helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end }}
+
+{{- define "edge.defaultSettings" -}}
+block_cache: 8MiB
+write_buffer: 4MiB
+digest_leaves: 65536
+audit_segment: 4096
+audit_max_size: 16MiB
+{{- end }}
+
+{{- define "edge.managedSettings" -}}
+bind_address: "0.0.0.0"
+port: 8080
+edge_file: /etc/kvs/hub/invitation
+clustering_enabled: false
+allow_anonymous_read: true
+{{- end }}
+
+{{- define "edge.config" -}}
+{{- $managed := include "edge.managedSettings" . | fromYaml }}
+{{- range concat (keys $managed) (list "node_id" "data_dir" "advertise_address" "tls") }}
+{{- if hasKey $.Values.config . }}
+{{- fail (printf "config.%s is managed by the chart: remove it" .) }}
+{{- end }}
+{{- end }}
+{{- mergeOverwrite (include "edge.defaultSettings" . | fromYaml) .Values.config $managed | toPrettyJson }}
+{{- end }}

@@ -1,0 +1,100 @@
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "edge.metadata" . | nindent 2 }}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "edge.metadata" . | nindent 2 }}
+data:
+  config.yaml: | {{- include "edge.config" . | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {{- include "edge.metadata" . | nindent 2 }}
+spec:
+  selector:
+    matchLabels: {{- include "edge.selector" . | nindent 6 }}
+  # Two pods cannot open the same data directory, so the old one stops first.
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
+  template:
+    metadata:
+      labels: {{- merge (include "edge.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      annotations:
+        kvs.kalzu.dev/config: {{ include "edge.config" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ .Release.Name | quote }}
+      enableServiceLinks: false
+      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- with get $.Values $field }}
+      {{ $field }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- $user := ternary (dict "runAsNonRoot" true) (dict "runAsUser" 0) (empty .Values.hostPath) }}
+      securityContext: {{ .Values.podSecurityContext | default $user | toJson }}
+      containers:
+      - name: kvs
+        image: {{ .Values.image | default (printf "kvs:%s" .Chart.AppVersion) | quote }}
+        # The registry may be unreachable together with the hub.
+        imagePullPolicy: IfNotPresent
+        args: [run, /etc/kvs/config/config.yaml]
+        env:
+        - name: KVS__NODE_ID
+          valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+        # Machines that are cloned from one disk, or share a file system, must not share a store.
+        - name: KVS__DATA_DIR
+          value: /data/$(KVS__NODE_ID)
+        # With an IPv6 address here, the node also listens on IPv6.
+        - name: KVS__ADVERTISE_ADDRESS
+          valueFrom: { fieldRef: { fieldPath: status.podIP } }
+        ports:
+        - { name: client, containerPort: 8080, protocol: TCP }
+        startupProbe:
+          httpGet: { path: /livez, port: client }
+          periodSeconds: 1
+          failureThreshold: 600
+        readinessProbe:
+          httpGet: { path: /readyz, port: client }
+          periodSeconds: 2
+          timeoutSeconds: 3
+        livenessProbe:
+          httpGet: { path: /livez, port: client }
+          timeoutSeconds: 5
+          failureThreshold: 6
+        resources: {{ toJson .Values.resources }}
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: { drop: [ALL] }
+          seccompProfile: { type: RuntimeDefault }
+        volumeMounts:
+        - { name: data, mountPath: /data }
+        - { name: config, mountPath: /etc/kvs/config, readOnly: true }
+        - { name: hub, mountPath: /etc/kvs/hub, readOnly: true }
+        - { name: token, mountPath: /var/run/secrets/kvs, readOnly: true }
+      volumes:
+      - name: data
+        {{- if .Values.hostPath }}
+        hostPath:
+          path: {{ printf "%s/%s/%s" .Values.hostPath .Release.Namespace .Release.Name | quote }}
+          type: DirectoryOrCreate
+        {{- else }}
+        emptyDir: {}
+        {{- end }}
+      - name: config
+        configMap: { name: {{ .Release.Name | quote }} }
+      - name: hub
+        secret:
+          secretName: {{ required "set hub.secretName to the Secret with the output of `kvs edge invite --shared`" .Values.hub.secretName | quote }}
+          items:
+          - { key: {{ .Values.hub.key | quote }}, path: invitation }
+      - name: token
+        projected:
+          sources:
+          - serviceAccountToken: { audience: {{ .Values.hub.audience | quote }}, path: token, expirationSeconds: 3600 }
