@@ -53,6 +53,29 @@ groups:
     annotations:
       summary: The writes of another site arrive late.
       description: "Writes of {{ $labels.peer_site }} from the last {{ $value | humanizeDuration }} may be missing here. See `kvs cluster status`."
+  - alert: KvsEdgesSilent
+    expr: max by (namespace, job) (kvs_edges{state="silent"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Edges no longer report to their hub.
+      description: "Silent edges of {{ $labels.job }}: {{ $value }}. They may serve old values. `kvs edge list` shows their last contact."
+  - alert: KvsEdgesFailing
+    expr: max by (namespace, job) (kvs_edges{state="failing"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Edges report errors to their hub.
+      description: "Failing edges of {{ $labels.job }}: {{ $value }}. `kvs edge list` shows their errors."
+  - alert: KvsMirrorFailing
+    expr: >-
+      count by (namespace, job) (kvs_edge_failing == 1
+      or time() - (kvs_edge_last_contact_timestamp_seconds > 0) > 660)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: An edge is not in sync with its hub.
+      description: "Affected nodes of {{ $labels.job }}: {{ $value }}. They may serve old values. `kvs edge status` shows the reason."
   - alert: KvsClockAhead
     expr: max by (namespace, pod) (abs(kvs_clock_ahead_seconds)) > 5
     for: 5m

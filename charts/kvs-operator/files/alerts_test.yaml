@@ -282,3 +282,49 @@ tests:
       exp_annotations:
         summary: The writes of another site arrive late.
         description: "Writes of sin from the last 1m 30s may be missing here. See `kvs cluster status`."
+# A short failure fires nothing. After twenty minutes, config-a fails, and config-b stalls without an error.
+- interval: 1m
+  input_series:
+  - series: kvs_edges{namespace="a", job="hub", pod="hub-0", state="silent"}
+    values: 0x20 2x30
+  - series: kvs_edges{namespace="a", job="hub", pod="hub-1", state="silent"}
+    values: 0x20 2x30
+  - series: kvs_edges{namespace="a", job="hub", pod="hub-0", state="failing"}
+    values: 0x20 1x30
+  - series: kvs_edges{namespace="a", job="hub", pod="hub-0", state="disabled"}
+    values: 5x50
+  - series: kvs_edge_failing{namespace="a", job="config", pod="config-a"}
+    values: 1x5 0x14 1x30
+  - series: kvs_edge_failing{namespace="a", job="config", pod="config-b"}
+    values: 0x50
+  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-a"}
+    values: 0+60x20 1200x30
+  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-b"}
+    values: 0+60x20 1200x30
+  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-c"}
+    values: 0+60x50
+  alert_rule_test:
+  - {eval_time: 20m, alertname: KvsEdgesSilent}
+  - {eval_time: 20m, alertname: KvsEdgesFailing}
+  - {eval_time: 20m, alertname: KvsMirrorFailing}
+  - eval_time: 40m
+    alertname: KvsEdgesSilent
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, job: hub}
+      exp_annotations:
+        summary: Edges no longer report to their hub.
+        description: "Silent edges of hub: 2. They may serve old values. `kvs edge list` shows their last contact."
+  - eval_time: 40m
+    alertname: KvsEdgesFailing
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, job: hub}
+      exp_annotations:
+        summary: Edges report errors to their hub.
+        description: "Failing edges of hub: 1. `kvs edge list` shows their errors."
+  - eval_time: 40m
+    alertname: KvsMirrorFailing
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, job: config}
+      exp_annotations:
+        summary: An edge is not in sync with its hub.
+        description: "Affected nodes of config: 2. They may serve old values. `kvs edge status` shows the reason."
