@@ -1937,6 +1937,35 @@ spec:
                   rule: >-
                     self.all(id,
                     id.matches('^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$'))
+              hub:
+                description: |-
+                  Makes this cluster an edge: a store of its own that mirrors some prefixes of a hub. Adding or removing
+                  it restarts the pods one by one.
+                nullable: true
+                properties:
+                  key:
+                    default: invitation
+                    description: Key of the invitation in the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "spec.hub.key must be a key of a Secret: letters, digits, hyphens, underscores and dots"
+                      rule: self.matches('^[-._a-zA-Z0-9]+$')
+                  secretName:
+                    description: |-
+                      Name of a Secret with the invitation that `kvs edge invite` prints at the hub. Changing its content
+                      restarts no pod.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "spec.hub.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots"
+                      rule: >-
+                        self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                required:
+                - secretName
+                type: object
               identitySecret:
                 description: |-
                   Name of a Secret with the cluster file under the key `cluster.kvs`, as `kvs cluster new` creates it
@@ -2771,6 +2800,8 @@ spec:
               rule: "!has(self.site) || !self.site.join || has(self.identitySecret) && !has(self.bootstrap)"
             - message: "spec.rotation would lock the other sites out: rotate the secret at all sites with `kvs cluster rotate`"
               rule: "!has(self.site) || self.rotation <= oldSelf.rotation"
+            - message: "spec.hub and spec.site exclude each other: a hub can span sites, but an edge is a store in one place"
+              rule: "!has(self.hub) || !has(self.site)"
             - message: spec.fenced must contain ordinals from 0 to spec.replicas - 1
               rule: "!has(self.fenced) || self.fenced.all(ordinal, ordinal < self.replicas)"
             - message: spec.rollout.canary must not exceed spec.replicas

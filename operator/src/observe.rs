@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod events;
+mod invitation;
 mod missing;
 mod namespace;
 pub mod pod;
@@ -52,6 +53,8 @@ pub struct Snapshot {
     pub identity_secret: Option<ObjectMeta>,
     /// Metadata of the claims.
     pub claims: Vec<ObjectMeta>,
+    /// Why pods would not start with the Secret in `spec.hub`.
+    pub invitation_problem: Option<String>,
 }
 
 /// Observes a cluster without caches. Nodes that do not answer are left out.
@@ -65,7 +68,13 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
     observed.cluster_file = cluster_file;
     observed.keyring = keyring.filter(|_| builder.cluster.spec.identity_secret.is_none());
     observed.lacks_monitor_kind = builder.cluster.spec.monitoring && !builder.environment.monitors;
-    observed.namespace = namespace::of_site(&ctx.client, builder, &config_maps, &claims).await?;
+    observed.namespace = namespace::find(&ctx.client, builder, &config_maps, &claims).await?;
+    observed.copied_edge =
+        observed.namespace.as_ref().and_then(|namespace| namespace.copied_edge(builder.cluster));
+    let invitation_problem = match &builder.cluster.spec.hub {
+        Some(hub) if observed.copied_edge.is_none() => invitation::problem(&secrets, hub).await?,
+        _ => None,
+    };
     missing::report(&ctx.client, builder, &mut observed, &pods).await?;
     events::find_reasons(&ctx.client, builder, &mut observed, &pods).await;
     let addresses: BTreeMap<Ordinal, IpAddr> = pods
@@ -82,7 +91,17 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
     }
     observed.now = context::now();
     let identity_secret = secret.map(|secret| secret.metadata);
-    Ok(Snapshot { observed, addresses, nodes, set, pods, config_maps, identity_secret, claims })
+    Ok(Snapshot {
+        observed,
+        addresses,
+        nodes,
+        set,
+        pods,
+        config_maps,
+        identity_secret,
+        claims,
+        invitation_problem,
+    })
 }
 
 #[derive(Debug)]

@@ -121,7 +121,10 @@ impl<'a> Reconciler<'a> {
         let stored = snapshot.config_maps.template(&self.builder.names);
         match self.builder.config() {
             Ok(config) => {
-                let rendered = self.builder.template(config);
+                let rendered = match snapshot.observed.copied_edge {
+                    Some(_) => self.builder.template_without_hub(config),
+                    None => self.builder.template(config),
+                };
                 (Some(self.builder.active_template(rendered, stored)), None)
             }
             Err(rejected) => {

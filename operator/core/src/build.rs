@@ -7,6 +7,7 @@
 mod active_template;
 mod claim;
 mod config;
+mod edge;
 mod network;
 mod pod;
 mod restore;

@@ -4,6 +4,7 @@ mod backup;
 mod config;
 mod config_map;
 mod definition;
+mod hub;
 mod kubernetes;
 mod pods;
 mod schedule;
@@ -35,6 +36,7 @@ pub use self::config_map::{
     ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapSpec, KvsConfigMapStatus, ObjectKind,
 };
 pub use self::definition::{definition, definitions, missing_fields, text, texts};
+pub use self::hub::Hub;
 pub use self::pods::{
     CheckOverride, InheritedMetadata, PullPolicy, Quantity, Resources, Rollout, SafetyCheck,
 };
@@ -58,8 +60,8 @@ pub const REPLACE: &str = "kvs.kalzu.dev/replace";
 pub const START_EMPTY: &str = "kvs.kalzu.dev/start-empty";
 /// Annotation that adopts the pod template of a newer operator. Its value is that template's hash.
 pub const ADOPT: &str = "kvs.kalzu.dev/adopt";
-/// Annotation that lets a copy of a site take the place of the original. Its value is the uid of the new namespace,
-/// so it has no effect on a later copy.
+/// Annotation that lets a copy of a site or an edge take the place of the original. Its value is the uid of the new
+/// namespace, so it has no effect on a later copy.
 pub const MOVED_TO: &str = "kvs.kalzu.dev/moved-to";
 
 /// The size of the largest cluster that is tested: `scripts/rounds members 50`.
@@ -132,6 +134,10 @@ pub const MAX_SUPPORTED_REPLICAS: u32 = 50;
     (
         "!has(self.site) || self.rotation <= oldSelf.rotation",
         "spec.rotation would lock the other sites out: rotate the secret at all sites with `kvs cluster rotate`",
+    ),
+    (
+        "!has(self.hub) || !has(self.site)",
+        "spec.hub and spec.site exclude each other: a hub can span sites, but an edge is a store in one place",
     ),
     (
         "!has(self.fenced) || self.fenced.all(ordinal, ordinal < self.replicas)",
@@ -239,6 +245,11 @@ pub struct KvsClusterSpec {
     /// restarts the pods one by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<Site>,
+
+    /// Makes this cluster an edge: a store of its own that mirrors some prefixes of a hub. Adding or removing
+    /// it restarts the pods one by one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hub: Option<Hub>,
 
     /// TLS for clients.
     #[serde(default)]

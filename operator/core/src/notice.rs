@@ -6,13 +6,15 @@ use std::fmt;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
-use crate::crd::MAX_SUPPORTED_REPLICAS;
+use crate::crd::{MAX_SUPPORTED_REPLICAS, MOVED_TO};
 use crate::desired::DesiredState;
 use crate::observed::{Membership, ObservedClaim, ObservedMember, ObservedState, Ordinal};
 use crate::status::time;
 
 /// Type of the condition for [`Notice::FoundedApart`].
 pub const FOUNDED_APART: &str = "FoundedApart";
+/// Type of the condition for [`Notice::EdgeCopied`].
+pub const EDGE_COPIED: &str = "EdgeCopied";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
@@ -20,6 +22,8 @@ pub enum Notice {
     FoundedApart(Vec<String>, Vec<String>),
     /// The pods whose disks have kept stores or rescue files.
     StoreKept(Vec<String>),
+    /// The uid of the namespace of an edge that is kept from its hub, since it is a copy.
+    EdgeCopied(String),
     /// The backup that was not restored, since there were disks.
     RestoreSkipped(String),
     /// The disk that was not replaced, since its node served.
@@ -41,6 +45,7 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
     let all = [
         founded_apart,
         store_kept,
+        edge_copied,
         restore_skipped,
         replacement_skipped,
         member_without_pod,
@@ -71,6 +76,10 @@ fn store_kept(desired: &DesiredState, observed: &ObservedState) -> Option<Notice
     };
     let pods = observed.claims.iter().filter(has_one).map(|(at, _)| desired.names.pod(*at));
     Some(pods.collect::<Vec<_>>()).filter(|pods| !pods.is_empty()).map(Notice::StoreKept)
+}
+
+fn edge_copied(_: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    observed.copied_edge.clone().map(Notice::EdgeCopied)
 }
 
 fn restore_skipped(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
@@ -124,6 +133,7 @@ impl Notice {
         match self {
             Self::FoundedApart(..) => FOUNDED_APART,
             Self::StoreKept(_) => "StoreKept",
+            Self::EdgeCopied(_) => EDGE_COPIED,
             Self::RestoreSkipped(_) => "RestoreSkipped",
             Self::ReplacementSkipped(_) => "ReplacementSkipped",
             Self::MemberWithoutPod(_) => "MemberWithoutPod",
@@ -136,7 +146,7 @@ impl Notice {
 
     /// Whether clients may miss acknowledged writes until a user acts.
     pub const fn degrades(&self) -> bool {
-        matches!(self, Self::FoundedApart(..) | Self::StoreKept(_))
+        matches!(self, Self::FoundedApart(..) | Self::StoreKept(_) | Self::EdgeCopied(_))
     }
 }
 
@@ -155,6 +165,11 @@ impl fmt::Display for Notice {
                 "a store that was set aside on the disk of {} may have writes that the cluster lacks: in that pod, `kvs \
                  cluster kept --merge` merges it, and `kvs cluster kept --delete --yes` deletes it",
                 pods.join(", ")
+            ),
+            Self::EdgeCopied(uid) => write!(
+                f,
+                "this edge comes from a backup or from another namespace, so it does not connect to its hub: if no \
+                 other edge pushes with its invitation, annotate the KvsCluster with {MOVED_TO}={uid}"
             ),
             Self::RestoreSkipped(backup) => write!(
                 f,

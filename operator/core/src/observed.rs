@@ -39,8 +39,10 @@ pub struct ObservedState {
     pub store: StoreState,
     /// The cluster's secrets, where the operator manages them: not with `spec.identitySecret`.
     pub keyring: Option<ObservedKeyring>,
-    /// Only for a cluster with `spec.site`.
+    /// Only for a cluster with `spec.site` or `spec.hub`.
     pub namespace: Option<SiteNamespace>,
+    /// The uid of the namespace, if this is a copy of an edge.
+    pub copied_edge: Option<String>,
 }
 
 /// Whether the cluster has had data. Unless it is `New`, empty nodes only join, and never initialize a store.

@@ -1,4 +1,4 @@
-//! Finds out whether a site was copied from another namespace.
+//! Finds out whether a site or an edge was copied from another namespace.
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -10,13 +10,13 @@ use kvs_operator_core::observed::SiteNamespace;
 use super::ConfigMaps;
 
 /// Both the claims and the live `ConfigMap` record the namespace, because a copy may lack either.
-pub(super) async fn of_site(
+pub(super) async fn find(
     client: &Client,
     builder: &ResourceBuilder<'_>,
     config_maps: &ConfigMaps,
     claims: &[ObjectMeta],
 ) -> Result<Option<SiteNamespace>, Error> {
-    if builder.cluster.spec.site.is_none() {
+    if builder.cluster.spec.site.is_none() && builder.cluster.spec.hub.is_none() {
         return Ok(None);
     }
     let namespace = Api::<Namespace>::all(client.clone()).get(&builder.names.namespace).await?;

@@ -5,12 +5,13 @@ use std::io::Write;
 use std::path::Path;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt as _;
 use kvs_operator_core::build::{Environment, ResourceBuilder, has_fixed_user};
-use kvs_operator_core::crd::{KvsCluster, MemberState, MemberStatus};
+use kvs_operator_core::crd::{KvsCluster, MOVED_TO, MemberState, MemberStatus};
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::forecast::{Forecast, forecast, other_changes};
 use kvs_operator_core::names::Names;
-use kvs_operator_core::notice::FOUNDED_APART;
+use kvs_operator_core::notice::{EDGE_COPIED, FOUNDED_APART};
 use kvs_operator_core::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
     ObservedMember, ObservedPeer, ObservedSites, ObservedState, Ordinal, Rotation,
@@ -77,13 +78,18 @@ async fn forecast_for(
         Environment { image, namespace: "kvs-system".into(), monitors: true, openshift };
     let builder = ResourceBuilder::new(&cluster, &environment);
     let config = builder.config().map_err(|error| PluginError::Failed(error.to_string()))?;
-    let template = builder.active_template(builder.template(config), stored).template;
+    let status = live.as_ref().and_then(|live| live.status.clone()).unwrap_or_default();
+    let moved_to = |of: &KvsCluster| of.annotations().get(MOVED_TO).cloned();
+    let stays_copy = status.conditions.iter().any(|one| one.type_ == EDGE_COPIED)
+        && live.as_ref().and_then(moved_to) == moved_to(&cluster);
+    let rendered =
+        if stays_copy { builder.template_without_hub(config) } else { builder.template(config) };
+    let template = builder.active_template(rendered, stored).template;
     observed.cluster_file = if observed.claims.is_empty() {
         ClusterFileState::Absent
     } else {
         ClusterFileState::Present
     };
-    let status = live.as_ref().and_then(|live| live.status.clone()).unwrap_or_default();
     observed.members = members(&names, &status.members, &observed);
     observed.keyring = live.as_ref().and_then(keyring);
     let mut made = forecast(&DesiredState::new(&cluster, &template.hash), &observed);

@@ -76,6 +76,10 @@ impl Reconciler<'_> {
         let set = snapshot.set.as_ref().and_then(|set| serde_json::to_value(set).ok());
         self.check_owner(set.as_ref())?;
         let mut outcome = ApplyOutcome::default();
+        if let Some(problem) = &snapshot.invitation_problem {
+            outcome.problems.push(problem.clone());
+            outcome.missing = Some("pods would not start without an invitation".to_owned());
+        }
         if snapshot.observed.cluster_file != ClusterFileState::Present {
             return Ok(outcome);
         }

@@ -1,6 +1,7 @@
 //! Reconciles against an in-memory API server. An operator that is killed after any write is followed by one
 //! that reaches the same state, and then writes nothing more.
 
+mod edges;
 mod openshift;
 mod refused;
 mod server;

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use super::{CLUSTER, ask_for, server, settle, small};
 use crate::server::Server;
 
-const SET: &str = "/apis/apps/v1/namespaces/apps/statefulsets/db";
+pub(crate) const SET: &str = "/apis/apps/v1/namespaces/apps/statefulsets/db";
 const WHY: &str = "admission webhook \"policy.example.org\" denied the request: not here";
 
 fn refuse(server: &Server, kinds: &[&'static str]) {
     server.state().refused = kinds.iter().map(|kind| (*kind, WHY)).collect();
 }
 
-fn degraded(server: &Server) -> Value {
+pub(crate) fn degraded(server: &Server) -> Value {
     let conditions = server.state().objects[CLUSTER]["status"]["conditions"].clone();
     let mut all = conditions.as_array().unwrap().iter();
     all.find(|one| one["type"] == "Degraded").unwrap().clone()

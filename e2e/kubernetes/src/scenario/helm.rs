@@ -41,6 +41,7 @@ const CLUSTERS: &[&str] = &[
     "replicas=5,storage.size=20Gi,storage.storageClassName=fast,storage.retain=Delete",
     "mode=Paused,config.log_level=debug,config.limits.value_size=2MiB",
     "tls.mode=Secret,tls.secretName=web",
+    "hub.secretName=hub,hub.key=shop.edge",
     "service.type=NodePort,service.perPod=true,networkPolicy=false,monitoring=true,monitoringLabels.release=prometheus",
     "allowedClients[0].podSelector.matchLabels.app=shop",
     "identitySecret=mine,caConfigMap=authority,bootstrap.fromBackup.target=s3://backups/db,\

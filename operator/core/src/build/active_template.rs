@@ -120,6 +120,10 @@ impl ResourceBuilder<'_> {
         if let Some(site) = &self.cluster.spec.site {
             spec["site"] = json!({ "name": site.name, "join": site.join });
         }
+        if self.cluster.spec.hub.is_some() {
+            // The name of the invitation's file depends on it.
+            spec["hub"]["namespace"] = json!(self.names.namespace);
+        }
         spec
     }
 

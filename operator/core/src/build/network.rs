@@ -34,7 +34,7 @@ pub(super) fn policy(builder: &ResourceBuilder<'_>) -> Value {
     let target = config.get("backup_target").and_then(Value::as_str);
     let issuers = config.get("oidc").and_then(Value::as_array).is_some_and(|all| !all.is_empty());
     let bucket = target.is_some_and(|target| target.starts_with("s3://"));
-    if bucket || issuers {
+    if bucket || issuers || builder.cluster.spec.hub.is_some() {
         egress.push(json!({ "ports": [{ "protocol": "TCP" }] }));
     }
     if builder.reviews_tokens() {

@@ -155,9 +155,10 @@ impl ResourceBuilder<'_> {
             vec![from("KVS__NODE_ID", "metadata.name")]
         };
         own.push(from("KVS__ADVERTISE_ADDRESS", "status.podIP"));
-        own.extend(
-            self.cluster.spec.site.as_ref().map(|_| from("POD_NAMESPACE", "metadata.namespace")),
-        );
+        if self.cluster.spec.site.is_some() || self.cluster.spec.hub.is_some() {
+            own.push(from("POD_NAMESPACE", "metadata.namespace"));
+        }
+        own.extend(self.invitation().map(|(variable, _, _)| variable));
         let ca_bundle = self.ca_bundle().map(|(variable, _, _)| variable);
         // `caConfigMap` takes precedence over a variable in `spec.env`.
         let own = own.into_iter().chain(ca_bundle);
@@ -185,6 +186,7 @@ impl ResourceBuilder<'_> {
             mounts.push(mount("tls", "/etc/kvs/tls"));
         }
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
+        mounts.extend(self.invitation().map(|(_, mount, _)| mount));
         mounts
     }
 
@@ -199,6 +201,7 @@ impl ResourceBuilder<'_> {
             volumes.push(secret("tls", tls.secret_name.as_deref().unwrap_or_default()));
         }
         volumes.extend(self.ca_bundle().map(|(_, _, volume)| volume));
+        volumes.extend(self.invitation().map(|(_, _, volume)| volume));
         volumes
     }
 

@@ -111,7 +111,9 @@ fn objects(spec: Value) -> Vec<Value> {
 
 #[test]
 fn all_fields_exist_in_the_oldest_supported_release() {
-    for spec in [json!({}), everything(), sites::joined()] {
+    for spec in
+        [json!({}), everything(), sites::joined(), json!({ "hub": { "secretName": "hub" } })]
+    {
         for object in objects(spec) {
             assert_eq!(sorted(&typed(&object)), sorted(&object));
         }
@@ -429,4 +431,18 @@ fn identity_is_owned_only_if_disks_are_deleted() {
     assert_eq!(owners(keeps, json!([theirs, former])), Some(vec!["v".into()]));
     let brought = json!({ "identitySecret": "mine", "storage": { "retain": "Delete" } });
     assert_eq!(owners(brought, json!([])), None);
+}
+
+#[test]
+fn an_edge_that_has_moved_gets_the_invitation_under_the_name_of_its_new_namespace() {
+    let (mut edge, environment) =
+        (cluster(json!({ "hub": { "secretName": "hub" } })), environment());
+    let mut stored = None;
+    for namespace in ["apps", "moved"] {
+        edge.metadata.namespace = Some(namespace.into());
+        let builder = ResourceBuilder::new(&edge, &environment);
+        let active = builder.active_template(builder.template(builder.config().unwrap()), stored);
+        assert!(active.template.pod.to_string().contains(&format!("{namespace}.edge")));
+        stored = Some(active.template);
+    }
 }

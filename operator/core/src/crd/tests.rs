@@ -249,7 +249,7 @@ fn every_rule_has_a_test() {
     // patterns.
     let mut schema = schema();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 108);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 111);
 }
 
 #[test]
@@ -324,4 +324,13 @@ fn a_site_keeps_its_name_its_role_and_its_secret() {
     linked["status"] =
         json!({ "otherSites": [{ "name": "iad", "members": 1, "connected": true }] });
     assert!(refused(&cluster("db", json!({})), Some(&linked))[0].contains("cannot be removed"));
+}
+
+#[test]
+fn an_edge_needs_a_valid_key_and_cannot_be_a_site() {
+    check(json!({ "hub": { "secretName": "hub", "key": "a/b" } }), "must be a key of a Secret");
+    check(
+        json!({ "hub": { "secretName": "hub" }, "site": { "name": "fra" } }),
+        "exclude each other",
+    );
 }

@@ -1,4 +1,4 @@
-//! What the operator of one site knows about the others, and whether its site is a copy.
+//! What the operator of one site knows about the others, and whether a site or an edge is a copy.
 
 use super::{ObservedMember, ObservedState};
 use crate::crd::{KvsCluster, Link, MOVED_TO, OtherSite};
@@ -29,6 +29,14 @@ impl SiteNamespace {
         let has_moved = annotation(cluster, MOVED_TO) == Some(current);
         let other = recorded.into_iter().find(|uid| *uid != current && !has_moved);
         Self { current: current.to_owned(), home: other.map_or(current, String::as_str).to_owned() }
+    }
+
+    /// The uid of the namespace, if the cluster is a copy of an edge. One that starts from a backup counts as a
+    /// copy, because the original may still run.
+    pub fn copied_edge(&self, cluster: &KvsCluster) -> Option<String> {
+        let is_copy = self.current != self.home || cluster.spec.bootstrap.is_some();
+        let has_moved = annotation(cluster, MOVED_TO) == Some(&self.current);
+        (cluster.spec.hub.is_some() && is_copy && !has_moved).then(|| self.current.clone())
     }
 }
 

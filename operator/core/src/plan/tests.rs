@@ -76,6 +76,7 @@ fn settled(replicas: u32) -> ObservedState {
         event_reasons: BTreeMap::new(),
         node_problems: BTreeMap::new(),
         lacks_monitor_kind: false,
+        copied_edge: None,
         restore_pod: None,
         in_endpoints: BTreeSet::new(),
         fenced: BTreeSet::new(),

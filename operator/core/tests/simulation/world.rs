@@ -214,6 +214,7 @@ impl World {
             event_reasons: BTreeMap::new(),
             node_problems: BTreeMap::new(),
             lacks_monitor_kind: false,
+            copied_edge: None,
             restore_pod: self.restore_pod.as_ref().map(observed_restore_pod),
             in_endpoints: self.in_endpoints().collect(),
             fenced: self.fenced.clone(),

@@ -99,6 +99,7 @@ pub(super) static SPECS: &[InvalidManifest] = &[
     ),
     wrong("storage: {size: 1Gi, storageClassName: Fast}", "must be a StorageClass's name"),
     wrong("identitySecret: db_identity", "must be a Secret's name"),
+    wrong("hub: {secretName: Hub}", "must be a Secret's name"),
     wrong("caConfigMap: CA", "must be a ConfigMap's name"),
     wrong("priorityClassName: very high", "must be a PriorityClass's name"),
     wrong("tls: {mode: Secret, secretName: web/tls}", "must be a Secret's name"),

@@ -168,8 +168,9 @@ fn environment_variables_are_validated() {
 
 #[test]
 fn object_names_are_validated() {
-    let names: [fn(&str) -> Value; 6] = [
+    let names: [fn(&str) -> Value; 7] = [
         |name| json!({ "identitySecret": name }),
+        |name| json!({ "hub": { "secretName": name } }),
         |name| json!({ "caConfigMap": name }),
         |name| json!({ "priorityClassName": name }),
         |name| json!({ "tls": { "mode": "Secret", "secretName": name } }),
