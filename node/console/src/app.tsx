@@ -4,6 +4,7 @@ import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { AccountsPage } from "./accounts/page";
 import type { ApiError } from "./api/client";
 import { ClusterPage } from "./cluster/page";
+import { EdgesPage } from "./edges/page";
 import { type Identity, identify, may, storedToken, storeToken } from "./identity";
 import { ConflictsPage } from "./keys/conflicts";
 import { KeysPage } from "./keys/page";
@@ -30,6 +31,7 @@ const SECTIONS: Section[] = [
     isShown: (identity) => identity.who !== null,
   },
   { page: "cluster", title: "Cluster", view: ClusterPage, isShown: (identity) => may(identity, "admin:cluster:read") },
+  { page: "edges", title: "Edges", view: EdgesPage, isShown: (identity) => may(identity, "admin:cluster:read") },
 ];
 
 const MESSAGE_FOR = 4_000;

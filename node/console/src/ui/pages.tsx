@@ -7,7 +7,7 @@ import { Failure, Loading } from "./parts";
 import { type Resource, useResource } from "./resource";
 
 /** Items that are shown at first, and that each “Load more” adds. */
-const PAGE = 100;
+export const PAGE = 100;
 
 export interface Pages<T> extends Resource<Page<T>> {
   more: () => void;

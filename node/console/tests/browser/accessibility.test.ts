@@ -35,6 +35,7 @@ const PAGES: [hash: string, button?: string][] = [
   ["#/keys/shop?tab=changes", "Compare"],
   ["#/keys/shop?tab=changes", "Roll back to before"],
   ["#/conflicts"],
+  ["#/edges"],
   ["#/accounts"],
   ["#/accounts", "Create a user"],
   ["#/accounts?name=ann"],
