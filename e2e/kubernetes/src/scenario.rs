@@ -9,6 +9,7 @@ mod copied;
 mod create;
 mod disaster;
 mod drain;
+mod edges;
 mod examples;
 mod expansion;
 mod fence;

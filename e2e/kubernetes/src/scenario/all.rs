@@ -2,10 +2,10 @@
 
 use super::Scenario;
 use super::{
-    accounts, backups, broken, config_map, copied, create, disaster, drain, examples, expansion,
-    fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost, operators,
-    orphaned, pause, plan, policies, production, quickstart, quota, rbac, resize, restore, reviews,
-    rolling, rotation, scale, sessions, sites, upgrade, users, versions,
+    accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
+    expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
+    operators, orphaned, pause, plan, policies, production, quickstart, quota, rbac, resize,
+    restore, reviews, rolling, rotation, scale, sessions, sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -360,6 +360,15 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[Requirement::Machines],
         run: |testbed, namespace| Box::pin(sites::partition::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "edges",
+        criteria: "pods read from the edge on their machine while the hub is stopped, also after that edge is \
+                   restarted, and see changes when the hub is back; a KvsCluster waits for its invitation, and pushes \
+                   what it accepted during the outage; a copy of it serves without the hub",
+        gate: false,
+        requires: &[Requirement::Helm],
+        run: |testbed, namespace| Box::pin(edges::run(testbed, namespace)),
     },
     Scenario {
         name: "site-lifecycle",

@@ -1,0 +1,185 @@
+//! A hub with two kinds of edges: the chart `kvs-edge` on every machine, and a `KvsCluster` that pushes.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+use kvs_operator_core::names::HOME;
+use serde_json::json;
+
+use super::Outcome;
+use super::helm::helm;
+use crate::failure::{Failure, expect};
+use crate::kubernetes;
+use crate::testbed::{Agent, Authority, Cluster, Testbed};
+use crate::wait::until;
+
+const WITHIN: Duration = Duration::from_mins(3);
+/// A pulled key, through the Service of the chart.
+const LOCAL: &str = "http://config:8080/kv/catalog/tea?raw";
+/// The same key at the `KvsCluster` that is an edge.
+const AT_SHOP: &str = "http://shop:8080/kv/catalog/tea?raw";
+/// The label of the chart's pods.
+const EDGES: &str = "app.kubernetes.io/name=kvs-edge";
+
+pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let agent = Agent::start(testbed, namespace).await?;
+    let hub = start_hub(testbed, namespace).await?;
+    hub.kvs(&["put", "catalog/tea", "1"]).await?;
+    let machines = install_chart(&hub).await?;
+    let shop = start_shop(&hub).await?;
+    read_everywhere(&hub, &agent, machines, "1").await?;
+    let status = agent.ask("PUT", "http://config:8080/kv/own", Some("1"), None).await?.status;
+    expect(status == 401, || format!("a write without a token got {status}"))?;
+
+    hub.change_spec(json!({ "mode": "Hibernated" })).await?;
+    hub.wait_until_settled(0, WITHIN).await?;
+    expect_value(&agent, LOCAL, "1").await?;
+    shop.kvs(&["put", "sales/tea", "7"]).await?;
+    testbed.kubectl(&["-n", namespace, "delete", "pods", "-l", EDGES]).await?;
+    let restarted = read_everywhere(&hub, &agent, machines, "1").await?;
+
+    hub.change_spec(json!({ "mode": "Running" })).await?;
+    hub.wait_until_settled(1, WITHIN).await?;
+    hub.kvs(&["put", "catalog/tea", "2"]).await?;
+    let changed = read_everywhere(&hub, &agent, machines, "2").await?;
+    until("the hub has the shop's write, and a report of each machine", WITHIN, async || {
+        let list = hub.kvs(&["edge", "list"]).await?;
+        let mut names = edge_pods(&hub).await?.into_iter().filter_map(|pod| pod.spec?.node_name);
+        expect(names.all(|name| list.contains(&name)), || format!("it lists {list}"))?;
+        Ok((hub.kvs(&["get", "sales/tea"]).await?.trim() == "7").then_some(()))
+    })
+    .await?;
+    become_copy(&shop).await?;
+    until("the copy serves", WITHIN, async || expect_value(&agent, AT_SHOP, "2").await.map(Some))
+        .await?;
+    Ok(format!(
+        "{machines} edges served without the hub, {restarted:.0?} after their pods were deleted; a change reached all \
+         {changed:.0?} after the hub's return; a KvsCluster pushed its write from the outage"
+    ))
+}
+
+async fn start_hub(testbed: &Testbed, namespace: &str) -> Result<Cluster, Failure> {
+    let authority = Authority::new(testbed, namespace, "authority").await?;
+    authority.issue(testbed, namespace, "hub-tls", &["hub".to_owned()]).await?;
+    let hub = Cluster::new(testbed, namespace, "hub");
+    let accounts = json!({ "audience": "kvs", "issuer": testbed.issuer().await? });
+    hub.make(json!({
+        "replicas": 1, "tls": { "mode": "Secret", "secretName": "hub-tls" }, "caConfigMap": "authority",
+        "config": { "auth_enabled": true, "kubernetes": accounts },
+    }))
+    .await?;
+    hub.wait_until_settled(1, WITHIN).await?;
+    Ok(hub)
+}
+
+/// Stores an invitation in a Secret.
+async fn invite(hub: &Cluster, secret: &str, arguments: &[&str]) -> Result<(), Failure> {
+    let address = ["--hub", "https://hub:8080", "--hub-ca", "/etc/kvs/authorities/ca.crt"];
+    let invitation =
+        hub.kvs(&[&["edge", "invite", "--pull", "catalog"], arguments, &address].concat()).await?;
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": secret },
+        "stringData": { "invitation": invitation },
+    });
+    Ok(kubernetes::apply_object(&hub.testbed.client, &hub.namespace, &secret).await?)
+}
+
+/// Returns the number of edges.
+async fn install_chart(hub: &Cluster) -> Result<usize, Failure> {
+    let Cluster { testbed, namespace, .. } = hub;
+    let user = format!("system:serviceaccount:{namespace}:config");
+    invite(
+        hub,
+        "config-hub",
+        &[&user, "--shared", "--edge-token-file", "/var/run/secrets/kvs/token"],
+    )
+    .await?;
+    let label = "pod-security.kubernetes.io/enforce=privileged";
+    testbed.kubectl(&["label", "--overwrite", "namespace", namespace, label]).await?;
+    // The folder is new in each run, and `e2e/cluster` deletes it when it stops.
+    let folder =
+        format!("/var/lib/kubelet/kvs-edge-{}", hub.get().await?.uid().unwrap_or_default());
+    let values = json!({
+        "image": testbed.image("kvs"), "hub": { "secretName": "config-hub" }, "hostPath": folder,
+        "anonymousReaders": [{ "podSelector": {} }], "monitoring": { "serviceMonitor": true },
+    });
+    helm(&[
+        "install",
+        "config",
+        "charts/kvs-edge",
+        "-n",
+        namespace,
+        "--set-json",
+        &values.to_string(),
+    ])
+    .await?;
+    testbed
+        .kubectl(&["-n", namespace, "rollout", "status", "daemonset/config", "--timeout=3m"])
+        .await?;
+    testbed
+        .kubectl(&["-n", namespace, "exec", "daemonset/config", "--", "kvs", "edge", "status"])
+        .await?;
+    let log = testbed.kubectl(&["-n", namespace, "logs", "daemonset/config"]).await?;
+    expect(!log.contains("eyJ"), || "the log of an edge contains a token".into())?;
+    Ok(edge_pods(hub).await?.len())
+}
+
+/// Makes a running cluster an edge, before its Secret exists.
+async fn start_shop(hub: &Cluster) -> Result<Cluster, Failure> {
+    let shop = Cluster::new(&hub.testbed, &hub.namespace, "shop");
+    shop.make(json!({ "replicas": 2 })).await?;
+    shop.wait_until_settled(2, WITHIN).await?;
+    let pods = shop.uids().await?;
+    shop.change_spec(json!({ "hub": { "secretName": "shop-hub" } })).await?;
+    shop.wait_for_condition("Degraded", "True", "there is no Secret shop-hub", WITHIN).await?;
+    expect(shop.uids().await? == pods, || "a pod was restarted without an invitation".into())?;
+    invite(hub, "shop-hub", &["shop", "--push", "sales"]).await?;
+    shop.wait_for_condition("Degraded", "False", "", WITHIN).await?;
+    shop.wait_until_settled(2, WITHIN).await?;
+    Ok(shop)
+}
+
+/// Marks a disk as one from another namespace.
+async fn become_copy(shop: &Cluster) -> Result<(), Failure> {
+    let home = format!("{HOME}=elsewhere");
+    shop.testbed
+        .kubectl(&["-n", &shop.namespace, "annotate", "--overwrite", "pvc", "data-shop-0", &home])
+        .await?;
+    shop.wait_for_condition("Degraded", "True", "EdgeCopied", WITHIN).await?;
+    shop.wait_until_settled(2, WITHIN).await?;
+    let pods = serde_json::to_string(&shop.pods().await?)?;
+    expect(!pods.contains("shop-hub"), || "a copy still mounts the invitation".into())
+}
+
+async fn edge_pods(hub: &Cluster) -> Result<Vec<Pod>, Failure> {
+    Ok(hub.of().list(&ListParams::default().labels(EDGES)).await?.items)
+}
+
+/// Waits until both Services and the edge of each machine return this value.
+async fn read_everywhere(
+    hub: &Cluster,
+    agent: &Agent,
+    machines: usize,
+    value: &str,
+) -> Result<Duration, Failure> {
+    let ((), took) = until(&format!("all edges return {value}"), WITHIN, async || {
+        let edges = kubernetes::addresses(&edge_pods(hub).await?);
+        for edge in &edges {
+            expect_value(agent, &format!("{edge}/kv/catalog/tea?raw"), value).await?;
+        }
+        expect_value(agent, LOCAL, value).await?;
+        expect_value(agent, AT_SHOP, value).await?;
+        Ok((edges.len() == machines).then_some(()))
+    })
+    .await?;
+    Ok(took)
+}
+
+async fn expect_value(agent: &Agent, url: &str, value: &str) -> Result<(), Failure> {
+    let answer = agent.ask("GET", url, None, None).await?;
+    expect(answer.body.trim() == value, || {
+        format!("{url} returns {}: {}", answer.status, answer.body)
+    })
+}
