@@ -53,7 +53,7 @@ impl ResourceBuilder<'_> {
         let adopted = self.cluster.metadata.annotations.as_ref().and_then(|all| all.get(ADOPT));
         let matches_spec = |kept: &Template| {
             if self.supports_live_config(&kept.pod) {
-                kept.spec_hash == self.spec_hash()
+                kept.spec_hash == rendered.spec_hash
             } else {
                 kept.spec_hash == self.spec_hash_with_live_settings()
             }
