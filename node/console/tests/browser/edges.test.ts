@@ -1,5 +1,6 @@
 // The page about edges, at a hub and at an edge.
-import { writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import type { Edge } from "../../src/edges/types";
@@ -16,7 +17,9 @@ async function start(settings: Settings = {}) {
 
 test("an edge shows its prefixes and the loss of its hub, and the hub lists it", async () => {
   const hub = await start();
-  const edge_file = join(hub.folder, "shop.edge");
+  const folder = mkdtempSync(join(tmpdir(), "kvs-console-edges-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const edge_file = join(folder, "shop.edge");
   writeFileSync(edge_file, hub.kvs("edge", "invite", "shop", "--pull", "catalog", "--push", "sales", "--hub", hub.url));
   const atEdge = await open(await start({ edge_file }), "#/edges");
   await atEdge.getByRole("row", { name: /^catalog from the hub copied/ }).waitFor();
