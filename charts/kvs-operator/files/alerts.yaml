@@ -68,9 +68,7 @@ groups:
       summary: Edges report errors to their hub.
       description: "Failing edges of {{ $labels.job }}: {{ $value }}. `kvs edge list` shows their errors."
   - alert: KvsMirrorFailing
-    expr: >-
-      count by (namespace, job) (kvs_edge_failing == 1
-      or time() - (kvs_edge_last_contact_timestamp_seconds > 0) > 660)
+    expr: sum by (namespace, job) (kvs_edge_failing) > 0
     for: 15m
     labels: {severity: warning}
     annotations:

@@ -282,7 +282,7 @@ tests:
       exp_annotations:
         summary: The writes of another site arrive late.
         description: "Writes of sin from the last 1m 30s may be missing here. See `kvs cluster status`."
-# A short failure fires nothing. After twenty minutes, config-a fails, and config-b stalls without an error.
+# A short failure fires nothing. After twenty minutes, one edge fails and two are silent.
 - interval: 1m
   input_series:
   - series: kvs_edges{namespace="a", job="hub", pod="hub-0", state="silent"}
@@ -297,12 +297,6 @@ tests:
     values: 1x5 0x14 1x30
   - series: kvs_edge_failing{namespace="a", job="config", pod="config-b"}
     values: 0x50
-  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-a"}
-    values: 0+60x20 1200x30
-  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-b"}
-    values: 0+60x20 1200x30
-  - series: kvs_edge_last_contact_timestamp_seconds{namespace="a", job="config", pod="config-c"}
-    values: 0+60x50
   alert_rule_test:
   - {eval_time: 20m, alertname: KvsEdgesSilent}
   - {eval_time: 20m, alertname: KvsEdgesFailing}
@@ -327,4 +321,4 @@ tests:
     - exp_labels: {severity: warning, namespace: a, job: config}
       exp_annotations:
         summary: An edge is not in sync with its hub.
-        description: "Affected nodes of config: 2. They may serve old values. `kvs edge status` shows the reason."
+        description: "Affected nodes of config: 1. They may serve old values. `kvs edge status` shows the reason."
