@@ -120,6 +120,15 @@ async fn subtree(client: &Client, key: &str) -> Result<Vec<BatchItem>, Failure> 
 /// Deletes the versions that are still current. Returns the keys that were not deleted.
 async fn delete_unchanged(client: &Client, items: &[BatchItem]) -> Result<Vec<String>, Failure> {
     let results = client.batch(items.to_vec()).await?;
+    let mirrored = results.iter().find_map(|result| match &result.outcome {
+        BatchOutcome::Failed { problem } if problem.kind.ends_with(":mirrored") => {
+            Some(&problem.detail)
+        }
+        _ => None,
+    });
+    if let Some(owner) = mirrored {
+        output::notice(owner);
+    }
     let kept = items.iter().zip(results).filter(|(_, result)| {
         let is_gone = result.status == 404;
         matches!(result.outcome, BatchOutcome::Failed { .. }) && !is_gone

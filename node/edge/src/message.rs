@@ -4,7 +4,7 @@
 //! apply default lifetimes. An edge can be years older than its hub, so messages are JSON, and only gain optional fields.
 
 use bytes::Bytes;
-use kvs_types::{NodeId, UnixMillis};
+use kvs_types::{NodeId, UnixMillis, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::{Digest, Fingerprints};
@@ -14,6 +14,11 @@ use crate::status::Event;
 pub const MAX_KEYS: usize = 1_000;
 /// The longest wait for changes. Many proxies close a connection after a minute of silence.
 pub const WAIT_SECONDS: u64 = 55;
+
+/// The additional time that both sides allow for a request of this size: a link may carry only 16 kbit/s.
+pub const fn transfer_time(bytes: u64) -> std::time::Duration {
+    std::time::Duration::from_millis(bytes / 2)
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -46,14 +51,25 @@ pub enum Response {
     Write(Vec<Outcome>),
 }
 
+/// What an edge keeps for its hub, which tells by it what has happened to either store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Contact {
+    /// A store without a grant for this user is another one, even if it has the same cluster file.
+    pub user: UserId,
+    /// The node that answered. A restored store has no record of it.
+    pub node: NodeId,
+    /// The time of the first contact.
+    pub joined: UnixMillis,
+}
+
 /// What an edge says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// Identifies the edge's store.
     pub store: String,
     pub machine: String,
-    /// [`Welcome::node`] of the last report.
-    pub hub_node: Option<NodeId>,
+    /// From the last [`Welcome`].
+    pub contact: Option<Contact>,
     pub pending_writes: u64,
     pub error: Option<String>,
     pub events: Vec<Event>,
@@ -61,16 +77,16 @@ pub struct Report {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
-    /// Identifies the hub's store, also after a restore.
-    pub store: String,
-    pub node: NodeId,
+    pub contact: Contact,
     pub time: UnixMillis,
     /// The bytes of the largest value that can be pushed.
     pub max_value: usize,
-    /// [`Report::hub_node`] never was a member: a restore removes all records of members.
+    /// The hub was restored from a backup since the last contact.
     pub is_restored: bool,
     /// The machine of the last report, if that came from another store.
     pub replaces: Option<String>,
+    /// Whether another store has joined under this name since the edge did.
+    pub is_replaced: bool,
     /// A new token, if the present one is due.
     pub token: Option<String>,
 }

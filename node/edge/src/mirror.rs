@@ -20,7 +20,7 @@ mod report;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_types::Timestamp;
+use kvs_types::{Timestamp, UnixMillis};
 
 use self::compare::Phase;
 use self::copy::Corrections;
@@ -41,6 +41,7 @@ const SHOWN_REFUSALS: usize = 10;
 pub struct Mirror<H> {
     pub host: H,
     state: State,
+    started: UnixMillis,
     /// One for each prefix of the state.
     phases: Vec<Phase>,
     local_cursor: Option<String>,
@@ -54,6 +55,8 @@ pub struct Mirror<H> {
     sent_up_to: [Timestamp; 2],
     /// `None` until the hub has accepted a report, and after each interruption.
     reported: Option<Reported>,
+    /// A fault right after the hub has accepted a report. Unlike an interruption, it belongs into the next one.
+    lasting_fault: Option<Fault>,
     /// Keys that cannot be copied, with the reason.
     refused: BTreeMap<String, String>,
     refused_retry: Backoff,
@@ -78,6 +81,7 @@ impl Backoff {
 impl<H: Host> Mirror<H> {
     pub fn new(host: H, state: State) -> Self {
         Self {
+            started: host.now(),
             host,
             phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
             state,
@@ -88,6 +92,7 @@ impl<H: Host> Mirror<H> {
             is_catching_up: true,
             sent_up_to: [Timestamp::MIN; 2],
             reported: None,
+            lasting_fault: None,
             refused: BTreeMap::new(),
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
@@ -101,8 +106,10 @@ impl<H: Host> Mirror<H> {
 
     /// Returns the pause before the next step.
     pub async fn step(&mut self) -> Duration {
-        let shown = self.state.status.error.clone();
+        let was_interrupted = self.reported.is_none();
         let fault = self.work().await.err();
+        let saved = self.state.status.error.clone();
+        self.lasting_fault = fault.clone().filter(|_| was_interrupted && self.reported.is_some());
         match fault {
             None => self.retry = Backoff::default(),
             Some(_) => self.retry.increase(LONGEST_RETRY, &mut self.host),
@@ -115,7 +122,7 @@ impl<H: Host> Mirror<H> {
         }
         self.state.status.error = fault.map(|fault| fault.to_string()).or(self.problem());
         // The other nodes of the edge show what is saved.
-        if self.state.status.error != shown
+        if self.state.status.error != saved
             && let Err(fault) = self.save().await
         {
             self.state.status.error = Some(fault.to_string());
@@ -126,6 +133,7 @@ impl<H: Host> Mirror<H> {
     async fn work(&mut self) -> Result<(), Fault> {
         self.begin_due_comparisons().await?;
         self.report_if_due().await?;
+        self.stop_pushing_if_replaced();
         if self.hub_cursor.is_none() || self.host.uptime() > self.followed_at + CURSOR_LIFETIME {
             self.take_cursors().await?;
         }
@@ -141,7 +149,7 @@ impl<H: Host> Mirror<H> {
             return Ok(());
         }
         self.is_catching_up &= has_compared;
-        let has_news = self.problem() != self.state.status.error;
+        let has_news = self.lasting_fault.is_some() || self.problem() != self.state.status.error;
         self.follow_hub(!(has_more || has_compared || has_news)).await
     }
 
@@ -249,7 +257,12 @@ impl<H: Host> Mirror<H> {
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
-        status.problem().or(cut_off).or(behind).or_else(|| self.reported.as_ref()?.clock_problem())
+        let fault = self.lasting_fault.as_ref().map(Fault::to_string);
+        fault
+            .or(status.problem())
+            .or(cut_off)
+            .or(behind)
+            .or_else(|| self.reported.as_ref()?.problem())
     }
 
     async fn save(&mut self) -> Result<(), Fault> {

@@ -44,6 +44,8 @@ pub struct MirroredPrefix {
     pub direction: Direction,
     /// How far its first copy is.
     pub state: CopyState,
+    /// Since when it is mirrored. Earlier deletes at the edge are not pushed.
+    pub since: u64,
     /// When the last comparison with the hub ended.
     pub last_compared: Option<u64>,
     /// Why it is not mirrored now.
@@ -125,13 +127,21 @@ impl Edge {
 impl EdgeStatus {
     /// Takes over the prefixes of an invitation. A pulled one counts as occupied until it is found to be empty, unless it
     /// was pulled before. Prefixes that are no longer mirrored keep their keys.
-    pub fn follow(&mut self, invitation: &Invitation) {
+    pub fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
         let mirrored = |prefix: &String, direction, state| {
             let mut earlier = self.prefixes.iter().filter(|old| old.direction == direction);
             let earlier = earlier.find(|old| is_within(prefix, &old.prefix));
-            let (state, last_compared) =
-                earlier.map_or((state, None), |old| (old.state, old.last_compared));
-            MirroredPrefix { prefix: prefix.clone(), direction, state, last_compared, error: None }
+            let (state, since, last_compared) = earlier.map_or((state, now.0, None), |old| {
+                (old.state, old.since.min(now.0), old.last_compared)
+            });
+            MirroredPrefix {
+                prefix: prefix.clone(),
+                direction,
+                state,
+                since,
+                last_compared,
+                error: None,
+            }
         };
         let grant = &invitation.grant;
         let pulled = grant.pull.iter().map(|at| mirrored(at, Direction::Pull, CopyState::Occupied));

@@ -30,7 +30,7 @@ const SHARED_REPORT_LIFETIME: Duration = Duration::from_hours(1);
 pub enum EdgeRecord {
     /// At an edge. `None` once it has left its hub.
     Own(Option<Box<OwnMirror>>),
-    /// At a hub. It counts for as long as the user exists.
+    /// At a hub. It counts for as long as the user exists. After that, it still shows that an edge was of this store.
     Grant(UserId, Grant),
     /// At a hub, with the name of the machine if the invitation is shared.
     Report(UserId, Option<String>, Report),
@@ -125,6 +125,10 @@ impl Edges {
     pub fn write(&self) -> RwLockWriteGuard<'_, KnownEdges> {
         self.is_used.store(true, Ordering::Release);
         self.known.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn is_edge(&self, user: UserId) -> bool {
+        self.read().is_some_and(|known| known.grants.contains_key(&user))
     }
 
     pub fn own(&self) -> Option<Box<OwnMirror>> {

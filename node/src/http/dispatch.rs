@@ -69,7 +69,7 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     if head.method.is_safe() {
         app.node.check_copied(|prefix| target.reads_within(request.route, prefix))?;
     }
-    let body = body::read_in_time(request.route.body, app.settings(), body).await?;
+    let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     // A write must win against everything that its client has seen.
     if !head.method.is_safe() {

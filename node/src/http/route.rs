@@ -321,9 +321,8 @@ impl Target {
     pub(super) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
         match self {
             Self::Key(_, key) => is_within(key.as_str(), prefix),
-            Self::Prefix(_, above) if route.sub_resource == "_ls" => {
-                is_within(above.as_str(), prefix)
-            }
+            // The console begins there, and must reach the other keys.
+            Self::Prefix(_, Prefix::Root) if route.sub_resource == "_ls" => false,
             Self::Prefix(_, above) => above.overlaps(prefix),
             Self::ConsulKey(_, path) => {
                 is_within(path.as_str(), prefix) || prefix.starts_with(path.as_str())

@@ -32,8 +32,8 @@ pub fn load_invitation(path: &Path) -> Result<Invitation, String> {
 }
 
 impl Node {
-    /// The same on all nodes of a store, and after its restore.
-    pub fn store_id(&self) -> String {
+    /// The same on all nodes of a store, and after its restore. It comes from the first cluster file.
+    fn store_id(&self) -> String {
         let id =
             self.with_digest_key(|key| blake3::derive_key("kvs 2026-12-28 store id", key.bytes()));
         blake3::Hash::from(id).to_hex()[..16].to_owned()

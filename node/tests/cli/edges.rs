@@ -30,6 +30,12 @@ fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
     machine.wait_for(&shop, "catalog/a", "1");
     machine.put(&shop, "catalog/a", "3");
 
+    for prefix in ["catalog", "state"] {
+        machine.run(["rm", "-r", prefix, "--yes", "--local", "shop"]);
+    }
+    machine.run(["edge", "join", "shop.edge", "shop"]);
+    assert_eq!(machine.run(["get", "state/own", "--local", "shop"]), "2\n");
+
     machine.run(["stop", "hub"]);
     one_line(
         &machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().code(1),

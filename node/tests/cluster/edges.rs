@@ -263,3 +263,14 @@ async fn a_disabled_edge_is_locked_out_and_keeps_what_it_has() {
     hub.root.delete_user("shop").await.unwrap();
     hub.put("state/a", "2").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_may_take_longer_than_the_requests_of_clients() {
+    let mut hub = Hub::start("limits: { request_timeout: 5s }\n").await;
+    let slow = Line { bytes_per_second: Some(40_000), ..Line::default() };
+    hub.proxy = Proxy::start(vec![hub.home.address()], slow).unwrap();
+    let (_, edge) = hub.shop("").await;
+    let large = "1".repeat(200_000);
+    edge.put("state/large", &large).await;
+    until_value(&hub.root, "state/large", Some(&large)).await;
+}

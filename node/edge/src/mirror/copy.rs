@@ -4,16 +4,16 @@
 //! | --- | --- | --- |
 //! | a value | the hub decides | it is written at the hub |
 //! | a tombstone | the hub decides | the key is deleted at the hub |
-//! | nothing | the hub decides | the hub's value returns, since the edge may be an empty replacement |
+//! | nothing, or a tombstone from before it joined | the hub decides | the hub's value returns, since the edge may be an empty replacement |
 //! | a version from a backup | the hub decides | the later one wins, by the clocks of both stores |
 //!
-//! The last row is the only use of both clocks. If the hub always won, an edge that is restored after weeks offline
-//! would lose the newer values in its backup.
+//! If the hub always won in the last row, an edge that is restored after weeks offline would lose the newer values in its
+//! backup. While a node of the edge is away, keys that are later at the hub wait: that node may have pushed them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_types::VersionId;
+use kvs_types::{UnixMillis, VersionId};
 
 use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
 use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
@@ -24,7 +24,8 @@ const MAX_CORRECTIONS: u32 = 3;
 const CORRECTION_PERIOD: Duration = Duration::from_mins(10);
 const SECOND_WRITER: &str = "pushing pauses for ten minutes, since a second writer keeps changing it at \
                              the hub; stop the clone of this edge, or give it an invitation of its own";
-const NOT_IN_SYNC: &str = "it returns from the hub once all nodes of this edge are in sync";
+const NOT_IN_SYNC: &str =
+    "the hub may have a later version, so it waits until all nodes of this edge are in sync";
 
 /// Hashes that keys had at the hub after a change there.
 type Echoes = BTreeMap<String, Option<u64>>;
@@ -115,11 +116,16 @@ impl<H: Host> Mirror<H> {
         echoes: &Echoes,
     ) -> Result<(), Fault> {
         let (mut pushed, mut doubtful) = (Vec::new(), Vec::new());
+        let since = Some(UnixMillis(self.state.status.prefixes[at].since));
+        let is_unknown =
+            |local: &Local| local.entry.content.is_none() && local.entry.written < since;
         for local in locals {
             if echoes.get(&local.entry.key) == Some(&local.entry.hash()) {
                 continue;
             }
-            let is_doubtful = local.version.is_none() || local.is_restored;
+            let may_be_outdated =
+                local.entry.written < Some(self.started) && !self.host.is_in_sync();
+            let is_doubtful = is_unknown(&local) || local.is_restored || may_be_outdated;
             if is_doubtful { &mut doubtful } else { &mut pushed }.push(local);
         }
         while !doubtful.is_empty() {
@@ -129,9 +135,9 @@ impl<H: Host> Mirror<H> {
             for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
                 if local.entry.content == hub.content {
                     settled.push(hub.key);
-                } else if local.entry.written > hub.written {
+                } else if !is_unknown(&local) && local.entry.written > hub.written {
                     pushed.push(local);
-                } else if self.host.is_in_sync() {
+                } else if (is_unknown(&local) || local.is_restored) && self.host.is_in_sync() {
                     settled.push(hub.key.clone());
                     returned.push(Incoming::Returned(hub, local.version));
                 } else {
@@ -140,6 +146,9 @@ impl<H: Host> Mirror<H> {
             }
             if !returned.is_empty() {
                 self.host.write(&self.state, returned).await?;
+                if !echoes.is_empty() {
+                    self.report_soon();
+                }
             }
             for key in settled {
                 self.refused.remove(&key);
@@ -170,6 +179,10 @@ impl<H: Host> Mirror<H> {
         for (local, outcome) in locals.into_iter().zip(outcomes) {
             let is_correction =
                 outcome == Outcome::Written && echoes.contains_key(&local.entry.key);
+            if is_correction {
+                // The hub knows whether another store has taken the place of this one.
+                self.report_soon();
+            }
             if is_correction
                 && self.corrections.count(&local, self.host.uptime()) >= MAX_CORRECTIONS
             {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use kvs_types::{NodeId, Timestamp, UnixMillis, VersionId};
+use kvs_types::{Timestamp, UnixMillis, VersionId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::digest::Fingerprints;
-use crate::message::{Entry, Range, Report, Request, Response};
+use crate::message::{Contact, Entry, Range, Report, Request, Response};
 use crate::status::EdgeStatus;
 
 /// The edge's store, its connection to the hub, and its clocks.
@@ -60,8 +60,7 @@ pub trait Host {
 pub struct State {
     /// Its `pending_writes` counts only the refused keys.
     pub status: EdgeStatus,
-    pub hub_store: Option<String>,
-    pub hub_node: Option<NodeId>,
+    pub contact: Option<Contact>,
     /// Later writes count as pending.
     pub pushed_up_to: Timestamp,
     /// The hub has the deletes of all nodes up to here. The edge's purge stays `tombstone_retention` behind this.

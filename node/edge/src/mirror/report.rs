@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use super::{Fault, Host, Mirror, unexpected};
 use crate::message::{Report, Request, Response};
-use crate::status::REPORT_INTERVAL;
+use crate::status::{Direction, REPORT_INTERVAL};
 
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(5);
+const REPLACED: &str = "another store has joined under this name, so this one only pulls; give each store a \
+                        name of its own, or run `kvs edge leave` and join again to take the name back";
 
 /// The last report that the hub has accepted.
 #[derive(Debug)]
@@ -18,12 +20,16 @@ pub(super) struct Reported {
     /// Whether it had the writes that piled up during an interruption.
     has_backlog: bool,
     is_clock_wrong: bool,
+    is_replaced: bool,
 }
 
 impl Reported {
-    pub(super) fn clock_problem(&self) -> Option<String> {
+    pub(super) fn problem(&self) -> Option<String> {
         let text = "the clocks of the edge and the hub differ by more than five minutes, so values expire early or late";
-        self.is_clock_wrong.then(|| text.to_owned())
+        self.is_replaced
+            .then_some(REPLACED)
+            .or(self.is_clock_wrong.then_some(text))
+            .map(str::to_owned)
     }
 }
 
@@ -33,13 +39,10 @@ impl<H: Host> Mirror<H> {
         if self.reported.as_ref().is_some_and(|last| uptime < last.due && last.error == error) {
             return Ok(());
         }
-        let (hub_node, events) = (self.state.hub_node, self.state.status.events.clone());
-        let report = Report { hub_node, error, events, ..self.host.report(&self.state).await? };
+        let (contact, events) = (self.state.contact, self.state.status.events.clone());
+        let report = Report { contact, error, events, ..self.host.report(&self.state).await? };
         let response = self.host.call(Request::Report(report.clone())).await?;
         let Response::Report(hub) = response else { return Err(unexpected()) };
-        if *self.state.hub_store.get_or_insert_with(|| hub.store.clone()) != hub.store {
-            return Err(Fault::OtherStore);
-        }
         let (now, status) = (self.host.now(), &mut self.state.status);
         if hub.is_restored {
             status.note(now, "the hub was restored from a backup: pulled prefixes follow it, and pushed ones are sent again");
@@ -49,19 +52,37 @@ impl<H: Host> Mirror<H> {
             status.note(now, format!("this store took the place of another one, on {machine}: pushed keys that it lacks return from the hub"));
         }
         status.last_contact = Some(now.0);
+        status.error.clone_from(&report.error);
         let is_first = self.reported.is_none();
-        // Only the first: two stores with one invitation would replace each other without end.
+        // Only after the first, since a hub that cannot save reports would repeat its news without end.
         let has_news = is_first && status.events != report.events;
-        self.state.hub_node = Some(hub.node);
+        self.state.contact = Some(hub.contact);
         self.reported = Some(Reported {
             due: if has_news { uptime } else { uptime + REPORT_INTERVAL },
             max_value: hub.max_value,
             has_backlog: report.pending_writes > 0
                 && (is_first || !self.is_pushing_all() || self.has_backlog()),
+            is_replaced: hub.is_replaced,
             error: report.error,
             is_clock_wrong: now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE,
         });
         self.save().await
+    }
+
+    /// A device that was replaced and starts again must not push its old values.
+    pub(super) fn stop_pushing_if_replaced(&mut self) {
+        let is_replaced = self.reported.as_ref().is_some_and(|reported| reported.is_replaced);
+        for at in 0..self.phases.len() {
+            if is_replaced && self.state.status.prefixes[at].direction == Direction::Push {
+                self.suspend(at, REPLACED.to_owned());
+            }
+        }
+    }
+
+    pub(super) const fn report_soon(&mut self) {
+        if let Some(reported) = &mut self.reported {
+            reported.due = Duration::ZERO;
+        }
     }
 
     fn has_backlog(&self) -> bool {

@@ -33,14 +33,17 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
         push: vec![world.borrow().edges[edge].pushed.into()],
         shared: false,
     };
-    state.status.follow(&Invitation {
-        name: String::new(),
-        hub: Vec::new(),
-        ca: None,
-        grant,
-        token: None,
-        token_file: None,
-    });
+    state.status.follow(
+        &Invitation {
+            name: String::new(),
+            hub: Vec::new(),
+            ca: None,
+            grant,
+            token: None,
+            token_file: None,
+        },
+        UnixMillis(world.borrow().edges[edge].joined),
+    );
     let mut mirror =
         Mirror::new(SimulatedHost { world, edge, node, session, followed: Seen::default() }, state);
     loop {

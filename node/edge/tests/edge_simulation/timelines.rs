@@ -142,3 +142,34 @@ fn changes_arrive_while_the_hub_is_too_busy_to_compare() {
         assert_eq!(world.edges[0].store.nodes[0].entry(PRICE).content, world.ledger[PRICE]);
     });
 }
+
+#[test]
+fn a_delete_from_before_the_edge_joined_deletes_nothing_at_the_hub() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        let (time, mut edge) = (world.tick(), Edge::new(1, PUSHED[0]));
+        edge.store = world.edges[0].store.clone();
+        edge.store.write(0, PRICE, None, time);
+        edge.store.write(0, STOCK, None, time);
+        world.edges[0] = Edge { joined: world.tick(), ..edge };
+        drop(world);
+        simulation.restart_alone(0, 0);
+    });
+}
+
+#[test]
+fn a_node_that_takes_over_does_not_undo_the_pushes_of_one_that_is_away() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        let (time, other) = (world.tick(), world.edges[0].store.nodes[0].clone());
+        world.change(STOCK, false);
+        world.edges[0].store.nodes.push(other);
+        drop(world);
+        for node in [0, 1] {
+            simulation.restart_alone(0, node);
+            (0..200).for_each(|_| simulation.advance(100));
+            simulation.world().hub.converge(time);
+            assert_eq!(simulation.world().hub.nodes[0].entry(STOCK).content, None);
+        }
+    });
+}

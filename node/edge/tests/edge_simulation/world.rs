@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 
 use kvs_edge::is_within;
-use kvs_edge::message::{Changes, Content, Outcome, Request, Response, Welcome};
+use kvs_edge::message::{Changes, Contact, Content, Outcome, Request, Response, Welcome};
 use kvs_edge::mirror::{Fault, State};
-use kvs_types::{NodeId, UnixMillis};
+use kvs_types::{NodeId, UnixMillis, UserId};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -43,6 +43,7 @@ pub(crate) struct Edge {
     pub(crate) store: Store,
     pub(crate) pushed: &'static str,
     pub(crate) is_offline: bool,
+    pub(crate) joined: u64,
     pub(crate) saved: (State, Seen),
     /// The time of the hub's version in the last copy of each key.
     pub(crate) copied: BTreeMap<String, UnixMillis>,
@@ -54,6 +55,7 @@ impl Edge {
             store: Store::new(nodes),
             pushed,
             is_offline: false,
+            joined: 0,
             saved: Default::default(),
             copied: BTreeMap::new(),
         }
@@ -113,11 +115,11 @@ impl World {
         Ok(match request {
             Request::Report(report) => {
                 let node: NodeId = format!("{:032x}", self.hub.restored_at).parse().unwrap();
-                let is_restored = report.hub_node.is_some_and(|last| last != node);
-                let (store, time) = ("hub".to_owned(), UnixMillis(self.now));
+                let is_restored = report.contact.is_some_and(|last| last.node != node);
+                let time = UnixMillis(self.now);
                 Response::Report(Welcome {
-                    store,
-                    node,
+                    contact: Contact { user: UserId::new(node.uuid()), node, joined: time },
+                    is_replaced: false,
                     time,
                     max_value: 100,
                     is_restored,

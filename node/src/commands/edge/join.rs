@@ -210,6 +210,11 @@ impl Leave {
             })
             .await?;
         }
-        output::line("this store is no edge any more, and has kept its keys")
+        if pending > 0 {
+            output::notice(format_args!("the hub lacks {}", format::counted(pending, "write")));
+        }
+        output::line(
+            "this node has left its hub, and keeps all keys; other nodes of this store mirror until they leave too",
+        )
     }
 }

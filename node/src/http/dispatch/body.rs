@@ -4,20 +4,30 @@ use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use kvs_config::Settings;
+use kvs_edge::message::transfer_time;
 
 use crate::http::{BodyRule, Problem};
+use crate::node::Node;
+use crate::storage::caller::Caller;
 
 /// Reads the body, unless the route ignores it.
 pub(super) async fn read_in_time(
     rule: BodyRule,
-    settings: &Settings,
+    node: &Node,
+    caller: &Caller,
     body: &mut Body,
 ) -> Result<Bytes, Problem> {
     if matches!(rule, BodyRule::Ignored) {
         // Most requests end here, without the cost of a timer.
         return Ok(Bytes::new());
     }
-    let timeout = settings.limits.request_timeout.into();
+    let settings = node.database().settings();
+    let mut timeout = settings.limits.request_timeout.into();
+    if rule == BodyRule::Batch
+        && caller.user().is_some_and(|user| node.database().edges().is_edge(user))
+    {
+        timeout += transfer_time(body.size_hint().lower());
+    }
     let body = tokio::time::timeout(timeout, read_body(rule, settings, body));
     body.await.map_err(|_elapsed| Problem::TooSlow(timeout))?
 }

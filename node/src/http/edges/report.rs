@@ -1,6 +1,7 @@
 //! Keeps the last report of each edge, and renews its token.
 
-use kvs_edge::message::{Report, Welcome};
+use kvs_edge::message::{Contact, Report, Welcome};
+use kvs_edge::mirror::Fault;
 use kvs_edge::status::MAX_EVENTS;
 
 use super::access::EdgeCall;
@@ -16,29 +17,38 @@ pub(super) async fn accept(edge: &EdgeCall, mut report: Report) -> Result<Welcom
     shorten(&mut report);
     let (node, database) = (&edge.call.node, edge.call.node.database());
     let machine = edge.grant.shared.then(|| report.machine.clone());
-    let (replaces, has_room) = {
+    let earlier = report.contact;
+    let joined = earlier.map_or(database.now(), |earlier| earlier.joined);
+    let contact =
+        *report.contact.insert(Contact { user: edge.user, node: database.identity().node, joined });
+    let (other, has_room) = {
         let known = database.edges().read();
-        let reports = known.as_ref().and_then(|known| known.reports.get(&edge.user));
+        let known = known
+            .filter(|known| earlier.is_none_or(|earlier| known.grants.contains_key(&earlier.user)));
+        let known = known.ok_or_else(|| Problem::NotGranted(Fault::OtherStore.to_string()))?;
+        let reports = known.reports.get(&edge.user);
         let last = reports.and_then(|reports| reports.get(&machine)).map(|last| &last.report);
         let others =
             reports.into_iter().flatten().filter(|(_, other)| other.is_valid(database.now()));
         let has_room = last.is_some() || others.count() < MAX_MACHINES;
-        (last.filter(|last| last.store != report.store).map(|last| last.machine.clone()), has_room)
+        (last.filter(|last| !edge.grant.shared && last.store != report.store).cloned(), has_room)
     };
+    let is_replaced =
+        other.as_ref().and_then(|other| other.contact).is_some_and(|other| other.joined > joined);
     let limits = &database.settings().limits;
     let mut welcome = Welcome {
-        store: node.store_id(),
-        node: database.identity().node,
+        contact,
         time: database.now(),
         // The request has the value in base64.
         max_value: limits.value_size.as_len().min(limits.batch_size.as_len() / 3 * 2),
-        is_restored: report.hub_node.is_some_and(|earlier| !node.knows_member(earlier)),
-        replaces,
+        is_restored: earlier.is_some_and(|earlier| !node.knows_member(earlier.node)),
+        replaces: other.filter(|_| !is_replaced).map(|other| other.machine),
+        is_replaced,
         token: None,
     };
     // Edges can still pull from a node whose writes others would refuse.
     if node.check_writable().is_ok() {
-        if has_room {
+        if has_room && !is_replaced {
             super::save(&edge.call, &EdgeRecord::Report(edge.user, machine, report)).await?;
         }
         if let Some(user) = edge.call.caller.authenticated() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_core::account::{Name, may_change};
 use kvs_core::token::Lifetimes;
-use kvs_core::{Right, Scope, ScopeSet, UserId};
+use kvs_core::{Right, Scope, ScopeSet};
 use kvs_edge::invitation::Grant;
 
 use super::change::UserChange;
@@ -31,14 +31,11 @@ impl AccountAdmin<'_> {
         let rights = [Right::UpdateUsers, Right::CreateTokens, Right::UpdateResources];
         may_change(&self.scopes, &scopes, &rights.map(Scope::of).into_iter().collect())?;
         let database = self.node.database();
-        let is_edge = |user: UserId| {
-            database.edges().read().is_some_and(|known| known.grants.contains_key(&user))
-        };
         let existing = database.authenticator().directory().user(&name, database.now()).cloned();
         let user = match existing {
             Some(user) if user.disabled => return Err(AccountError::Disabled(name)),
             // Equal scopes are those of an invitation that was interrupted.
-            Some(user) if is_edge(user.id) || user.scopes == scopes => {
+            Some(user) if database.edges().is_edge(user.id) || user.scopes == scopes => {
                 self.update_user(&name, UserChange { scopes: Some(scopes), disabled: None }).await?
             }
             _ => self.create_user(name.clone(), scopes).await?,

@@ -6,7 +6,7 @@ use kvs_cli::failure::with_cause;
 use kvs_client::{Client, ClientError, SESSION_INVALID};
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{Request, Response, WAIT_SECONDS};
+use kvs_edge::message::{Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
 use reqwest::{Certificate, Method};
 use tokio_util::task::AbortOnDropHandle;
@@ -16,6 +16,7 @@ use crate::database::edges::OwnMirror;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest silence of the hub. It ends a half-open connection.
 const READ_TIMEOUT: Duration = Duration::from_secs(WAIT_SECONDS + 15);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
 type Answer = Result<Response, Fault>;
 
@@ -40,7 +41,8 @@ impl std::fmt::Debug for HubConnection {
 
 impl HubConnection {
     pub fn new(invitation: &Invitation, saved: &OwnMirror) -> Result<Self, Fault> {
-        let (http, address) = (http(invitation)?, rand::random_range(..invitation.hub.len()));
+        let (http, address) =
+            (http(invitation, READ_TIMEOUT)?, rand::random_range(..invitation.hub.len()));
         let session = Client::with_http(&invitation.hub[address], None, http.clone())
             .map_err(|error| fault(&error))?;
         session.join_session(saved.session.as_deref().unwrap_or_default());
@@ -71,7 +73,20 @@ impl HubConnection {
             // Its answer could have older values than this one.
             self.waiting = None;
         }
-        let answer = send(self.client()?, request).await;
+        let answer = match time_limit(&request) {
+            None => send(self.client(self.http.clone())?, request).await,
+            Some(limit) => {
+                // The hub is silent while a large push is on its way.
+                let http = if limit > READ_TIMEOUT {
+                    http(&self.invitation, limit)?
+                } else {
+                    self.http.clone()
+                };
+                let late = format!("the hub did not answer within {} seconds", limit.as_secs());
+                let sending = tokio::time::timeout(limit, send(self.client(http)?, request));
+                sending.await.unwrap_or(Err(Fault::Unavailable(late)))
+            }
+        };
         self.finish(answer)
     }
 
@@ -80,8 +95,8 @@ impl HubConnection {
         let waiting = match self.waiting.take() {
             Some(waiting) if waiting.0 == request => waiting,
             _ => {
-                let sending =
-                    tokio::runtime::Handle::current().spawn(send(self.client()?, request.clone()));
+                let sending = tokio::runtime::Handle::current()
+                    .spawn(send(self.client(self.http.clone())?, request.clone()));
                 (request, AbortOnDropHandle::new(sending))
             }
         };
@@ -106,11 +121,11 @@ impl HubConnection {
     fn change_node(&mut self) -> Result<(), Fault> {
         self.address = (self.address + 1) % self.invitation.hub.len();
         self.waiting = None;
-        self.http = http(&self.invitation)?;
+        self.http = http(&self.invitation, READ_TIMEOUT)?;
         Ok(())
     }
 
-    fn client(&self) -> Result<Client, Fault> {
+    fn client(&self, http: reqwest::Client) -> Result<Client, Fault> {
         let token = match &self.invitation.token_file {
             Some(path) => Some(kvs_system::text::read(path).map_err(|error| {
                 Fault::Unavailable(format!("cannot read the token in {}: {error}", path.display()))
@@ -120,7 +135,7 @@ impl HubConnection {
         let client = Client::with_http(
             &self.invitation.hub[self.address],
             token.as_deref().map(str::trim),
-            self.http.clone(),
+            http,
         );
         Ok(client
             .map_err(|error| fault(&error))?
@@ -129,11 +144,23 @@ impl HubConnection {
     }
 }
 
+/// For the requests that the hub answers at once, and briefly.
+fn time_limit(request: &Request) -> Option<Duration> {
+    let bytes = match request {
+        Request::Report(_) => 0,
+        Request::Write(entries) => {
+            entries.iter().map(|entry| 80 + entry.key.len() + entry.size() / 3 * 4).sum()
+        }
+        Request::Changes { .. } | Request::Compare { .. } | Request::Read(_) => return None,
+    };
+    Some(ANSWER_TIMEOUT + transfer_time(bytes as u64))
+}
+
 async fn send(client: Client, request: Request) -> Answer {
     client.call_route(Method::POST, "api/mirror", &request).await.map_err(|error| fault(&error))
 }
 
-fn http(invitation: &Invitation) -> Result<reqwest::Client, Fault> {
+fn http(invitation: &Invitation, read_timeout: Duration) -> Result<reqwest::Client, Fault> {
     let authorities = invitation
         .ca
         .as_ref()
@@ -146,7 +173,7 @@ fn http(invitation: &Invitation) -> Result<reqwest::Client, Fault> {
     let builder = || {
         let http = reqwest::Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(READ_TIMEOUT)
+            .read_timeout(read_timeout)
             // Probes would add a third to the traffic of an idle edge.
             .tcp_keepalive(None)
             .tcp_keepalive_interval(None)
@@ -164,17 +191,33 @@ fn token_key(invitation: &Invitation) -> Option<CursorKey> {
 
 fn fault(error: &ClientError) -> Fault {
     let Some(problem) = error.problem() else {
+        let text = with_advice(with_cause(error));
         // Only a push can be too large for a proxy.
-        return if error.status() == Some(413) { Fault::Refused } else { Fault::Unavailable }(
-            with_cause(error),
-        );
+        return if error.status() == Some(413) {
+            Fault::Refused(text)
+        } else {
+            Fault::Unavailable(text)
+        };
     };
     let text = format!("the hub answers: {}", problem.detail);
     match (problem.status, problem.kind.rsplit(':').next().unwrap_or_default()) {
         _ if problem.kind == SESSION_INVALID => Fault::OtherStore,
         (_, "cursor-unknown" | "cursor-malformed") => Fault::Reset,
+        (401, "token-key" | "token-audience" | "token-expired") => Fault::Unavailable(format!(
+            "{text}; check that this is the hub of the invitation, or invite the edge again"
+        )),
         (_, "hub-busy") => Fault::Busy,
         (403 | 409 | 413 | 422 | 500 | 507, _) | (_, "not-copied") => Fault::Refused(text),
         _ => Fault::Unavailable(text),
+    }
+}
+
+fn with_advice(cause: String) -> String {
+    if cause.contains("UnknownIssuer") {
+        cause + "; give the authority of the hub with `kvs edge invite --hub-ca`"
+    } else if cause.contains("invalid HTTP version") {
+        cause + "; if the hub uses TLS, its address must begin with https://"
+    } else {
+        cause
     }
 }

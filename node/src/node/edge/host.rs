@@ -24,8 +24,8 @@ use crate::storage::records::{
 use crate::storage::store::StoreError;
 use crate::storage::writer::{Write, WriteError};
 
-/// A link of 64 kbit/s carries this within the hub's `request_timeout`.
-const PUSH_BYTES: usize = 128 << 10;
+/// Small, since a push that is interrupted begins anew.
+const PUSH_BYTES: usize = 60 << 10;
 /// What an entry takes besides its key and value.
 const ENTRY_BYTES: usize = 50;
 /// Writes within this time are pushed together.
@@ -195,6 +195,7 @@ impl Host for MirrorHost {
             writes.extend(self.prepare(copy).await?);
         }
         let results = self.node.database.write(writes).await.map_err(failed)?;
+        self.node.database.edges().write().running = Some(state.clone());
         // A rejected key has changed meanwhile, which is a hint of its own.
         let mut errors = results.into_iter().filter_map(Result::err);
         errors

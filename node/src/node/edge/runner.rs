@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::host::MirrorHost;
 use super::load_invitation;
-use crate::database::edges::EdgeRecord;
+use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,8 +23,13 @@ const STARTING: &str = "the mirror is starting";
 /// `invitation` is the content of `edge_file`.
 pub(in crate::node) fn start(node: &Arc<Node>, invitation: Option<Invitation>) {
     let runner = node.database.settings().edge_file.clone().zip(invitation);
-    let runner =
-        runner.map(|(path, invitation)| Runner { node: node.clone(), path, invitation, waited: 0 });
+    let runner = runner.map(|(path, invitation)| Runner {
+        node: node.clone(),
+        path,
+        invitation,
+        waited: 0,
+        saved: Box::default(),
+    });
     if let Some(runner) = &runner {
         let mut known = node.database.edges().write();
         known.invited.clone_from(&runner.invitation.grant.pull);
@@ -59,6 +64,8 @@ struct Runner {
     invitation: Invitation,
     /// For how many checks no node has run the mirror.
     waited: usize,
+    /// The last saved state. It outlasts `kvs edge leave` on another node, until this one leaves too.
+    saved: Box<OwnMirror>,
 }
 
 impl Runner {
@@ -67,7 +74,7 @@ impl Runner {
             if self.check().await {
                 let (node, invitation) = (self.node.clone(), self.invitation.clone());
                 let fault = tokio::select! {
-                    fault = mirror(&node, &invitation) => Some(fault),
+                    fault = mirror(&node, &invitation, self.saved.clone()) => Some(fault),
                     () = self.until_superseded(&invitation) => None,
                 };
                 let mut known = node.database.edges().write();
@@ -81,7 +88,13 @@ impl Runner {
     async fn until_superseded(&mut self, invitation: &Invitation) {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if !self.check().await || self.invitation != *invitation {
+            let is_dropped = self
+                .node
+                .database
+                .edges()
+                .read()
+                .is_some_and(|known| known.own.is_none() && known.running.is_some());
+            if !self.check().await || is_dropped || self.invitation != *invitation {
                 return;
             }
         }
@@ -97,6 +110,9 @@ impl Runner {
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
         known.invited.clone_from(&self.invitation.grant.pull);
+        if let Some(own) = &known.own {
+            self.saved.clone_from(own);
+        }
         if has_turn == Ok(true) && known.running.is_none() {
             // The saved status is that of an earlier run.
             known.obstacle.get_or_insert_with(|| STARTING.to_owned());
@@ -141,8 +157,8 @@ impl Runner {
 }
 
 /// Returns only if the mirror cannot start.
-async fn mirror(node: &Arc<Node>, invitation: &Invitation) -> Fault {
-    let mut mirror = match take_over(node, invitation).await {
+async fn mirror(node: &Arc<Node>, invitation: &Invitation, own: Box<OwnMirror>) -> Fault {
+    let mut mirror = match take_over(node, invitation, own).await {
         Ok(mirror) => mirror,
         Err(fault) => return fault,
     };
@@ -163,10 +179,16 @@ async fn mirror(node: &Arc<Node>, invitation: &Invitation) -> Fault {
     }
 }
 
-async fn take_over(node: &Arc<Node>, invitation: &Invitation) -> Result<Mirror<MirrorHost>, Fault> {
-    let mut own = node.database.edges().own().unwrap_or_default();
+async fn take_over(
+    node: &Arc<Node>,
+    invitation: &Invitation,
+    mut own: Box<OwnMirror>,
+) -> Result<Mirror<MirrorHost>, Fault> {
     let status = &mut own.state.status;
-    status.follow(invitation);
+    status.follow(
+        invitation,
+        node.database.now().max(node.database.writer().last_timestamp().millis()),
+    );
     status.error = Some(STARTING.to_owned());
     if own.runner.is_some_and(|runner| !node.knows_member(runner)) {
         let text =
@@ -176,7 +198,6 @@ async fn take_over(node: &Arc<Node>, invitation: &Invitation) -> Result<Mirror<M
     let mut host = MirrorHost::new(node.clone(), invitation, &own)?;
     // This also waits for the last writes of an earlier mirror on this node.
     host.write(&own.state, Vec::new()).await?;
-    let mut known = node.database.edges().write();
-    (known.running, known.obstacle) = (Some(own.state.clone()), None);
+    node.database.edges().write().obstacle = None;
     Ok(Mirror::new(host, own.state))
 }

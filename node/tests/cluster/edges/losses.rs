@@ -44,9 +44,12 @@ async fn a_restored_hub_gets_pushed_keys_again_and_an_empty_one_changes_nothing(
     until_value(&hub.root, "state/a", None).await;
     until_event(&hub, "the hub was restored").await;
 
-    let empty = Hub::start("").await;
-    empty.invite(SHOP);
-    fs::copy(empty.home.folder().join("invitation"), hub.home.folder().join("invitation")).unwrap();
+    // The cluster file stays.
+    hub.process.kill();
+    fs::remove_dir_all(hub.home.data().join("store")).unwrap();
+    hub.process = hub.home.start_ready().await;
+    hub.process.wait_until_ready().await;
+    hub.invite(SHOP);
     until_error(&edge, "another store").await;
     assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
 }
@@ -82,4 +85,20 @@ async fn a_cloned_edge_is_reported_and_both_keep_their_values() {
         (edge.text("state/a").await, clone.text("state/a").await),
         (Some("1".to_owned()), None)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_edge_that_starts_again_only_pulls() {
+    let hub = Hub::start("").await;
+    let (home, old) = hub.shop("").await;
+    old.stop().await;
+    let new = start_edge(&hub.site.home(3, &hub.invite(SHOP))).await;
+    new.put("state/a", "2").await;
+    until_value(&hub.root, "state/a", Some("2")).await;
+    new.stop().await;
+    let old = home.start_ready().await;
+    until_error(&old, "another store has joined").await;
+    hub.put("catalog/a", "2").await;
+    old.wait_for_value("catalog/a", "2").await;
+    assert_eq!(hub.root.get("state/a").await.unwrap().value.as_bytes(), b"2");
 }
