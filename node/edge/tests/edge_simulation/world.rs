@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 
 use kvs_edge::is_within;
-use kvs_edge::message::{Changes, Content, Outcome, Request, Response, Welcome};
+use kvs_edge::message::{Changes, Contact, Content, Outcome, Request, Response, Welcome};
 use kvs_edge::mirror::{Fault, State};
-use kvs_types::{NodeId, UnixMillis};
+use kvs_types::{NodeId, UnixMillis, UserId};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -28,6 +28,7 @@ pub(crate) struct World {
     pub(crate) edges: Vec<Edge>,
     /// The share of requests that fail, before or after the hub has them.
     pub(crate) loss: f64,
+    pub(crate) is_busy: bool,
     /// Pushes that have timed out, and still arrive.
     pub(crate) late: Vec<Request>,
     /// A prefix whose scope was removed.
@@ -42,6 +43,7 @@ pub(crate) struct Edge {
     pub(crate) store: Store,
     pub(crate) pushed: &'static str,
     pub(crate) is_offline: bool,
+    pub(crate) joined: u64,
     pub(crate) saved: (State, Seen),
     /// The time of the hub's version in the last copy of each key.
     pub(crate) copied: BTreeMap<String, UnixMillis>,
@@ -53,6 +55,7 @@ impl Edge {
             store: Store::new(nodes),
             pushed,
             is_offline: false,
+            joined: 0,
             saved: Default::default(),
             copied: BTreeMap::new(),
         }
@@ -112,11 +115,11 @@ impl World {
         Ok(match request {
             Request::Report(report) => {
                 let node: NodeId = format!("{:032x}", self.hub.restored_at).parse().unwrap();
-                let is_restored = report.hub_node.is_some_and(|last| last != node);
-                let (store, time) = ("hub".to_owned(), UnixMillis(self.now));
+                let is_restored = report.contact.is_some_and(|last| last.node != node);
+                let time = UnixMillis(self.now);
                 Response::Report(Welcome {
-                    store,
-                    node,
+                    contact: Contact { user: UserId::new(node.uuid()), node, joined: time },
+                    is_replaced: false,
                     time,
                     max_value: 100,
                     is_restored,
@@ -127,6 +130,7 @@ impl World {
             Request::Changes { prefixes, after, .. } => {
                 Response::Changes(self.changes(at, prefixes, after.as_deref())?)
             }
+            Request::Compare { .. } if self.is_busy => return Err(Fault::Busy),
             Request::Compare { range, digest } => {
                 self.check(&range.prefix)?;
                 Response::Compare(node.scan(range, 2 * self.page).differences(digest))
@@ -190,6 +194,7 @@ impl Simulation {
             hub: Store::new(random.random_range(1..=3)),
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
+            is_busy: false,
             late: Vec::new(),
             forbidden: None,
             page: [2, 5, 40][random.random_range(..3_usize)],
@@ -242,7 +247,7 @@ impl Simulation {
         {
             let mut world = self.world();
             world.deliver_late();
-            (world.loss, world.forbidden) = (0.0, None);
+            (world.loss, world.forbidden, world.is_busy) = (0.0, None, false);
             world.edges.iter_mut().for_each(|edge| edge.is_offline = false);
         }
         // The remaining mirror does not restart, since it would then compare.

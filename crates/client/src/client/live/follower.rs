@@ -1,5 +1,6 @@
 //! The task of a live copy. It feeds a [`Content`] with a stream and with reads, and publishes the result.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
@@ -11,7 +12,8 @@ use crate::client::follow::{CUT_OFF, MAX_SILENCE};
 use crate::client::retry::{self, Remedy, within};
 use crate::client::servers::SECOND;
 use crate::{
-    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeOptions, WatchUpdate,
+    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeItem, TreeOptions,
+    WatchUpdate,
 };
 
 /// The most time for a page of a read.
@@ -28,6 +30,8 @@ pub(super) struct Follower {
     state: watch::Sender<State>,
     cache: Option<Cache>,
     is_unsaved: bool,
+    /// The problem type of the last warning.
+    logged_kind: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +59,7 @@ impl Follower {
             state,
             cache,
             is_unsaved: false,
+            logged_kind: None,
         }
     }
 
@@ -72,7 +77,7 @@ impl Follower {
             if let Err(error) = &result {
                 self.stream.leave_node(error);
                 self.content.note_reconnect();
-                self.state.send_modify(|state| state.error = Some(retry::describe(error)));
+                self.report(error);
             }
             if started.is_some() || tidied_at.elapsed() > SECOND {
                 self.tidy().await;
@@ -100,6 +105,9 @@ impl Follower {
         if self.content.until_read(now()).is_zero() && !is_held {
             self.read().await?;
         }
+        if self.stream.is_cut_off() {
+            self.report(&retry::unavailable(CUT_OFF.to_owned()));
+        }
         self.state.send_modify(|state| {
             state.error = self.stream.is_cut_off().then(|| CUT_OFF.to_owned());
             if !is_held {
@@ -107,6 +115,19 @@ impl Follower {
             }
         });
         Ok(())
+    }
+
+    /// Publishes the error. Logs only the first one of an outage, and each new kind of refusal.
+    fn report(&mut self, error: &ClientError) {
+        let (text, kind) =
+            (retry::describe(error), error.problem().map(|problem| problem.kind.clone()));
+        let is_new_refusal = Remedy::of(error) == Remedy::GiveUp && kind != self.logged_kind;
+        if is_new_refusal || self.state.borrow().error.is_none() {
+            let suffix = kind.as_ref().map(|kind| format!(" [{kind}]")).unwrap_or_default();
+            log::warn!("the live copy of {:?} is not current: {text}{suffix}", self.prefix);
+            self.logged_kind = kind;
+        }
+        self.state.send_modify(|state| state.error = Some(text));
     }
 
     fn apply(&mut self, update: &WatchUpdate) {
@@ -139,6 +160,11 @@ impl Follower {
         while let Some(item) = within(patience, &client.base, tree.try_next()).await? {
             items.push(item);
         }
+        self.patience = MAX_SILENCE;
+        if self.phase == Phase::Starting && client.cut_off().is_some() && !self.covers_cache(&items)
+        {
+            return Err(retry::unavailable(CUT_OFF.to_owned()));
+        }
         self.content.merge_items(items, &client, now());
         self.state.send_modify(|state| {
             let values = self.content.values();
@@ -148,8 +174,18 @@ impl Follower {
             }
         });
         self.session = client.session().unwrap_or_default();
-        (self.phase, self.patience, self.is_unsaved) = (Phase::Following, MAX_SILENCE, true);
+        (self.phase, self.is_unsaved) = (Phase::Following, true);
         Ok(())
+    }
+
+    /// Whether a read has each saved value or a newer one.
+    fn covers_cache(&self, items: &[TreeItem]) -> bool {
+        let read: BTreeMap<_, _> = items.iter().map(|item| (&item.key, item.timestamp)).collect();
+        self.state
+            .borrow()
+            .items
+            .values()
+            .all(|saved| read.get(&saved.key) >= Some(&saved.timestamp))
     }
 
     async fn tidy(&mut self) {
