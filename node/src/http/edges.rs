@@ -80,7 +80,7 @@ pub(super) async fn status(call: Call) -> HandlerResult {
     if call.node.database().is_restart_requested() {
         return Err(Problem::Stopping);
     }
-    json(&call.node.edge_status().await?.ok_or(Problem::NoEdge)?)
+    json(&call.node.edge_status().await.ok_or(Problem::NoEdge)?)
 }
 
 pub(super) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
@@ -92,7 +92,7 @@ pub(super) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
 
 pub(super) async fn leave(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
-    let last = call.node.edge_status().await?.ok_or(Problem::NoEdge)?;
+    let last = call.node.edge_status().await.ok_or(Problem::NoEdge)?;
     if call.node.database().settings().edge_file.is_some() {
         return Err(Problem::StillInvited);
     }

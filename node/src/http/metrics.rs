@@ -80,7 +80,7 @@ impl Metrics {
 pub(super) async fn serve(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let cluster = super::cluster::status_of(&call.node).await.ok();
-    let edge = call.node.edge_status().await.ok().flatten();
+    let edge = call.node.edge_status().await;
     let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
     // On a blocking thread, since the store takes locks to compute its sizes.
     let text = tokio::task::spawn_blocking(move || write(scrape)).await.map_err(ReadError::from)?;

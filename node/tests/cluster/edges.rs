@@ -19,7 +19,7 @@ const SHOP: &str = "shop --pull catalog --push state";
 const DAY: i64 = 86_400_000;
 
 /// A hub of one node, which its edges reach through a proxy.
-struct Hub {
+pub(super) struct Hub {
     process: Process,
     root: Client,
     proxy: Proxy,
@@ -29,7 +29,7 @@ struct Hub {
 }
 
 impl Hub {
-    async fn start(settings: &str) -> Self {
+    pub(super) async fn start(settings: &str) -> Self {
         let site = Site::new();
         let clock = TestClock::new(site.home(1, AUTH).with_settings(settings));
         clock.set(0);
@@ -46,7 +46,7 @@ impl Hub {
     }
 
     /// An edge that mirrors `catalog/a` and `state/a`, both with the value 1.
-    async fn shop(&self, settings: &str) -> (Home, Process) {
+    pub(super) async fn shop(&self, settings: &str) -> (Home, Process) {
         self.put("catalog/a", "1").await;
         let home = self.site.home(2, &self.invite(SHOP)).with_settings(settings);
         let edge = start_edge(&home).await;

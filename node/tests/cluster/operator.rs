@@ -259,7 +259,10 @@ async fn nodes_export_every_metric_that_dashboards_and_alerts_use() {
     let sites = TwoSites::<2, 1>::new("");
     let (fra, _iad) = sites.start().await;
     let node = &fra[gateway(&fra).await];
-    let metrics = String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap();
+    let hub = super::edges::Hub::start("").await;
+    let (_, edge) = hub.shop("").await;
+    let metrics = [node.fetch("/metrics").await.unwrap(), edge.fetch("/metrics").await.unwrap()];
+    let metrics = String::from_utf8(metrics.concat()).unwrap();
     let known: std::collections::BTreeSet<&str> = metrics
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split_whitespace().next())

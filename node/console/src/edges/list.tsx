@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { PAGE } from "../ui/pages";
 import { Empty, Name, Time } from "../ui/parts";
 import { Events } from "./events";
-import type { Edge } from "./types";
+import type { Edge } from "../api/types";
 
 /** The badge of each state, in the order of the list. */
 const BADGES: Record<Edge["state"], string> = { failing: "bad", silent: "warn", invited: "", ok: "good", disabled: "" };

@@ -5,7 +5,7 @@ import { Empty, Failure, Loading } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
 import { EdgeList } from "./list";
 import { OwnStatus } from "./status";
-import type { Edge, EdgeStatus } from "./types";
+import type { Edge, EdgeStatus } from "../api/types";
 import "./edges.css";
 
 const REFRESH_STATUS = 5_000;

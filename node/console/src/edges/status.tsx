@@ -2,7 +2,7 @@
 import { placeLink } from "../router";
 import { Name, Time } from "../ui/parts";
 import { Events } from "./events";
-import type { EdgePrefix, EdgeStatus } from "./types";
+import type { EdgePrefix, EdgeStatus } from "../api/types";
 
 const BADGES: Record<EdgePrefix["state"], string> = { occupied: "bad", copying: "warn", copied: "good" };
 const HEAD = ["Prefix", "Direction", "State", "Last compared", "Error"];

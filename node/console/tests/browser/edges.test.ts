@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import type { Edge } from "../../src/edges/types";
+import type { Edge } from "../../src/api/types";
 import { accessibilityFaults, close, closeBrowser, open, visit } from "./browser";
 import { type Settings, startNode } from "./node";
 

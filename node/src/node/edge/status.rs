@@ -16,9 +16,15 @@ const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs
 
 impl Node {
     /// `None` if this store is no edge.
-    pub async fn edge_status(&self) -> Result<Option<EdgeStatus>, ReadError> {
-        let Some(state) = self.mirror_state() else { return Ok(None) };
-        Ok(Some(EdgeStatus { pending_writes: self.pending_writes(&state).await?, ..state.status }))
+    pub async fn edge_status(&self) -> Option<EdgeStatus> {
+        let state = self.mirror_state()?;
+        Some(match self.pending_writes(&state).await {
+            Ok(pending_writes) => EdgeStatus { pending_writes, ..state.status },
+            Err(error) => EdgeStatus {
+                error: Some(format!("cannot read the store: {error}")),
+                ..state.status
+            },
+        })
     }
 
     pub(crate) fn mirror_state(&self) -> Option<State> {
@@ -52,11 +58,14 @@ impl Node {
             let Some(grant) = known.grants.get(&user.id) else { continue };
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
-                .filter(|(machine, last)| machine.is_some() == grant.shared && last.is_valid(now));
+                .filter(|(machine, _)| machine.is_some() == grant.shared)
+                .map(|(_, last)| last);
             let before = edges.len();
-            edges.extend(reports.map(|(_, last)| describe(user, grant, Some(last), now)));
+            let valid = reports.clone().filter(|last| last.is_valid(now));
+            edges.extend(valid.map(|last| describe(user, grant, Some(last), now)));
             if edges.len() == before {
-                edges.push(describe(user, grant, None, now));
+                // The last machine of a shared invitation stays silent.
+                edges.push(describe(user, grant, reports.max_by_key(|last| last.at), now));
             }
         }
         edges
