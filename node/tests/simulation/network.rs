@@ -31,6 +31,8 @@ pub(crate) struct Network {
     /// Probability that a request arrives twice.
     pub(crate) duplicates: f64,
     pub(crate) max_delay: Duration,
+    /// Added to the delay of responses. A real node sends the requests of a step before its response.
+    pub(crate) response_delay: Duration,
     /// Machines that cannot reach those outside of it.
     pub(crate) island: BTreeSet<usize>,
     /// Whether those outside of the island cannot reach each other either.
@@ -47,6 +49,7 @@ impl Default for Network {
             loss: 0.0,
             duplicates: 0.0,
             max_delay: Duration::from_millis(5),
+            response_delay: Duration::ZERO,
             island: BTreeSet::new(),
             only_island: false,
             cuts: BTreeSet::new(),
@@ -166,7 +169,7 @@ impl World {
                 let bytes = response.encode();
                 self.count_sent((to, from), route.name(), bytes.len(), versions_in(&response));
                 let response = Ok(PeerResponse::decode(&bytes).unwrap());
-                let delay = self.delay_between(to, from);
+                let delay = self.delay_between(to, from) + self.network.response_delay;
                 let input = Input::Response { request_id, response };
                 self.schedule(delay, Event::Input { machine: from, boot, input });
             }

@@ -67,7 +67,7 @@ impl World {
         (at, self.machines[at].node.as_ref().unwrap().boot)
     }
 
-    fn write_in_session(
+    pub(crate) fn write_in_session(
         &mut self,
         client: &mut Client,
         at: usize,

@@ -179,6 +179,36 @@ fn a_client_that_stays_at_its_site_is_never_refused_because_of_another() {
     });
 }
 
+/// A gateway learns what the other site has seen only in a sync that it starts itself, so both must get their turn.
+#[test]
+fn a_session_of_another_site_is_served_within_two_syncs_after_a_link_opens() {
+    each_seed("sites-turns", 5, |seed| {
+        let mut world = World::with_sites(seed, &[2, 2], Shape::Star, Duration::from_hours(24))?;
+        world.network.response_delay = world.network.max_delay;
+        // On the longer links, a sync takes about as long as the interval between two.
+        for round_trip in [100, 300, 400, 440, 480].map(Duration::from_millis) {
+            world.links.delay = round_trip / 2;
+            world.cut_site_off(1);
+            world.run_until("the link fails", SECOND, |world| world.open_links().is_empty())?;
+            let mut clients = [Client::default(), Client::default()];
+            for (client, at) in clients.iter_mut().zip([0, 2]) {
+                let Write { record, .. } = world.new_value();
+                world.write_in_session(client, at, &record)?;
+            }
+            world.network.site_cuts.clear();
+            world
+                .run_until("a link opens", SECOND / 100, |world| !world.open_links().is_empty())?;
+            // A handshake, a sync in each direction, and the time until the other nodes have asked their gateways.
+            let end = world.now + 16 * round_trip + 2 * SECOND;
+            for at in 0..4 {
+                let left = end.saturating_sub(world.now);
+                world.read_within(&mut clients[1 - at / 2], at, "any", left)?;
+            }
+        }
+        Ok(String::new())
+    });
+}
+
 #[test]
 fn a_calm_link_carries_each_version_once_and_at_once() {
     with_any_sites("sites-calm", TOMBSTONE_RETENTION, |mut world| {

@@ -109,8 +109,16 @@ impl RunningSync {
         matches!(self.pending, PendingStep::Push | PendingStep::Fetch(_) | PendingStep::FetchAll)
     }
 
-    pub(super) const fn has_begun(&self) -> bool {
-        !matches!(self.pending, PendingStep::Begin)
+    /// Whether the gateway at the other end has to wait with a sync of its own.
+    pub(super) fn has_turn(&self, own: NodeId) -> bool {
+        match self.pending {
+            // Both have begun at once.
+            PendingStep::Begin => own < self.peer,
+            // The peer begins as soon as it confirms, and its request may overtake that response. If it were refused, its
+            // next attempt could meet the next sync of this node, and so on forever.
+            PendingStep::ConfirmSync => false,
+            _ => true,
+        }
     }
 
     /// Starts at the roots. Without `streamed`, versions in flight are fetched too, since this node

@@ -45,9 +45,9 @@ impl Engine {
 
     /// Whether a peer is to begin its sync later. Earlier releases cannot be told so.
     pub(super) fn is_link_busy(&self, id: NodeId, now: Now) -> bool {
-        // Two gateways take turns. If both begin at once, the one with the lesser id goes first.
+        // Two gateways take turns.
         if let Some(sync) = self.syncs.get(&id).filter(|sync| sync.is_over_link) {
-            return sync.has_begun() || self.config.node < id;
+            return sync.has_turn(self.config.node);
         }
         let has_slow_step = self
             .syncs
