@@ -36,6 +36,7 @@ use crate::id::NodeId;
 use crate::members::{Member, MembershipSummary};
 use crate::reconciliation::{DigestRequest, DigestResponse, FetchList};
 use crate::seen::{LogInterval, Seen};
+use crate::site::SiteName;
 use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
@@ -165,13 +166,18 @@ pub enum Refusal {
     /// The sync is to begin later, or it would send the same versions again.
     #[error("a slow transfer between the two nodes is in progress")]
     Busy,
-    /// Only sent over links, as are the next two.
+    /// Only sent over links, as are the next three.
     #[error("the refusing node was removed from the cluster")]
     RefusingNodeWasForgotten,
     #[error("the member {0} has no site yet; restart it with the setting `site`, or forget it")]
     MemberWithoutSite(String),
     #[error("their clocks differ by more than `max_clock_drift`")]
     ClocksDiffer,
+    #[error(
+        "it is refused by site {0} itself, so it gives no copy of its data; recover it first, or link \
+         the empty site to another one"
+    )]
+    SiteIsRefused(SiteName),
 }
 
 /// Identifies one run of a node's process. Every step of a sync carries the run that the

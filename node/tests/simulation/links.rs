@@ -172,7 +172,7 @@ impl World {
             // One store has to stay.
             told.pop_first();
         }
-        // They stop together, or one could copy its data from another that is refused.
+        // They stop together: of two separate stores, neither knows that it must not be copied.
         for site in told {
             self.rejoin_site(site);
         }

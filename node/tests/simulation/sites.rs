@@ -360,6 +360,43 @@ fn a_site_that_is_restored_from_old_disks_is_refused_and_brings_no_delete_back()
 }
 
 #[test]
+fn a_site_that_joins_again_does_not_copy_another_refused_site() {
+    each_seed("sites-two-refused", 5, |seed| {
+        let mut world = World::with_sites(seed, &[1, 2, 1], Shape::Mesh, TOMBSTONE_RETENTION)?;
+        world.run_with_clients(5 * SECOND, false);
+        if world.rng.random() {
+            let images = [1, 2, 3].map(|at| (at, world.machines[at].disk.image()));
+            world.run_until_purged()?;
+            for (at, image) in &images {
+                world.restore_disk(*at, image);
+                world.start_within(*at, SECOND);
+            }
+        } else {
+            world.cut_site_off(0);
+            world.run(15 * SECOND);
+            world.stores.may_have_split = true;
+            for site in [1, 2] {
+                world.step(0, Input::ForgetSite(site_name(site)));
+            }
+        }
+        world.network.site_cuts = [(0, 2)].into();
+        world.run(30 * SECOND);
+        let row = world.write_new_value(0);
+        world.reset_identity(3);
+        world.run(30 * SECOND);
+        world.expect(world.phase(3) == Some(Phase::Uninitialized), "it stays empty")?;
+        world.run_until("it shows the reason", SECOND, |world| {
+            world.link_errors(3).iter().any(|error| error.contains("refused by site 0"))
+        })?;
+        world.network.site_cuts.clear();
+        world.run_until("it copies the site that is current", SECOND, |world| {
+            ledger::head(&*world.machines[3].disk, &row).is_some()
+        })?;
+        check(&mut world, HEALING_TIME).map(|()| String::new())
+    });
+}
+
+#[test]
 fn a_site_whose_members_all_leave_at_once_hands_over_its_writes() {
     with_any_sites("sites-leave", TOMBSTONE_RETENTION, |mut world| {
         let site = world.site_count() - 1;

@@ -83,7 +83,7 @@ impl Engine {
         if self.phase != Phase::Serving || self.trusted_time(now).is_none() {
             return Ok(PeerResponse::Refused(Refusal::NotReady));
         }
-        if let Some(refusal) = self.check_remote_join(hello.node) {
+        if let Some(refusal) = self.check_remote_join(hello.node, now) {
             return Ok(PeerResponse::Refused(refusal));
         }
         let known = self.members.get(hello.node).map(|member| member.state);

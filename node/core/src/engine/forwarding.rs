@@ -183,10 +183,11 @@ impl Engine {
         let heartbeats = forwarded.map(heartbeat).collect();
         let Some(link) = &peer.link else {
             let links = self.sites.reported.clone();
-            return GatewayReport { heartbeats, links, linked_sites: Vec::new() };
+            let refused_by = self.sites.refused_by.keys().cloned().collect();
+            return GatewayReport { heartbeats, links, refused_by, ..GatewayReport::default() };
         };
         let linked = self.coverage.links.iter().map(|other| other.site.clone());
         let linked_sites = linked.filter(|site| *site != link.site).collect();
-        GatewayReport { heartbeats, links: Vec::new(), linked_sites }
+        GatewayReport { heartbeats, linked_sites, ..GatewayReport::default() }
     }
 }

@@ -74,9 +74,26 @@ impl Engine {
         if versions.iter().any(forgets) { Err(Refusal::RefusingNodeWasForgotten) } else { Ok(()) }
     }
 
+    /// Why an empty node is not admitted over a link.
+    pub(super) fn check_remote_join(&self, id: NodeId, now: Now) -> Option<Refusal> {
+        let site = &self.link_with(id)?.site;
+        self.check_own_site(site, now).or_else(|| self.check_second_site(id))
+    }
+
+    /// A copy of a refused site would serve its old data, and be refused as well. The refusal of the joining site does not
+    /// count: a person has emptied that site, and so decided for this one.
+    fn check_own_site(&self, joining: &SiteName, now: Now) -> Option<Refusal> {
+        let reports = self.peers.values().filter_map(|peer| peer.gateway_report(now.uptime));
+        let reported = reports.flat_map(|report| &report.refused_by);
+        let mut refusing = self.sites.refused_by.keys().chain(reported);
+        refusing.find(|site| *site != joining).cloned().map(Refusal::SiteIsRefused)
+    }
+
     /// Refuses the first node of a second site while a member has no site. Both sites would count that member as theirs.
-    pub(super) fn check_remote_join(&self, id: NodeId) -> Option<Refusal> {
-        self.link_with(id).filter(|_| !self.members.has_several_sites())?;
+    fn check_second_site(&self, id: NodeId) -> Option<Refusal> {
+        if self.members.has_several_sites() {
+            return None;
+        }
         let mut others = self.members.joined().filter(|member| member.node != id);
         let member = others.find(|member| self.members.site_of(member.node).is_none())?;
         Some(Refusal::MemberWithoutSite(member.name.clone()))
@@ -88,7 +105,20 @@ impl Engine {
             && let Some(reason) = explain(refusal, by, &link.site)
         {
             link.refusal.get_or_insert((reason, self.last_step_at));
+            if is_this_site_outdated(refusal, by) {
+                self.sites.refused_by.insert(link.site.clone(), self.last_step_at);
+            }
         }
+    }
+}
+
+fn is_this_site_outdated(refusal: &Refusal, by: RefusedBy) -> bool {
+    match refusal {
+        Refusal::RefusedNodeIsStale | Refusal::NoLongerMember => by == RefusedBy::Peer,
+        Refusal::RefusingNodeIsStale | Refusal::RefusingNodeWasForgotten => {
+            by == RefusedBy::ThisNode
+        }
+        _ => false,
     }
 }
 

@@ -21,6 +21,8 @@ const START_DELAY: Duration = Duration::from_millis(1_500);
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// The pause after a refusal. Meanwhile other nodes try, since the cause may be this node's disk or clock.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
+/// A refusal that is not repeated within this time has ended.
+const REFUSAL_MEMORY: Duration = Duration::from_secs(20);
 /// How long a node that reaches less than half of its site keeps a link that the other site has dialled. The next attempt may
 /// reach the greater part.
 const MINORITY_TIME: Duration = Duration::from_mins(1);
@@ -281,14 +283,15 @@ impl Engine {
 
     /// A site that has stopped dialling is an error only while it has members of which nothing arrives.
     fn drop_old_errors(&mut self, working: &[LinkReport], now: Now) {
+        let is_down = |site: &SiteName| working.iter().all(|link| link.site.as_ref() != Some(site));
         let mut errors = std::mem::take(&mut self.sites.errors);
         errors.retain(|site, (_, at)| {
             let has_members = self.members.at_site(site).next().is_some();
             let is_missed = has_members && !self.is_site_reachable(site, now);
-            working.iter().all(|link| link.site.as_ref() != Some(site))
-                && (is_missed || now.uptime < *at + 4 * REFUSAL_PAUSE)
+            is_down(site) && (is_missed || now.uptime < *at + REFUSAL_MEMORY)
         });
         self.sites.errors = errors;
+        self.sites.refused_by.retain(|site, at| is_down(site) && now.uptime < *at + REFUSAL_MEMORY);
     }
 
     /// Passes changes on to requests that wait for other sites, to local peers, and to the log.

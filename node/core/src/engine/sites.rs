@@ -30,6 +30,8 @@ pub(super) struct Sites {
     pub(super) addresses: BTreeMap<String, Address>,
     /// Why and when the last link that a site has dialled ended.
     pub(super) errors: BTreeMap<SiteName, (String, Duration)>,
+    /// When a site last refused this one as stale or removed.
+    pub(super) refused_by: BTreeMap<SiteName, Duration>,
     /// The links of this node, as its peers were last told.
     pub(super) reported: Vec<LinkReport>,
     /// This node has all that another one had accepted at this time of its clock.

@@ -36,6 +36,8 @@ pub struct GatewayReport {
     pub links: Vec<LinkReport>,
     /// Over a link: the further sites to which the sender's site has a working link.
     pub linked_sites: Vec<SiteName>,
+    /// Within a site: the sites that have lately refused the sender as stale or removed.
+    pub refused_by: Vec<SiteName>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -277,7 +277,8 @@ fn forwarded() -> impl Strategy<Value = Forwarded> {
         let (site, linked_sites) = (name.parse().ok(), vec![name.parse().unwrap()]);
         let links =
             vec![LinkReport { gateway: origin, site, address: None, state: LinkState::Down(name) }];
-        Forwarded::Report(GatewayReport { heartbeats, links, linked_sites })
+        let refused_by = linked_sites.clone();
+        Forwarded::Report(GatewayReport { heartbeats, links, linked_sites, refused_by })
     });
     prop_oneof![writes, report, batch().prop_map(Forwarded::Repaired)]
 }
