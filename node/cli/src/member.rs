@@ -8,6 +8,7 @@ use crate::cluster::status::is_joined;
 use crate::id_prefix::IdPrefix;
 use crate::output::{self, Table};
 use crate::remote::Remote;
+use crate::site::UNKNOWN_NODES;
 use crate::{CommandResult, Failure, format, terminal};
 
 /// List the members of a cluster, or remove one that is lost.
@@ -80,8 +81,9 @@ impl Forget {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         let node = &complete_id(&client, self.node).await?;
-        let question =
-            format!("Writes that only {node} has will be lost to the cluster. Continue?");
+        let question = format!(
+            "Writes that only {node} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
+        );
         terminal::confirm(self.yes, &question)?;
         let status = client.full().forget(node).await?;
         if self.remote.json {

@@ -9,6 +9,10 @@ use kvs_types::SiteName;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 
+/// No node can check this, since the only record of such a node is on the other side of the partition.
+pub(crate) const UNKNOWN_NODES: &str =
+    "as may those of nodes that joined through it while it was unreachable";
+
 /// List the sites of a cluster, or remove one.
 ///
 /// A site is a Kubernetes cluster or a group of machines whose nodes reach each other directly. Links connect the sites.
@@ -62,6 +66,8 @@ struct Leave {
 ///
 /// Tombstones can then be purged without them. Writes that only this site had are lost to the cluster. If it comes back, it
 /// keeps its data, but its links are refused. A site that is reachable cannot be forgotten: run `kvs site leave` there.
+///
+/// This also gives up nodes that joined the site while it was unreachable, although no other site lists them.
 #[derive(Debug, Args)]
 struct Forget {
     /// Name of the site
@@ -134,13 +140,17 @@ impl Forget {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         let site = self.site.as_str();
-        let question =
-            format!("Writes that only the site {site} has will be lost to the cluster. Continue?");
+        let question = format!(
+            "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
+        );
         terminal::confirm(self.yes, &question)?;
         let status = client.forget_site(site).await?;
         if self.remote.json {
             return output::json(&status);
         }
-        output::line(format_args!("The nodes of the site {site} are no longer members"))
+        output::line(format_args!(
+            "The nodes of the site {site} are no longer members. If a node there still has its data, even one that \
+             joined while the link was down, keep its disk until its writes are merged"
+        ))
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
-use super::{replicate, wait_for_link_error};
+use super::{replicate, until_apart, wait_for_link_error};
 use crate::support::{
     Home, LINK_PORT, PEER_PORT, PORT, Process, Site, TwoSites, all_linked, kvs, wait,
 };
@@ -100,6 +100,24 @@ async fn a_site_that_was_founded_apart_keeps_its_data_until_it_is_asked_to_join(
     wait_for_link_error(&fra[0], "founded").await;
     assert_apart(&fra[0], &iad[0]).await;
     join_again(&fra, iad, &sites.iad[0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_joined_a_forgotten_site_unnoticed_keeps_its_writes_for_a_merge() {
+    let sites = TwoSites::<1, 2>::new("");
+    let (fra, known) = ([sites.fra[0].start()], [sites.iad[0].start()]);
+    all_linked(&fra, &known).await;
+    sites.proxy.cut();
+    let unknown = [sites.iad[1].start_ready().await];
+    drop(known);
+    until_apart(&fra).await;
+    fra[0].client().forget_site("iad").await.unwrap();
+    fra[0].put("fra", "1").await;
+    unknown[0].put("iad", "1").await;
+    sites.proxy.repair();
+    wait_for_link_error(&unknown[0], "this site was removed from the cluster").await;
+    assert_apart(&fra[0], &unknown[0]).await;
+    join_again(&fra, unknown, &sites.iad[1]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
