@@ -3,6 +3,7 @@
 pub(crate) mod report;
 
 use clap::{Args, Subcommand};
+use kvs_client::full::ClusterStatus;
 use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
@@ -118,11 +119,12 @@ impl Leave {
         );
         terminal::confirm(self.yes, &question)?;
         let mut departure = client.leave_site().await?;
-        let mut reported = None;
+        let mut reported = String::new();
         while let Some(&member) = departure.remaining.first() {
-            if reported.replace(member) != Some(member) && !self.remote.json {
-                let name = status.called(member);
-                output::notice(format_args!("waiting for {name} to hand its data over"));
+            let progress = leave_progress(&status.called(member), &client.full().cluster().await?);
+            if progress != reported && !self.remote.json {
+                output::notice(&progress);
+                reported = progress;
             }
             departure = client.leave_site().await?;
         }
@@ -133,6 +135,18 @@ impl Leave {
             "The site {site} has left, and another site has all of its data; stop its nodes now, and remove \
              its address from `links` at other sites"
         ))
+    }
+}
+
+fn leave_progress(name: &str, status: &ClusterStatus) -> String {
+    let waiting = format!("waiting for {name} to hand its data over");
+    // A node that has left gets no reports of links.
+    if status.departure.as_deref() == Some("left") {
+        return format!("{waiting}; `kvs site list` on that node shows whether a link is down");
+    }
+    match status.why_unlinked() {
+        Some(reason) => format!("{waiting}; {reason}"),
+        None => waiting,
     }
 }
 

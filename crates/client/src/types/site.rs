@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::full::ClusterStatus;
+
 /// A site, as seen by this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -57,6 +59,18 @@ pub struct LinkStatus {
     /// Why the link does not work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+impl ClusterStatus {
+    /// Names each link of this site with its error, unless one of them works.
+    pub fn why_unlinked(&self) -> Option<String> {
+        let describe = |link: &LinkStatus| {
+            let to = link.site.as_deref().or(link.address.as_deref()).unwrap_or_default();
+            Some(format!("the link to {to} is down ({})", link.error.as_ref()?))
+        };
+        let down: Vec<String> = self.links.iter().map(describe).collect::<Option<_>>()?;
+        Some(if down.is_empty() { "no link is open".to_owned() } else { down.join("; ") })
+    }
 }
 
 /// The body of `POST /cluster/site/forget`.

@@ -18,8 +18,8 @@ pub enum LeaveSiteError {
          with `kvs member forget`"
     )]
     MemberDown(String),
-    #[error("none of its links works, so it cannot hand its data over; see `kvs site list`")]
-    NoLink,
+    #[error("none of its links works, so it cannot hand its data over: {0}")]
+    NoLink(String),
     #[error(
         "the sites {0} and {1} have no connection without it; add a link between them, or remove a lost \
          site with `kvs site forget`"
@@ -43,8 +43,8 @@ pub(super) fn order_of_leaving(status: &ClusterStatus) -> Result<Vec<NodeId>, Le
     if let Some(down) = local.clone().find(|peer| !peer.reachable) {
         return Err(LeaveSiteError::MemberDown(status.called(down.id)));
     }
-    if !status.links.iter().any(|link| link.up) {
-        return Err(LeaveSiteError::NoLink);
+    if let Some(reason) = status.why_unlinked() {
+        return Err(LeaveSiteError::NoLink(reason));
     }
     check_connected(&others)?;
     let mut order: Vec<_> = local.map(|peer| peer.id).chain([status.node]).collect();

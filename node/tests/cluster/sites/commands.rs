@@ -97,7 +97,10 @@ async fn a_site_leaves_only_once_its_link_works_and_all_members_are_up() {
     let (fra, iad) = sites.start().await;
     sites.proxy.cut();
     until_apart(&iad).await;
-    one_line(&kvs(&iad[0], "site leave --yes").failure(), ["none of its links works"]);
+    one_line(
+        &kvs(&iad[0], "site leave --yes").failure(),
+        ["none of its links works", "the link to fra is down"],
+    );
     let [first, second] = iad;
     second.stop().await;
     first
