@@ -66,7 +66,13 @@ async fn the_data_of_a_join_and_later_writes_cross_the_link_once() {
     let fra = sites.fra.each_ref().map(Home::start);
     all_connected(&fra.each_ref()).await;
     let size = put_random(&fra, "before").await;
+    // Nodes that have not met yet would each copy the data.
+    sites.proxy.cut();
     let iad = sites.iad.each_ref().map(Home::start);
+    for node in &iad {
+        node.wait_for_members(iad.len()).await;
+    }
+    sites.proxy.repair();
     all_linked(&fra, &iad).await;
     let joined = sites.proxy.bytes();
     assert!((size..size * 3 / 2).contains(&joined), "{joined} bytes for {size}");

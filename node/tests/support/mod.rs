@@ -24,5 +24,5 @@ pub(crate) use program::{KVS, import, kvs, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, json, problem};
 pub(crate) use seed::Seed;
 pub(crate) use site::{PEER_PORT, PORT, Site};
-pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, gateway};
+pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};
 pub(crate) use wait::DEADLINE;

@@ -41,11 +41,11 @@ impl<const FRA: usize, const IAD: usize> TwoSites<FRA, IAD> {
         self.sites.each_ref().map(|site| site.path("cluster.kvs"))
     }
 
-    /// Starts all nodes, and waits until they are linked.
+    /// Starts all nodes, and waits until their link has settled.
     pub(crate) async fn start(&self) -> ([Process; FRA], [Process; IAD]) {
         let (fra, iad) =
             (self.fra.each_ref().map(Home::start), self.iad.each_ref().map(Home::start));
-        all_linked(&fra, &iad).await;
+        all_settled(&fra, &iad).await;
         (fra, iad)
     }
 }
@@ -53,7 +53,8 @@ impl<const FRA: usize, const IAD: usize> TwoSites<FRA, IAD> {
 fn homes<const N: usize>(site: &Site, name: &str, settings: &str) -> [Home; N] {
     // A node whose only seed is itself would wait for others.
     let seeds = if N == 1 { "seed_nodes: []\n" } else { "" };
-    let homes = site.members::<N>(&format!("site: {name}\n{seeds}{settings}"));
+    // A request may have to wait for a sync over the link, which takes seconds on a busy machine.
+    let homes = site.members::<N>(&format!("site: {name}\nsession_wait: 30s\n{seeds}{settings}"));
     std::array::from_fn(|at| homes[at].with_settings(&format!("node_id: {name}{}\n", at + 1)))
 }
 
@@ -68,6 +69,19 @@ pub(crate) async fn all_linked(one: &[Process], other: &[Process]) {
         node.wait_for_status("the members of both sites", reaches_all).await;
     }
     all_converged(&nodes).await;
+}
+
+/// Like [`all_linked`], and then until only one link is left and each node has a proof of every other. Before that, a
+/// gateway may change, and a write that has arrived may need a sync before a session or an acknowledgement counts it.
+pub(crate) async fn all_settled(one: &[Process], other: &[Process]) {
+    all_linked(one, other).await;
+    let has_settled = |status: &ClusterStatus| {
+        status.links.iter().filter(|link| link.up).count() == 1
+            && status.peers.iter().all(|peer| !peer.reachable || peer.agreed_age.is_some())
+    };
+    for node in one.iter().chain(other) {
+        node.wait_for_status("one link, and proofs of all members", has_settled).await;
+    }
 }
 
 /// Waits until exactly one node of a site has a working link, and returns its index.

@@ -127,6 +127,8 @@ async fn tokens_are_valid_at_every_site_and_a_new_key_signs_only_once_all_have_i
     let root = client(&fra, &root_token);
     for node in &iad {
         node.wait_until_ready().await;
+        wait::until("the first key arrives", async || client(node, &root_token).whoami().await)
+            .await;
     }
     let valid_token = async || {
         let created = root.create_token(&NewToken::default()).await.unwrap();

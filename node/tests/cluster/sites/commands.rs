@@ -5,7 +5,7 @@ use kvs_client::Convergence;
 use kvs_client::full::ClusterStatus;
 
 use super::until_apart;
-use crate::support::{Machine, Process, TwoSites, all_linked, gateway, one_line, stdout, wait};
+use crate::support::{Machine, Process, TwoSites, all_settled, gateway, one_line, stdout, wait};
 
 fn kvs(node: &Process, command: &str) -> Assert {
     Machine::new().kvs([]).args(command.split(' ')).args(["--server", &node.url()]).assert()
@@ -109,7 +109,7 @@ async fn a_site_leaves_only_once_its_link_works_and_all_members_are_up() {
     sites.proxy.repair();
     one_line(&kvs(&first, "site leave --yes").failure(), ["iad2 is unreachable"]);
     let iad = [first, sites.iad[1].start()];
-    all_linked(&fra, &iad).await;
+    all_settled(&fra, &iad).await;
     kvs(&iad[0], "put a 1 --sites 2").success();
     kvs(&iad[0], "site leave --yes").success();
     assert!(has_one_site(&fra[0].status().await.unwrap()));
