@@ -168,6 +168,11 @@ impl World {
         !breaks && !page.more
     }
 
+    fn catch_up(&mut self, watcher: &mut Watcher, at: usize) {
+        let has_ended = (0..100_000).any(|_| self.watch(watcher, at));
+        assert!(has_ended, "a watcher never catches up on {at}, which is {:?}", self.phase(at));
+    }
+
     fn watch_anywhere(&mut self, watchers: &mut [Watcher]) {
         for watcher in watchers {
             let at = self.rng.random_range(0..self.machines.len());
@@ -186,7 +191,9 @@ impl World {
         while self.now < end {
             let pause = Duration::from_millis(self.rng.random_range(100..1_500));
             self.run(pause);
-            while self.phase(0) == Some(Phase::Serving) && !self.watch(&mut watchers[0], 0) {}
+            if self.phase(0) == Some(Phase::Serving) {
+                self.catch_up(&mut watchers[0], 0);
+            }
             self.watch_anywhere(&mut watchers[1..]);
         }
     }
@@ -196,7 +203,7 @@ impl World {
         self.heal(Duration::from_mins(2))?;
         for (number, watcher) in watchers.iter_mut().enumerate() {
             let at = self.rng.random_range(0..self.machines.len());
-            while !self.watch(watcher, at) {}
+            self.catch_up(watcher, at);
             for row in self.ledger.records() {
                 let key = RecordId::decode(&row).unwrap().key;
                 let stored = ledger::head(&*self.machines[at].disk, &row);
@@ -277,10 +284,10 @@ pub(crate) fn miss_nothing(mut world: World, mut watchers: [Watcher; 3]) -> Resu
     }
     check(&mut world, Duration::from_mins(2))?;
     for watcher in &mut watchers {
-        while !world.watch(watcher, 0) {}
+        world.catch_up(watcher, 0);
     }
     let mut latecomer = Watcher::default();
-    while !world.watch(&mut latecomer, 0) {}
+    world.catch_up(&mut latecomer, 0);
     if let Some(missed) =
         watchers.iter().find_map(|one| latecomer.lost.difference(&one.lost).next())
     {
