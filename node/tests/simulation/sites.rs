@@ -1,6 +1,6 @@
 //! Clusters of several sites: the laws of all other trials, and those that only links can break.
 //!
-//! One more law holds in every trial: no hello over a link makes a node start over ([`World::decide_start_over`]).
+//! One more law holds in every trial: no hello over a link makes a node with data start over ([`World::decide_start_over`]).
 
 use std::time::Duration;
 

@@ -125,6 +125,7 @@ impl World {
         let mut remote = (0..self.machines.len()).filter(|other| !self.is_same_site(at, *other));
         if matches!(occasion, Occasion::Hello(boot) if remote.any(|other| self.runs(other, boot)))
             && decision.cause != Cause::Rejoin
+            && (decision.cause, self.phase(at)) != (Cause::Unused, Some(Phase::Bootstrapping))
         {
             self.stores.violations.push(format!("a hello over a link made {at} start over"));
         }
