@@ -3,11 +3,16 @@
 pub(crate) mod report;
 
 use clap::{Args, Subcommand};
+use kvs_client::full::ClusterStatus;
 use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
+
+/// No node can check this, since the only record of such a node is on the other side of the partition.
+pub(crate) const UNKNOWN_NODES: &str =
+    "as may those of nodes that joined through it while it was unreachable";
 
 /// List the sites of a cluster, or remove one.
 ///
@@ -62,6 +67,8 @@ struct Leave {
 ///
 /// Tombstones can then be purged without them. Writes that only this site had are lost to the cluster. If it comes back, it
 /// keeps its data, but its links are refused. A site that is reachable cannot be forgotten: run `kvs site leave` there.
+///
+/// This also gives up nodes that joined the site while it was unreachable, although no other site lists them.
 #[derive(Debug, Args)]
 struct Forget {
     /// Name of the site
@@ -112,11 +119,12 @@ impl Leave {
         );
         terminal::confirm(self.yes, &question)?;
         let mut departure = client.leave_site().await?;
-        let mut reported = None;
+        let mut reported = String::new();
         while let Some(&member) = departure.remaining.first() {
-            if reported.replace(member) != Some(member) && !self.remote.json {
-                let name = status.called(member);
-                output::notice(format_args!("waiting for {name} to hand its data over"));
+            let progress = leave_progress(&status.called(member), &client.full().cluster().await?);
+            if progress != reported && !self.remote.json {
+                output::notice(&progress);
+                reported = progress;
             }
             departure = client.leave_site().await?;
         }
@@ -130,17 +138,33 @@ impl Leave {
     }
 }
 
+fn leave_progress(name: &str, status: &ClusterStatus) -> String {
+    let waiting = format!("waiting for {name} to hand its data over");
+    // A node that has left gets no reports of links.
+    if status.departure.as_deref() == Some("left") {
+        return format!("{waiting}; `kvs site list` on that node shows whether a link is down");
+    }
+    match status.why_unlinked() {
+        Some(reason) => format!("{waiting}; {reason}"),
+        None => waiting,
+    }
+}
+
 impl Forget {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         let site = self.site.as_str();
-        let question =
-            format!("Writes that only the site {site} has will be lost to the cluster. Continue?");
+        let question = format!(
+            "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
+        );
         terminal::confirm(self.yes, &question)?;
         let status = client.forget_site(site).await?;
         if self.remote.json {
             return output::json(&status);
         }
-        output::line(format_args!("The nodes of the site {site} are no longer members"))
+        output::line(format_args!(
+            "The nodes of the site {site} are no longer members. If a node there still has its data, even one that \
+             joined while the link was down, keep its disk until its writes are merged"
+        ))
     }
 }

@@ -1,6 +1,6 @@
 //! Clusters of several sites: the laws of all other trials, and those that only links can break.
 //!
-//! One more law holds in every trial: no hello over a link makes a node start over ([`World::decide_start_over`]).
+//! One more law holds in every trial: no hello over a link makes a node with data start over ([`World::decide_start_over`]).
 
 use std::time::Duration;
 
@@ -179,6 +179,36 @@ fn a_client_that_stays_at_its_site_is_never_refused_because_of_another() {
     });
 }
 
+/// A gateway learns what the other site has seen only in a sync that it starts itself, so both must get their turn.
+#[test]
+fn a_session_of_another_site_is_served_within_two_syncs_after_a_link_opens() {
+    each_seed("sites-turns", 5, |seed| {
+        let mut world = World::with_sites(seed, &[2, 2], Shape::Star, Duration::from_hours(24))?;
+        world.network.response_delay = world.network.max_delay;
+        // On the longer links, a sync takes about as long as the interval between two.
+        for round_trip in [100, 300, 400, 440, 480].map(Duration::from_millis) {
+            world.links.delay = round_trip / 2;
+            world.cut_site_off(1);
+            world.run_until("the link fails", SECOND, |world| world.open_links().is_empty())?;
+            let mut clients = [Client::default(), Client::default()];
+            for (client, at) in clients.iter_mut().zip([0, 2]) {
+                let Write { record, .. } = world.new_value();
+                world.write_in_session(client, at, &record)?;
+            }
+            world.network.site_cuts.clear();
+            world
+                .run_until("a link opens", SECOND / 100, |world| !world.open_links().is_empty())?;
+            // A handshake, a sync in each direction, and the time until the other nodes have asked their gateways.
+            let end = world.now + 16 * round_trip + 2 * SECOND;
+            for at in 0..4 {
+                let left = end.saturating_sub(world.now);
+                world.read_within(&mut clients[1 - at / 2], at, "any", left)?;
+            }
+        }
+        Ok(String::new())
+    });
+}
+
 #[test]
 fn a_calm_link_carries_each_version_once_and_at_once() {
     with_any_sites("sites-calm", TOMBSTONE_RETENTION, |mut world| {
@@ -325,6 +355,43 @@ fn a_site_that_is_restored_from_old_disks_is_refused_and_brings_no_delete_back()
         let errors = world.link_errors(machines.start);
         let is_told = errors.iter().any(|error| error.starts_with("this site has missed deletes"));
         world.expect(is_told && world.are_all_serving(), "it serves, and shows the reason")?;
+        check(&mut world, HEALING_TIME).map(|()| String::new())
+    });
+}
+
+#[test]
+fn a_site_that_joins_again_does_not_copy_another_refused_site() {
+    each_seed("sites-two-refused", 5, |seed| {
+        let mut world = World::with_sites(seed, &[1, 2, 1], Shape::Mesh, TOMBSTONE_RETENTION)?;
+        world.run_with_clients(5 * SECOND, false);
+        if world.rng.random() {
+            let images = [1, 2, 3].map(|at| (at, world.machines[at].disk.image()));
+            world.run_until_purged()?;
+            for (at, image) in &images {
+                world.restore_disk(*at, image);
+                world.start_within(*at, SECOND);
+            }
+        } else {
+            world.cut_site_off(0);
+            world.run(15 * SECOND);
+            world.stores.may_have_split = true;
+            for site in [1, 2] {
+                world.step(0, Input::ForgetSite(site_name(site)));
+            }
+        }
+        world.network.site_cuts = [(0, 2)].into();
+        world.run(30 * SECOND);
+        let row = world.write_new_value(0);
+        world.reset_identity(3);
+        world.run(30 * SECOND);
+        world.expect(world.phase(3) == Some(Phase::Uninitialized), "it stays empty")?;
+        world.run_until("it shows the reason", SECOND, |world| {
+            world.link_errors(3).iter().any(|error| error.contains("refused by site 0"))
+        })?;
+        world.network.site_cuts.clear();
+        world.run_until("it copies the site that is current", SECOND, |world| {
+            ledger::head(&*world.machines[3].disk, &row).is_some()
+        })?;
         check(&mut world, HEALING_TIME).map(|()| String::new())
     });
 }
