@@ -210,6 +210,18 @@ fn a_session_of_another_site_is_served_within_two_syncs_after_a_link_opens() {
 }
 
 #[test]
+fn a_gateway_with_several_links_gets_its_turn_on_each() {
+    each_seed("sites-hub-turns", 5, |seed| {
+        let mut world = World::with_sites(seed, &[1, 1, 1, 1], Shape::Star, TOMBSTONE_RETENTION)?;
+        for delay in [200, 240, 300] {
+            world.links.delay = Duration::from_millis(delay);
+            world.run_until_purged()?;
+        }
+        Ok(String::new())
+    });
+}
+
+#[test]
 fn a_calm_link_carries_each_version_once_and_at_once() {
     with_any_sites("sites-calm", TOMBSTONE_RETENTION, |mut world| {
         const WRITES: usize = 100;

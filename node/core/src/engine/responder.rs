@@ -159,6 +159,7 @@ impl Engine {
                 peer.next_sync_at = now.uptime;
             }
         }
+        self.take_turn_with(id, now, host);
         Ok(PeerResponse::SyncConfirmed(self.tracker.watermarks(host.clock())))
     }
 

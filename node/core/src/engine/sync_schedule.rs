@@ -58,11 +58,24 @@ impl Engine {
         }
     }
 
+    /// Syncs with a gateway that has just ended a sync of its own, even during one over another link. That gateway may
+    /// be in its next sync whenever this node is free. Little can arrive twice, since it has sent what it had.
+    pub(super) fn take_turn_with<H: Host>(&mut self, id: NodeId, now: Now, host: &H) {
+        let is_busy = self.syncs.values().any(|sync| sync.is_over_link);
+        if is_busy && !self.syncs.contains_key(&id) && self.due_gateways(now).any(|due| due == id) {
+            self.begin_sync(id, now, host);
+        }
+    }
+
     fn choose_far_gateway(&self, now: Now) -> Option<NodeId> {
+        self.due_gateways(now).min_by_key(|id| self.tracker.synced_up_to(*id))
+    }
+
+    fn due_gateways(&self, now: Now) -> impl Iterator<Item = NodeId> {
         let works = |peer: &Peer| peer.link.as_ref().is_some_and(|link| link.refusal.is_none());
-        let ready = self.peers.iter().filter(|(_, peer)| works(peer) && peer.can_sync(now));
+        let ready = self.peers.iter().filter(move |(_, peer)| works(peer) && peer.can_sync(now));
         let due = ready.filter(|(id, peer)| self.is_sync_urgent(**id, peer));
-        due.map(|(id, _)| *id).min_by_key(|id| self.tracker.synced_up_to(*id))
+        due.map(|(id, _)| *id)
     }
 
     fn is_sync_urgent(&self, id: NodeId, peer: &Peer) -> bool {
