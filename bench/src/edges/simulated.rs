@@ -88,7 +88,8 @@ impl SimulatedEdge {
 
     pub(super) async fn follow(&mut self, wait: bool) -> Result<()> {
         let prefixes = vec![CATALOG.to_owned(), pushed_prefix(&self.name)];
-        let request = Request::Changes { prefixes, after: self.cursor.take(), wait };
+        let request =
+            Request::Changes { prefixes, after: self.cursor.take(), wait, was_cut_off: false };
         let Response::Changes(changes) = self.call(request).await? else { bail!("no changes") };
         ensure!(changes.refused.is_empty(), "the hub refuses {:?}", changes.refused);
         self.cursor = Some(changes.cursor);

@@ -30,6 +30,8 @@ pub enum Request {
         prefixes: Vec<String>,
         after: Option<String>,
         wait: bool,
+        /// [`Changes::is_cut_off`] of the last answer. The wait ends once that is no longer so.
+        was_cut_off: bool,
     },
     Compare {
         range: Range,

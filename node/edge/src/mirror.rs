@@ -181,7 +181,12 @@ impl<H: Host> Mirror<H> {
         let followed = self.state.status.prefixes.iter().zip(&self.phases);
         let followed = followed.filter(|(_, phase)| phase.is_followed());
         let prefixes = followed.map(|(mirrored, _)| mirrored.prefix.clone()).collect();
-        let request = Request::Changes { prefixes, after: self.hub_cursor.clone(), wait };
+        let request = Request::Changes {
+            prefixes,
+            after: self.hub_cursor.clone(),
+            wait,
+            was_cut_off: self.is_hub_cut_off,
+        };
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
             self.host.poll(request, patience).await?

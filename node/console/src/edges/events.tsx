@@ -1,5 +1,5 @@
-import { count, Name, Time } from "../ui/parts";
 import type { EdgeEvent } from "../api/types";
+import { count, Name, Time } from "../ui/parts";
 
 export function Events({ events, isOpen = false }: { events: EdgeEvent[]; isOpen?: boolean }) {
   if (events.length === 0) return null;

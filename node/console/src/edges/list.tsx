@@ -1,9 +1,9 @@
 // The edges of a hub. An edge may be stolen, so its texts are never formatted as commands or links.
 import { useState } from "preact/hooks";
+import type { Edge } from "../api/types";
 import { PAGE } from "../ui/pages";
 import { Empty, Name, Time } from "../ui/parts";
 import { Events } from "./events";
-import type { Edge } from "../api/types";
 
 /** The badge of each state, in the order of the list. */
 const BADGES: Record<Edge["state"], string> = { failing: "bad", silent: "warn", invited: "", ok: "good", disabled: "" };

@@ -1,11 +1,11 @@
 // A store can be an edge and the hub of other edges at the same time.
 import { ApiError } from "../api/client";
+import type { Edge, EdgeStatus } from "../api/types";
 import { usePage } from "../ui/context";
 import { Empty, Failure, Loading } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
 import { EdgeList } from "./list";
 import { OwnStatus } from "./status";
-import type { Edge, EdgeStatus } from "../api/types";
 import "./edges.css";
 
 const REFRESH_STATUS = 5_000;

@@ -1,8 +1,9 @@
 // What an edge knows about its own mirror.
+
+import type { EdgePrefix, EdgeStatus } from "../api/types";
 import { placeLink } from "../router";
 import { Name, Time } from "../ui/parts";
 import { Events } from "./events";
-import type { EdgePrefix, EdgeStatus } from "../api/types";
 
 const BADGES: Record<EdgePrefix["state"], string> = { occupied: "bad", copying: "warn", copied: "good" };
 const HEAD = ["Prefix", "Direction", "State", "Last compared", "Error"];

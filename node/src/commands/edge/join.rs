@@ -121,6 +121,7 @@ async fn check_hub(invitation: &Invitation, own: &Client) -> Result<(), String> 
         prefixes: invitation.grant.prefixes().cloned().collect(),
         after: None,
         wait: false,
+        was_cut_off: false,
     };
     let mut answer = hub.call(request.clone()).await;
     for _ in 1..invitation.hub.len() {

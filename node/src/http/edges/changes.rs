@@ -18,14 +18,15 @@ use crate::http::{HandlerResult, Problem};
 use crate::storage::records::{Cursor as _, Operation};
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
-/// A node that is cut off lets an edge go after this time, so that it tries another one.
-const CUT_OFF_WAIT: Duration = Duration::from_secs(5);
+/// How often a node that is cut off checks whether that has ended.
+const CUT_OFF_CHECK: Duration = Duration::from_secs(5);
 
 pub(super) async fn answer(
     mut edge: EdgeCall,
     prefixes: Vec<String>,
     after: Option<String>,
     wait: bool,
+    was_cut_off: bool,
 ) -> HandlerResult {
     if prefixes.len() > MAX_PREFIXES {
         return Err(Problem::Content(format!("an edge follows at most {MAX_PREFIXES} prefixes")));
@@ -38,13 +39,13 @@ pub(super) async fn answer(
     let mut watcher =
         Watcher::new(&edge.call, selection, from.ok_or(Problem::CursorUnknown)?)?.unrestricted();
     let mut accounts = node.database().authenticator().changes();
-    let longest = node.cut_off_for().map_or(Duration::from_secs(WAIT_SECONDS), |_| CUT_OFF_WAIT);
-    let (deadline, mut held) = (Instant::now() + longest, Duration::ZERO);
+    let (deadline, mut held) = (Instant::now() + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
     loop {
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
         edge = EdgeCall::new(edge.call)?;
         let (changes, now) = (Box::pin(describe(&edge, &prefixes, batch)).await?, Instant::now());
         if !wait
+            || changes.is_cut_off != was_cut_off
             || !changes.is_empty()
             || deadline <= now
             || node.database().ending_streams().is_cancelled()
@@ -54,8 +55,9 @@ pub(super) async fn answer(
             return Ok(response);
         }
         if !changes.more {
+            let until = if was_cut_off { deadline.min(now + CUT_OFF_CHECK) } else { deadline };
             tokio::select! {
-                () = watcher.wait(deadline) => {}
+                () = watcher.wait(until) => {}
                 Ok(()) = accounts.changed() => {}
             }
             held += now.elapsed();

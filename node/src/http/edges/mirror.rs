@@ -35,8 +35,8 @@ pub(in crate::http) async fn answer(call: Call) -> HandlerResult {
     }
     let edge = EdgeCall::new(call)?;
     json(&match request {
-        Request::Changes { prefixes, after, wait } => {
-            return changes::answer(edge, prefixes, after, wait).await;
+        Request::Changes { prefixes, after, wait, was_cut_off } => {
+            return changes::answer(edge, prefixes, after, wait, was_cut_off).await;
         }
         // Boxed: thousands of waiting requests would otherwise keep the memory for these.
         Request::Report(report) => Response::Report(Box::pin(report::accept(&edge, report)).await?),

@@ -1,6 +1,6 @@
 //! The requests of an edge to its hub: addresses, the token, the session, and what each failure means.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvs_cli::failure::with_cause;
 use kvs_client::{Client, ClientError, SESSION_INVALID};
@@ -8,6 +8,7 @@ use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
+use kvs_system::time::monotonic;
 use reqwest::{Certificate, Method};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -17,6 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest silence of the hub. It ends a half-open connection.
 const READ_TIMEOUT: Duration = Duration::from_secs(WAIT_SECONDS + 15);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often the edge leaves a node that is cut off. That may be the last one, with all edges on it.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(50);
 
 type Answer = Result<Response, Fault>;
 
@@ -25,6 +28,7 @@ pub struct HubConnection {
     http: reqwest::Client,
     /// The index of the address in use.
     address: usize,
+    next_search: Instant,
     /// Has the session, which all requests share.
     session: Client,
     renewed_token: Option<String>,
@@ -56,6 +60,7 @@ impl HubConnection {
             session,
             renewed_token,
             waiting: None,
+            next_search: monotonic(),
         })
     }
 
@@ -111,7 +116,12 @@ impl HubConnection {
                 self.renewed_token.clone_from(&welcome.token);
             }
             Err(Fault::Unavailable(_) | Fault::OtherStore) => self.change_node()?,
-            Ok(Response::Changes(changes)) if changes.is_cut_off => self.change_node()?,
+            Ok(Response::Changes(changes))
+                if changes.is_cut_off && self.next_search <= monotonic() =>
+            {
+                self.next_search = monotonic() + SEARCH_INTERVAL;
+                self.change_node()?;
+            }
             _ => {}
         }
         if self.session.take_lost_members().is_some() { Err(Fault::Reset) } else { answer }

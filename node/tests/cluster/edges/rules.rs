@@ -100,7 +100,7 @@ async fn the_token_of_an_edge_reaches_nothing_but_its_prefixes() {
     }
     assert_eq!(send(compare("state")).await.unwrap()["compare"]["found"]["hashes"], object!({}));
     let changes =
-        send(object!({"changes": {"prefixes": ["secret"], "after": "start", "wait": false}}))
+        send(object!({"changes": {"prefixes": ["secret"], "after": "start", "wait": false, "was_cut_off": false}}))
             .await
             .unwrap();
     assert_eq!(
