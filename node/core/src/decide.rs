@@ -37,7 +37,8 @@ pub enum Command {
     WithContext(VersionVector, Box<Self>),
     /// Run the command only if the record is still as it was when access was granted.
     Guarded(PermissionGuard, Box<Self>),
-    /// Run the command only if this is still the newest version, which may be a tombstone, or if there still is none.
+    /// Run the command only if this is still the newest version, which may be a tombstone, or if there is none: the
+    /// tombstone may have been purged.
     IfNewest(Option<VersionId>, Box<Self>),
     /// The command is a step of a rollback, and its version gets this owner. The earlier value must not become that of a
     /// user who has created the key anew since.
@@ -230,7 +231,9 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
         Command::Guarded(guard, command) if guard == PermissionGuard::of(current, context.now) => {
             decide(current, *command, context)
         }
-        Command::IfNewest(newest, command) if newest == current.map(|head| head.uuid) => {
+        Command::IfNewest(newest, command)
+            if current.is_none_or(|head| Some(head.uuid) == newest) =>
+        {
             decide(current, *command, context)
         }
         Command::Guarded(..) | Command::IfNewest(..) => Decision::Reject(Rejection::Changed),

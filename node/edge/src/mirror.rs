@@ -168,7 +168,9 @@ impl<H: Host> Mirror<H> {
         self.local_cursor = Some(changes.cursor);
         if !changes.more && self.is_pushing_all() {
             self.state.pushed_up_to = changes.latest;
-            self.sent_up_to[0] = changes.complete_up_to;
+            if !self.has_deferred_keys() {
+                self.sent_up_to[0] = changes.complete_up_to;
+            }
             self.note_pushed();
             if !changes.keys.is_empty() {
                 self.save().await?;

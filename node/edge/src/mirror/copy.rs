@@ -196,6 +196,11 @@ impl<H: Host> Mirror<H> {
         Ok(())
     }
 
+    /// Whether keys wait for other nodes of the edge. They may be deletes, whose tombstones must stay.
+    pub(super) fn has_deferred_keys(&self) -> bool {
+        self.refused.values().any(|reason| reason == NOT_IN_SYNC)
+    }
+
     fn yield_to_second_writer(&mut self, at: usize) {
         self.suspend(at, SECOND_WRITER.to_owned());
         self.phases[at].next.due = self.host.uptime() + CORRECTION_PERIOD;

@@ -112,6 +112,6 @@ pub struct Local {
 #[derive(Clone, Debug)]
 pub enum Incoming {
     Pulled(Entry),
-    /// A key of a pushed prefix. It is written only if this is still its newest version.
+    /// A key of a pushed prefix. It is written unless the key has another version than this by then.
     Returned(Entry, Option<VersionId>),
 }

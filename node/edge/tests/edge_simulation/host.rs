@@ -104,7 +104,7 @@ impl SimulatedHost {
         let world = &mut *self.world.borrow_mut();
         let entry = match copy {
             Incoming::Returned(entry, version)
-                if version != self.local(world, &entry.key).version =>
+                if ![version, None].contains(&self.local(world, &entry.key).version) =>
             {
                 return;
             }

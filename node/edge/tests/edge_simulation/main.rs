@@ -10,11 +10,13 @@ use kvs_edge::is_within;
 use crate::store::Node;
 use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
 
+const ONCE_FAILED: [u64; 5] = [503_581, 503_773, 504_174, 504_408, 509_494];
+
 #[test]
 fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first: u64 = number("KVS_SEED", 0);
-    let seeds = first..first + number("KVS_ROUNDS", 100);
+    let seeds = (first..first + number("KVS_ROUNDS", 100)).chain(ONCE_FAILED);
     let failed: Vec<u64> =
         seeds.filter(|seed| std::panic::catch_unwind(|| trial(*seed)).is_err()).collect();
     assert!(
