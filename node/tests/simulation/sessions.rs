@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kvs_core::engine::{Host as _, Input, Phase};
+use kvs_core::id::NodeTag;
 use kvs_core::session::{ClientSession, Needed, Session};
 use kvs_core::{Head, Key, RecordId};
 use kvs_node::storage::store::Store as _;
@@ -107,7 +108,10 @@ impl World {
     ) -> Result<(), String> {
         let holdings = self.machines[at].node.as_ref().unwrap().holdings();
         if holdings.serves(&client.session, Needed::Everything) {
-            holdings.admit(&mut client.session);
+            // The client is told that these writes may be lost.
+            for lost in holdings.admit(&mut client.session) {
+                client.known.retain(|_, head| NodeTag::of(head.origin.node) != NodeTag::of(lost));
+            }
             client.relies_on.clear();
             return self.answer(client, at, record);
         }

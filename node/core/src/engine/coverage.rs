@@ -24,6 +24,8 @@ pub struct Coverage {
     pub next_search_at: Duration,
     /// Members that were given up. Their last writes may be lost.
     pub forgotten: Arc<[NodeId]>,
+    /// When the oldest of them first started. From then on, it may have admitted nodes that no other member has heard of.
+    pub forgotten_since: Option<UnixMillis>,
     /// Peers of earlier releases, which do not report what they have seen. What arrived from them
     /// is unknown.
     pub predating_seen: Arc<[NodeId]>,
@@ -123,8 +125,9 @@ impl Engine {
         let peers = &self.peers;
         let coverage = &mut self.coverage;
         let is_forgotten = |member: &&Member| member.state == MemberState::Forgotten;
-        let forgotten = self.members.iter().filter(is_forgotten).map(|member| member.node);
-        replace(&mut coverage.forgotten, forgotten);
+        let forgotten = self.members.iter().filter(is_forgotten);
+        coverage.forgotten_since = forgotten.clone().map(|member| member.first_started).min();
+        replace(&mut coverage.forgotten, forgotten.map(|member| member.node));
         replace(&mut coverage.known, self.members.iter().map(|member| member.node));
         // It does not rise while a member is away.
         let since = self.tracker.replicated_up_to().millis();
@@ -204,11 +207,28 @@ impl Coverage {
 
     /// As [`Self::covers`], but without writes and checkpoints that may be lost with a member that was given up.
     pub fn proves(&self, node: NodeTag, timestamp: Timestamp) -> bool {
-        if has_tag(&self.forgotten, node) || has_tag(&self.forgotten, checkpoint_tag(node)) {
+        if self.is_given_up(node, timestamp) {
             self.seen.has_interval_with(node, timestamp)
         } else {
             self.covers(node, timestamp)
         }
+    }
+
+    /// Whether nobody waits for a write or checkpoint of this node. An unknown node was given up with the member that admitted
+    /// it, unless its write is older than that member: a restored store has such writes.
+    fn is_given_up(&self, node: NodeTag, timestamp: Timestamp) -> bool {
+        let is_among = |nodes| has_tag(nodes, node) || has_tag(nodes, checkpoint_tag(node));
+        is_among(&self.forgotten)
+            || self.forgotten_since.is_some_and(|since| since <= timestamp.millis())
+                && !is_among(&self.known)
+    }
+
+    /// The id of a node that was given up. If it is unknown, zeros follow its tag.
+    pub fn given_up_id(&self, tag: NodeTag) -> NodeId {
+        let known = self.forgotten.iter().copied().find(|node| NodeTag::of(*node) == tag);
+        known.unwrap_or_else(|| {
+            NodeId::from_bytes(std::array::from_fn(|at| tag.0.get(at).copied().unwrap_or(0)))
+        })
     }
 
     pub fn proves_all(&self, writes: &Session) -> bool {

@@ -44,11 +44,13 @@ impl Holdings {
         missing
     }
 
-    /// Whether none of the missing writes can replace this version of a value. The node can then show it at once.
+    /// Whether none of the missing or lost writes can replace this version of a value. The node can then show it at once.
     pub fn is_final_for(&self, session: &ClientSession, version: &Head) -> bool {
         let origin = NodeTag::of(version.origin.node);
-        self.missing(&session.known).entries().all(|(tag, time)| {
-            time < version.timestamp || (tag, time) == (origin, version.timestamp)
+        session.known.entries().all(|(tag, time)| {
+            time < version.timestamp
+                || (tag, time) == (origin, version.timestamp)
+                || self.proves(tag, time)
         })
     }
 
@@ -62,15 +64,15 @@ impl Holdings {
             *alternative = Session::new();
             return Vec::new();
         }
-        if !self.missing(known).is_empty() || !alternative.is_empty() && is_proven(alternative) {
+        if !alternative.is_empty() && is_proven(alternative) {
             return Vec::new();
         }
-        *alternative = Session::new();
-        let is_lost = |node: &NodeId| {
-            known.entries().any(|(tag, time)| tag == NodeTag::of(*node) && !self.proves(tag, time))
-        };
-        let lost = self.coverage.forgotten.iter().copied().filter(is_lost).collect();
-        known.retain(|tag, time| self.proves(tag, time));
+        let is_lost = |tag, time| self.has(tag, time) && !self.proves(tag, time);
+        let lost = known.entries().filter(|(tag, time)| is_lost(*tag, *time));
+        let lost = lost.map(|(tag, _)| self.coverage.given_up_id(tag)).collect();
+        known.retain(|tag, time| !is_lost(tag, time));
+        let needs_alternative = !is_proven(known);
+        alternative.retain(|tag, time| needs_alternative && !is_lost(tag, time));
         lost
     }
 
@@ -212,6 +214,26 @@ mod tests {
 
         let without_both = holdings(&[], 40, &[AWAY, NodeId::from_bytes([1; 16])]);
         assert_eq!(without_both.admit(&mut with_checkpoint()), [AWAY]);
+    }
+
+    #[test]
+    fn lost_writes_are_reported_while_a_checkpoint_stands_for_others() {
+        let here = holdings(&[(checkpoint_tag(HERE), 20)], 8, &[OTHER]);
+        let mut session = with_checkpoint();
+        session.merge(&writes(OTHER, 5).into());
+        assert_eq!(here.admit(&mut session), [OTHER]);
+        assert_eq!(session, with_checkpoint());
+    }
+
+    #[test]
+    fn writes_of_an_unknown_node_are_reported_as_lost_if_a_removed_member_can_have_admitted_it() {
+        let lost = |written: u64| {
+            let mut here = holdings(&[], u64::MAX, &[AWAY]);
+            Arc::make_mut(&mut here.coverage).forgotten_since = Some(UnixMillis(100));
+            here.admit(&mut writes(OTHER, Timestamp::at(UnixMillis(written)).bits()).into())
+        };
+        assert_eq!(lost(101)[0].to_string(), "03030303-0303-0000-0000-000000000000");
+        assert_eq!(lost(99), []);
     }
 
     #[test]
