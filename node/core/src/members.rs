@@ -6,6 +6,10 @@
 //!
 //! A member at a site also has `_system/nodes/{node id}`, which it keeps up to date itself. If it rewrote its member record
 //! instead, that could overwrite the state `Forgotten`.
+//!
+//! When a member is forgotten, or admitted again with an empty store, the cluster keeps a **receipt**: what it had
+//! [seen](crate::seen::Seen) by then. The member's old store has no proof that its last writes arrived. Once those are deleted
+//! and purged, a merge of that store would take them for new ones without the receipt.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +24,12 @@ use crate::site::SiteName;
 pub const PREFIX: &str = "_system/members";
 /// The prefix of the [`NodeRecord`]s.
 pub const NODES_PREFIX: &str = "_system/nodes";
+const RECEIPTS_PREFIX: &str = "_system/receipts";
+/// The prefixes of all records about members.
+pub const PREFIXES: [&str; 3] = [PREFIX, NODES_PREFIX, RECEIPTS_PREFIX];
 
-/// Whether a key is that of a [`Member`] or a [`NodeRecord`].
 pub fn is_about_member(key: &Key) -> bool {
-    key.is_system() && [PREFIX, NODES_PREFIX].iter().any(|prefix| key.as_str().starts_with(prefix))
+    key.is_system() && PREFIXES.iter().any(|prefix| key.as_str().starts_with(prefix))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +61,12 @@ impl Member {
     /// The record of a member. Never fails for a well-formed id.
     pub fn record(node: NodeId) -> Result<RecordId, KeyError> {
         Key::system(&format!("{PREFIX}/{node}")).map(RecordId::value)
+    }
+
+    /// The record of the receipt for the store that the member had with this admission.
+    pub fn receipt(&self) -> Result<RecordId, KeyError> {
+        let Self { node, admission, .. } = self;
+        Key::system(&format!("{RECEIPTS_PREFIX}/{node}/{admission}")).map(RecordId::value)
     }
 
     /// Reads the value of a record; nothing if it is malformed.

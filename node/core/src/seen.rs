@@ -179,10 +179,17 @@ impl Seen {
         self.raise_complete_up_to(horizon);
     }
 
-    /// For the cursors of clients, without intervals that say nothing more.
-    pub fn encode(&self) -> Vec<u8> {
+    /// Covers the same, without intervals that say nothing more.
+    #[must_use]
+    pub fn shortened(&self) -> Self {
         let mut short = self.clone();
         short.forget_before(self.complete_up_to);
+        short
+    }
+
+    /// For the cursors of clients.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut short = self.shortened();
         let total = |each: usize| -> usize {
             short.intervals.values().map(|intervals| intervals.len().min(each)).sum()
         };

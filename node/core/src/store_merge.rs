@@ -13,6 +13,7 @@ use crate::decide::{Command, Condition, Expiry};
 use crate::fields::{self, Edited, Field};
 use crate::id::{NodeId, VersionId};
 use crate::key::{Kind, RecordId};
+use crate::members::Member;
 use crate::merge::Rank;
 use crate::metadata::Meta;
 use crate::rules::RuleKind;
@@ -26,6 +27,8 @@ pub struct MergeBatch {
     pub replicated_up_to: Timestamp,
     /// Members of this store whose writes reached the other one over a link. This store has had all of those.
     pub remote_members: Vec<NodeId>,
+    /// The member that had the other store, for which this one may have a [receipt](Member::receipt).
+    pub member: Option<Member>,
     /// When the merge began, by the clock of this node. It must have all that its members wrote before.
     pub began: UnixMillis,
     /// Whether a person has allowed that keys become open to more users.

@@ -225,15 +225,19 @@ async fn secrets_are_rotated_one_site_at_a_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key_of_another_site() {
+async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key() {
     let sites = TwoSites::<1, 1>::new("tombstone_retention: 1s\n");
     let (fra, [iad]) = sites.start().await;
     let home = &sites.iad[0];
     fra[0].put("deleted", "1").await;
     iad.wait_for_value("deleted", "1").await;
+    // The image has no proof that this write has arrived.
+    iad.put("last", "1").await;
+    fra[0].wait_for_value("last", "1").await;
     iad.stop().await;
     let image = home.copied("image", home.address());
     let iad = home.start();
+    fra[0].delete("last").await;
     fra[0].delete("deleted").await;
     let deleted_at = fra[0].status().await.unwrap().now;
     fra[0].wait_for_status("the purge", |status| status.horizon > deleted_at).await;
@@ -252,5 +256,5 @@ async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key_of_anot
     all_linked(&fra, &iad).await;
     run(home, ["cluster", "kept", "--merge"]);
     fra[0].wait_for_value("own", "1").await;
-    assert_eq!(iad[0].text("deleted").await, None);
+    assert_eq!((iad[0].text("deleted").await, iad[0].text("last").await), (None, None));
 }

@@ -130,6 +130,11 @@ async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revi
         first.put(&key("thing", index), &index.to_string()).await;
     }
     all_replicated(&[&first, &second]).await;
+    // The snapshot has no proof that the other node has these two.
+    for (index, (writer, other)) in (0..).zip([(&first, &second), (&second, &first)]) {
+        writer.put(&key("thing", index), "true").await;
+        other.wait_for_value(&key("thing", index), "true").await;
+    }
     second.stop().await;
     let snapshot = homes[1].copied("snapshot", SocketAddr::new(site.ip(9), PORT));
     let second = homes[1].start();

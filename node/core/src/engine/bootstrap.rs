@@ -86,9 +86,11 @@ impl Engine {
         if let Some(refusal) = self.check_remote_join(hello.node, now) {
             return Ok(PeerResponse::Refused(refusal));
         }
-        let known = self.members.get(hello.node).map(|member| member.state);
-        if matches!(known, Some(MemberState::Left | MemberState::Forgotten)) {
+        if self.members.has_departed(hello.node) {
             return Ok(PeerResponse::Refused(Refusal::NoLongerMember));
+        }
+        if let Some(earlier) = self.members.get(hello.node) {
+            host.write_receipts(std::slice::from_ref(earlier), &self.own_seen(host))?;
         }
         let member = Member {
             node: hello.node,

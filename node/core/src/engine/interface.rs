@@ -380,6 +380,9 @@ pub trait Host: Replica {
         nodes: &[NodeRecord],
     ) -> Result<(), Self::Error>;
 
+    /// Writes `seen` as the [receipt](Member::receipt) of each member, in the same way.
+    fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), Self::Error>;
+
     /// The format that versions are written in.
     fn format(&self) -> Format;
 

@@ -145,6 +145,10 @@ impl Host for Empty {
         Ok(())
     }
 
+    fn write_receipts(&mut self, _: &[Member], _: &crate::seen::Seen) -> Result<(), Infallible> {
+        Ok(())
+    }
+
     fn format(&self) -> Format {
         self.raised.unwrap_or(Format::One)
     }

@@ -10,6 +10,7 @@ use kvs_core::members::{self, Member, MemberRecords, NodeRecord};
 use kvs_core::reconciliation::{IndexRow, Replica};
 use kvs_core::rules::RuleKind;
 use kvs_core::seen::Interval;
+use kvs_core::seen::Seen;
 use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
 use kvs_core::{
     Body, Command, ContentType, Format, Key, KeyError, Kind, Prefix, RecordId, Timestamp,
@@ -283,6 +284,11 @@ impl<C: Commit> Host for NodeHost<C> {
         let members =
             members.iter().map(|member| (Member::record(member.node), known.to_stored(member)));
         self.put_system_records(nodes.chain(members))
+    }
+
+    fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), SubmitError> {
+        let json = serde_json::to_vec(&seen.shortened()).unwrap_or_default();
+        self.put_system_records(members.iter().map(|member| (member.receipt(), json.clone())))
     }
 
     fn format(&self) -> Format {

@@ -163,6 +163,7 @@ impl Merging {
         let empty_batch = MergeBatch {
             replicated_up_to: source.replicated_to(&members)?,
             remote_members: source.remote_among(&members)?,
+            member: source.member()?,
             began: UnixMillis(status.as_ref().map_or(0, |status| status.now)),
             may_open: options.allow_wider_access,
             offers: Vec::new(),

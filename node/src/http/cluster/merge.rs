@@ -35,10 +35,10 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     if !is_dry_run {
         check_lag(&call.node, batch.began).await?;
     }
-    let MergeBatch { replicated_up_to, remote_members, may_open, .. } = batch;
     let purge_horizon = call.node.database().purge_horizon();
-    let planner = Planner { purge_horizon, replicated_up_to, remote_members, may_open, is_dry_run };
-    let steps = call.view(move |view| planner.plan(view, offers)).await?;
+    let steps = call
+        .view(move |view| Planner::new(view, batch, purge_horizon, is_dry_run)?.plan(view, offers))
+        .await?;
     let mut merged = Merged::default();
     let mut writes = Vec::new();
     let mut written = Vec::new();

@@ -83,7 +83,7 @@ pub fn convert_to_new_node(
     let BackupState { identity, clock, purge_horizon, .. } = inspect(store)?;
     let mut batch = Batch::default();
     delete_others(store, &DATA_ROWS, &mut batch)?;
-    for prefix in [members::PREFIX, members::NODES_PREFIX] {
+    for prefix in members::PREFIXES {
         delete_records(store, prefix, &identity, &mut batch)?;
     }
     if identity.cluster != Some(cluster) {

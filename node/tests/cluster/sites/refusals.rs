@@ -114,10 +114,36 @@ async fn a_node_that_joined_a_forgotten_site_unnoticed_keeps_its_writes_for_a_me
     fra[0].client().forget_site("iad").await.unwrap();
     fra[0].put("fra", "1").await;
     unknown[0].put("iad", "1").await;
+    let client = unknown[0].client();
+    client.get("iad").await.unwrap();
+    let moved = fra[0].client().with_session_of(&client);
+    assert_eq!(moved.get("iad").await.unwrap_err().status(), Some(404));
+    let id = unknown[0].status().await.unwrap().node.to_string();
+    let lost = moved.take_lost_members();
+    assert!(lost.as_ref().is_some_and(|lost| lost.contains(&id[..13])), "{lost:?}");
     sites.proxy.repair();
     wait_for_link_error(&unknown[0], "this site was removed from the cluster").await;
     assert_apart(&fra[0], &unknown[0]).await;
     join_again(&fra, unknown, &sites.iad[1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_write_that_arrived_from_a_forgotten_site_stays_deleted_when_that_is_merged() {
+    let sites = TwoSites::<1, 1>::new("tombstone_retention: 1s\n");
+    let (fra, iad) = sites.start().await;
+    iad[0].put("last", "1").await;
+    fra[0].wait_for_value("last", "1").await;
+    sites.proxy.cut();
+    until_apart(&fra).await;
+    iad[0].put("iad", "1").await;
+    fra[0].put("fra", "1").await;
+    fra[0].delete("last").await;
+    fra[0].client().forget_site("iad").await.unwrap();
+    let now = fra[0].status().await.unwrap().now;
+    fra[0].wait_for_status("the purge", |status| status.horizon > now).await;
+    sites.proxy.repair();
+    join_again(&fra, iad, &sites.iad[0]).await;
+    assert_eq!(fra[0].text("last").await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

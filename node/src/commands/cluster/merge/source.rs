@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kvs_cli::{Failure, terminal};
 use kvs_core::account::AccountPath;
 use kvs_core::fields::{self, Field};
+use kvs_core::members::Member;
 use kvs_core::store_merge::Offer;
 use kvs_core::wire::EncodedVersion;
 use kvs_core::{Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, Version, codec};
@@ -52,6 +53,10 @@ impl Source {
         }
         let watermarks = local::cluster::read(&self.store)?.watermarks;
         Ok(watermarks.replicated_to(&stored_members(&self.store)?, node, members.iter().copied()))
+    }
+
+    pub(super) fn member(&self) -> Result<Option<Member>, StoreError> {
+        Ok(stored_members(&self.store)?.get(NodeId::new(self.manifest.node)).cloned())
     }
 
     /// Those of `members` that were at another site than this store.

@@ -1,9 +1,11 @@
 //! Reads what this store has, so that `kvs_core::store_merge` can decide about each record of the other one.
 
+use kvs_core::id::NodeTag;
+use kvs_core::seen::Seen;
 use kvs_core::store_merge::access::{opens, reveals};
-use kvs_core::store_merge::{MergeContext, MergeStep, Offer, is_merged, merge_record};
+use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, is_merged, merge_record};
 use kvs_core::wire::VersionError;
-use kvs_core::{Body, Key, Kind, Meta, NodeId, RecordId, Timestamp, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, Version, VersionId};
 
 use crate::http::value::new_version_id;
 use crate::storage::records::View;
@@ -26,14 +28,29 @@ impl Offered {
 }
 
 pub(super) struct Planner {
-    pub(super) purge_horizon: Timestamp,
-    pub(super) replicated_up_to: Timestamp,
-    pub(super) remote_members: Vec<NodeId>,
-    pub(super) may_open: bool,
-    pub(super) is_dry_run: bool,
+    batch: MergeBatch,
+    /// What this store had seen when it gave up the other one.
+    receipt: Seen,
+    purge_horizon: Timestamp,
+    is_dry_run: bool,
 }
 
 impl Planner {
+    pub(super) fn new(
+        view: &View<'_>,
+        batch: MergeBatch,
+        purge_horizon: Timestamp,
+        is_dry_run: bool,
+    ) -> Result<Self, StoreError> {
+        let record = batch.member.as_ref().and_then(|member| member.receipt().ok());
+        let found = record.map(|record| view.row(&record)).transpose()?.flatten();
+        let receipt = found.and_then(|(_, version)| {
+            let Body::Value(value) = version.body else { return None };
+            serde_json::from_slice(&value.bytes().ok()?).ok()
+        });
+        Ok(Self { batch, receipt: receipt.unwrap_or_default(), purge_horizon, is_dry_run })
+    }
+
     pub(super) fn plan(
         &self,
         view: &View<'_>,
@@ -50,8 +67,11 @@ impl Planner {
     fn step(&self, view: &View<'_>, offered: &Offered) -> Result<MergeStep, StoreError> {
         let Offered { record, version, earlier, .. } = offered;
         let ours = view.row(record)?.map(|(_, version)| version);
-        let came_from_here = version.writes().all(|(node, _)| self.remote_members.contains(&node));
-        let had_up_to = if came_from_here { Timestamp::MAX } else { self.replicated_up_to };
+        let was_here = version.writes().all(|(node, timestamp)| {
+            self.batch.remote_members.contains(&node)
+                || self.receipt.covers(NodeTag::of(node), timestamp)
+        });
+        let had_up_to = if was_here { Timestamp::MAX } else { self.batch.replicated_up_to };
         let context = MergeContext {
             now: view.now,
             purged_up_to: had_up_to.min(self.purge_horizon),
@@ -60,7 +80,7 @@ impl Planner {
         };
         let step = merge_record(record, ours.as_ref(), version, &context);
         let is_opening = match (step.body(), record.kind) {
-            _ if self.may_open || record.key.is_system() => false,
+            _ if self.batch.may_open || record.key.is_system() => false,
             (Some(body), Kind::Meta) => opens_own_keys(view, &record.key, body)?,
             (Some(Body::Value(_)), Kind::Value) => self.is_revealed(view, offered)?,
             _ => false,
