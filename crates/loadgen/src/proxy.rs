@@ -1,4 +1,4 @@
-//! A TCP proxy on loopback that stands for a load balancer and a long line, in tests and benchmarks. It delays, limits and
+//! A TCP proxy that stands for a load balancer and a long line, in tests and benchmarks. It delays, limits and
 //! counts bytes, and fails on request. It loses no packets, so TCP's congestion control plays no part.
 
 use std::io;
@@ -50,9 +50,14 @@ struct Shared {
 }
 
 impl Proxy {
-    /// Passes connections on to the targets in turn, and skips those that refuse them.
+    /// Listens on a free port of loopback. Passes connections on to the targets in turn, and skips those that refuse them.
     pub fn start(targets: Vec<SocketAddr>, line: Line) -> io::Result<Self> {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), targets, line)
+    }
+
+    /// Like [`Self::start`], but listens on this address.
+    pub fn start_at(address: SocketAddr, targets: Vec<SocketAddr>, line: Line) -> io::Result<Self> {
+        let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
         let free_at = [Instant::now(); 2].map(Mutex::new);

@@ -5,7 +5,6 @@ mod authority;
 mod bucket;
 mod cluster;
 mod gather;
-mod proxy;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,7 +21,6 @@ pub(crate) use self::agent::Agent;
 pub(crate) use self::authority::Authority;
 pub(crate) use self::bucket::Bucket;
 pub(crate) use self::cluster::Cluster;
-pub(crate) use self::proxy::Proxy;
 
 use crate::audit::Audit;
 use crate::failure::{Failure, expect};

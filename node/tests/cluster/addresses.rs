@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use kvs_load::proxy::{Line, Proxy};
+use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 
 use crate::support::{Home, Network, PEER_PORT, PORT, Process, Site, all_connected, wait};
@@ -13,31 +14,21 @@ const PUBLISHED: u16 = 19_080;
 struct Published {
     outside: SocketAddr,
     inside: SocketAddr,
-    tasks: JoinSet<()>,
+    _tcp: Proxy,
+    udp: JoinSet<()>,
 }
 
 impl Published {
-    async fn tcp(outside: SocketAddr, home: &Home) -> Self {
+    fn tcp(outside: SocketAddr, home: &Home) -> Self {
         let inside = SocketAddr::new(home.address().ip(), PEER_PORT);
-        let listener = TcpListener::bind(outside).await.unwrap();
-        let outside = listener.local_addr().unwrap();
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((mut caller, _)) = listener.accept().await {
-                connections.spawn(async move {
-                    let mut node = TcpStream::connect(inside).await?;
-                    tokio::io::copy_bidirectional(&mut caller, &mut node).await
-                });
-            }
-        });
-        Self { outside, inside, tasks }
+        let proxy = Proxy::start_at(outside, vec![inside], Line::default()).unwrap();
+        Self { outside: proxy.address(), inside, _tcp: proxy, udp: JoinSet::new() }
     }
 
     async fn tcp_and_udp(outside: SocketAddr, home: &Home) -> Self {
-        let mut published = Self::tcp(outside, home).await;
+        let mut published = Self::tcp(outside, home);
         let (socket, inside) = (UdpSocket::bind(outside).await.unwrap(), published.inside);
-        published.tasks.spawn(async move {
+        published.udp.spawn(async move {
             let mut buffer = [0; 2_048];
             while let Ok(length) = socket.recv(&mut buffer).await {
                 socket.send_to(&buffer[..length], inside).await.unwrap();
@@ -77,8 +68,7 @@ async fn nodes_join_through_peer_ports_that_are_published_under_another_number()
 async fn a_node_joins_through_a_name_and_ports_that_are_published_only_for_tcp() {
     let site = Site::new();
     let homes = site.cluster::<3>("");
-    let publish = async |home| Published::tcp((Ipv4Addr::LOCALHOST, 0).into(), home).await;
-    let ports = [publish(&homes[0]).await, publish(&homes[1]).await, publish(&homes[2]).await];
+    let ports = homes.each_ref().map(|home| Published::tcp((Ipv4Addr::LOCALHOST, 0).into(), home));
     let name = |at: usize| format!("localhost:{}", ports[at].outside.port());
     let first = start(&homes[0], &name(0), None);
     let second = start(&homes[1], &name(1), Some(ports[0].outside));

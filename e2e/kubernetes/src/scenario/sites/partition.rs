@@ -1,8 +1,10 @@
 //! Two Kubernetes clusters with equal pod networks. The second one dials a `NodePort` of the first through a proxy.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use k8s_openapi::api::core::v1::Service;
+use kvs_load::proxy::{Line, Proxy};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio::try_join;
@@ -11,7 +13,7 @@ use super::{WITHIN, invite, other_members, resources, wait_for_links, wait_for_v
 use crate::failure::{Failure, expect};
 use crate::say;
 use crate::scenario::{Outcome, rolling};
-use crate::testbed::{Agent, Cluster, Proxy, Testbed};
+use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
 /// This machine, in the machine network that `e2e/cluster` creates for the second Kubernetes.
@@ -47,20 +49,21 @@ async fn join_and_cut(fra: &Site, iad: &Site) -> Outcome {
     fra.start_clients().await?;
     let site = json!({ "site": { "name": "fra", "service": { "type": "NodePort" } } });
     let became = rolling::change(&fra.cluster, site).await?;
-    let proxy = Proxy::start(PROXY, node_port(&fra.cluster).await?).await?;
-    fra.cluster.change_spec(json!({ "site": { "address": proxy.address } })).await?;
+    let target = node_port(&fra.cluster).await?;
+    let proxy = Proxy::start_at(PROXY.parse()?, vec![target], Line::default())?;
+    fra.cluster.change_spec(json!({ "site": { "address": proxy.address() } })).await?;
     let joined = invite(&fra.cluster, &iad.cluster).await?;
     iad.start_clients().await?;
     iad.ask("PUT", "safe?sites=2", Some("1"), 201).await?;
     resources::apply_at_both(&fra.cluster, &iad.cluster, &iad.agent).await?;
 
     say("cutting the link");
-    proxy.set_cut(true);
+    proxy.black_hole();
     let cut = Instant::now();
     wait_for_links(both, "False", "LinkDown").await?;
     let status = iad.cluster.plugin(&["status", "db"]).await?;
     let is_shown =
-        |line: &str| line.contains(" Down ") && line.contains(&proxy.address.to_string());
+        |line: &str| line.contains(" Down ") && line.contains(&proxy.address().to_string());
     expect(status.lines().any(is_shown), || format!("the status lacks the link: {status}"))?;
     for number in 0..CONFLICTS {
         for (site, value) in [(fra, "1"), (iad, "2")] {
@@ -70,7 +73,7 @@ async fn join_and_cut(fra: &Site, iad: &Site) -> Outcome {
     try_join!(fra.update_and_scale(4), iad.update_and_scale(2))?;
 
     say("repairing the link");
-    proxy.set_cut(false);
+    proxy.repair();
     let (cut, repair) = (cut.elapsed(), Instant::now());
     wait_for_links(both, "True", "").await?;
     wait_for_value(&fra.cluster, "both/0", "2").await?;
@@ -86,12 +89,12 @@ async fn join_and_cut(fra: &Site, iad: &Site) -> Outcome {
     ))
 }
 
-async fn node_port(cluster: &Cluster) -> Result<String, Failure> {
+async fn node_port(cluster: &Cluster) -> Result<SocketAddr, Failure> {
     let service = cluster.of::<Service>().get("db-link").await?;
     let port = service.spec.and_then(|spec| spec.ports?.first()?.node_port);
     let machine = cluster.pods().await?.pop().and_then(|pod| pod.status?.host_ip);
     let address = machine.zip(port).map(|(machine, port)| format!("{machine}:{port}"));
-    address.ok_or_else(|| Failure::new("the Service for links has no NodePort"))
+    Ok(address.ok_or_else(|| Failure::new("the Service for links has no NodePort"))?.parse()?)
 }
 
 /// An agent reaches only the nodes of its site. Equal roots show that the others have its writes, too.
