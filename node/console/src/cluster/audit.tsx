@@ -3,6 +3,7 @@ import { userNames } from "../accounts/user_names";
 import { usePage } from "../ui/context";
 import { Command, Name, Time } from "../ui/parts";
 import { useResource } from "../ui/resource";
+import { Table } from "../ui/table";
 import { callerOf, eventOf, type Group, groupsOf } from "./audit_entries";
 import { commandLines } from "./commands";
 import { type AuditLog, auditPath } from "./data";
@@ -31,44 +32,33 @@ export function AuditList({ log: { head, entries }, nodes }: { log: AuditLog; no
         </DocsReference>
         .
       </p>
-      <Table groups={groups} names={names} />
+      <Entries groups={groups} names={names} />
       {more}
       <Command lines={() => commandLines(identity, [`audit list --from ${from}`], { method: "GET", path })} />
     </section>
   );
 }
 
-function Table({ groups, names }: { groups: Group[]; names: Map<string, string> }) {
+function Entries({ groups, names }: { groups: Group[]; names: Map<string, string> }) {
   return (
-    <table class="stacked">
-      <thead>
-        <tr>
-          {["When", "Who", "What", "Result"].map((title) => (
-            <th key={title} scope="col">
-              {title}
-            </th>
-          ))}
+    <Table class="stacked" head={["When", "Who", "What", "Result"]}>
+      {groups.map(({ newest, count }) => (
+        <tr key={newest.sequence}>
+          <td>
+            <Time at={newest.time} />
+          </td>
+          <td>
+            <Name>{callerOf(newest.subject, names)}</Name>
+          </td>
+          <td>
+            <Prose>{eventOf(newest)}</Prose>
+            {count > 1 && <span class="soft"> · {count} times</span>}
+          </td>
+          <td>
+            <span class={`badge ${OUTCOMES[newest.outcome] ?? ""}`}>{newest.outcome}</span>
+          </td>
         </tr>
-      </thead>
-      <tbody>
-        {groups.map(({ newest, count }) => (
-          <tr key={newest.sequence}>
-            <td>
-              <Time at={newest.time} />
-            </td>
-            <td>
-              <Name>{callerOf(newest.subject, names)}</Name>
-            </td>
-            <td>
-              <Prose>{eventOf(newest)}</Prose>
-              {count > 1 && <span class="soft"> · {count} times</span>}
-            </td>
-            <td>
-              <span class={`badge ${OUTCOMES[newest.outcome] ?? ""}`}>{newest.outcome}</span>
-            </td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
+      ))}
+    </Table>
   );
 }

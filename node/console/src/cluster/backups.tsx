@@ -5,6 +5,7 @@ import { may } from "../identity";
 import { usePage } from "../ui/context";
 import { Command, count, duration, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
+import { Table } from "../ui/table";
 import { commandLines } from "./commands";
 import { DeleteBackup } from "./delete_backup";
 import { useFirst } from "./first";
@@ -32,7 +33,7 @@ export function BackupList({ status, reload }: Props) {
       <Failure error={list.error} />
       {list.data === undefined && list.loading && <Loading />}
       {list.data !== undefined && list.data.backups.length > 0 && (
-        <Table backups={list.data.backups} reload={list.reload} />
+        <BackupTable backups={list.data.backups} reload={list.reload} />
       )}
     </section>
   );
@@ -111,54 +112,44 @@ function BackUpNow({ isRunning, reload }: { isRunning: boolean; reload: () => vo
 /** Backups that are shown at first. */
 const MOST = 5;
 
-function Table({ backups, reload }: { backups: Backup[]; reload: () => void }) {
+function BackupTable({ backups, reload }: { backups: Backup[]; reload: () => void }) {
   const { identity } = usePage();
   const [shown, more] = useFirst(backups, MOST, "backups");
   const [deleted, setDeleted] = useState<Backup>();
   const mayDelete = may(identity, "admin:backups:delete");
   return (
     <>
-      <table class="stacked">
-        <thead>
-          <tr>
-            <th scope="col">Backup</th>
-            <th scope="col">Created</th>
-            <th scope="col">Content</th>
-            {mayDelete && <th scope="col">Delete</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {shown.map((backup) => (
-            <tr key={backup.name}>
-              <td class="key">
-                <Name>{backup.name}</Name>
-              </td>
-              <td>{backup.created ? <Time at={backup.created} /> : "unknown"}</td>
-              <td>
-                {typeof backup.records === "number" && `${count(backup.records, "record")}, `}
-                {size(backup.size)}
-                {backup.damaged && (
-                  <div class="refusal">
-                    Damaged: <Name>{backup.damaged}</Name>
-                  </div>
-                )}
-              </td>
-              {mayDelete && (
-                <td>
-                  <button
-                    type="button"
-                    class="quiet"
-                    onClick={() => setDeleted(backup)}
-                    aria-label={`Delete ${backup.name}`}
-                  >
-                    Delete…
-                  </button>
-                </td>
+      <Table class="stacked" head={["Backup", "Created", "Content", mayDelete && "Delete"]}>
+        {shown.map((backup) => (
+          <tr key={backup.name}>
+            <td class="key">
+              <Name>{backup.name}</Name>
+            </td>
+            <td>{backup.created ? <Time at={backup.created} /> : "unknown"}</td>
+            <td>
+              {typeof backup.records === "number" && `${count(backup.records, "record")}, `}
+              {size(backup.size)}
+              {backup.damaged && (
+                <div class="refusal">
+                  Damaged: <Name>{backup.damaged}</Name>
+                </div>
               )}
-            </tr>
-          ))}
-        </tbody>
-      </table>
+            </td>
+            {mayDelete && (
+              <td>
+                <button
+                  type="button"
+                  class="quiet"
+                  onClick={() => setDeleted(backup)}
+                  aria-label={`Delete ${backup.name}`}
+                >
+                  Delete…
+                </button>
+              </td>
+            )}
+          </tr>
+        ))}
+      </Table>
       {more}
       {deleted !== undefined && <DeleteBackup backup={deleted} onClose={() => setDeleted(undefined)} reload={reload} />}
     </>

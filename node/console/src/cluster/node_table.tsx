@@ -1,6 +1,7 @@
 // All nodes, as the one that serves this page sees them.
 import type { ComponentChildren } from "preact";
 import { count, Name, Time } from "../ui/parts";
+import { Table } from "../ui/table";
 import type { Snapshot } from "./data";
 import { type ClusterNode, isFormer, lagOf, listOf, nodesOf } from "./nodes";
 import { DocsReference, Prose } from "./text";
@@ -15,24 +16,13 @@ export function NodeTable({ snapshot }: { snapshot: Snapshot }) {
   return (
     <section class="card" aria-labelledby="nodes">
       <h2 id="nodes">Nodes</h2>
-      <table class="nodes">
-        <thead>
-          <tr>
-            {["Node", "State", ...(nodes.length > 1 ? REPLICATION : [])].map((title) => (
-              <th key={title} scope="col">
-                {title}
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {nodes
-            .filter((node) => !isFormer(node))
-            .map((node) => (
-              <Row key={node.id} node={node} />
-            ))}
-        </tbody>
-      </table>
+      <Table class="nodes" head={["Node", "State", ...(nodes.length > 1 ? REPLICATION : [])]}>
+        {nodes
+          .filter((node) => !isFormer(node))
+          .map((node) => (
+            <Row key={node.id} node={node} />
+          ))}
+      </Table>
       {left.length > 0 && (
         <p class="soft">
           Left the cluster: <Name>{listOf(left)}</Name>

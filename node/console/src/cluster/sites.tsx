@@ -1,6 +1,7 @@
 // The sites of the cluster, and the links of the one that serves this page.
 import type { LinkStatus } from "../api/types";
 import { Name } from "../ui/parts";
+import { Table } from "../ui/table";
 import type { Snapshot } from "./data";
 import { type ClusterNode, listOf, nodesOf } from "./nodes";
 import { SiteMap } from "./site_map";
@@ -15,20 +16,11 @@ export function Sites({ snapshot }: { snapshot: Snapshot }) {
       <h2 id="sites">Sites</h2>
       <SiteMap sites={sites} links={links} />
       {links.length > 0 && (
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">Link to</th>
-              <th scope="col">State</th>
-              <th scope="col">Gateways</th>
-            </tr>
-          </thead>
-          <tbody>
-            {links.map((link) => (
-              <Link key={`${link.gateway} ${link.site} ${link.address}`} link={link} nodes={nodes} />
-            ))}
-          </tbody>
-        </table>
+        <Table head={["Link to", "State", "Gateways"]}>
+          {links.map((link) => (
+            <Link key={`${link.gateway} ${link.site} ${link.address}`} link={link} nodes={nodes} />
+          ))}
+        </Table>
       )}
     </section>
   );

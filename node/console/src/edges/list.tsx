@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { Edge } from "../api/types";
 import { PAGE } from "../ui/pages";
 import { Empty, Name, Time } from "../ui/parts";
+import { Table } from "../ui/table";
 import { Events } from "./events";
 
 /** The badge of each state, in the order of the list. */
@@ -41,22 +42,11 @@ export function EdgeList({ edges }: { edges: Edge[] }) {
       {found.length === 0 ? (
         <Empty>No edge matches the filter.</Empty>
       ) : (
-        <table class="stack">
-          <thead>
-            <tr>
-              {HEAD.map((title) => (
-                <th key={title} scope="col">
-                  {title}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {found.slice(0, most).map((edge) => (
-              <Row key={`${edge.name} ${edge.machine}`} edge={edge} />
-            ))}
-          </tbody>
-        </table>
+        <Table class="stack" head={HEAD}>
+          {found.slice(0, most).map((edge) => (
+            <Row key={`${edge.name} ${edge.machine}`} edge={edge} />
+          ))}
+        </Table>
       )}
       {found.length > most && (
         <button type="button" onClick={() => setMost(most + PAGE)}>

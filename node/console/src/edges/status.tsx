@@ -3,6 +3,7 @@
 import type { EdgePrefix, EdgeStatus } from "../api/types";
 import { placeLink } from "../router";
 import { Name, Time } from "../ui/parts";
+import { Table } from "../ui/table";
 import { Events } from "./events";
 
 const BADGES: Record<EdgePrefix["state"], string> = { occupied: "bad", copying: "warn", copied: "good" };
@@ -30,22 +31,11 @@ export const OwnStatus = ({ status }: { status: EdgeStatus }) => (
       <dt>Pending writes</dt>
       <dd>{status.pending_writes.toLocaleString("en")}</dd>
     </dl>
-    <table class="stack">
-      <thead>
-        <tr>
-          {HEAD.map((title) => (
-            <th key={title} scope="col">
-              {title}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {status.prefixes.map((prefix) => (
-          <Row key={prefix.prefix} {...prefix} />
-        ))}
-      </tbody>
-    </table>
+    <Table class="stack" head={HEAD}>
+      {status.prefixes.map((prefix) => (
+        <Row key={prefix.prefix} {...prefix} />
+      ))}
+    </Table>
     {status.refused.length > 0 && (
       <>
         <h3>Keys that were refused</h3>

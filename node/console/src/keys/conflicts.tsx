@@ -9,6 +9,7 @@ import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, Time } from "../ui/parts";
 import { useResource } from "../ui/resource";
 import "./keys.css";
+import { ACTIONS_TITLE, Table } from "../ui/table";
 import { DeleteKey } from "./dialogs";
 import { RestoreVersion } from "./history";
 import { readValue, type Value } from "./value";
@@ -61,44 +62,30 @@ export function ConflictsPage({ place }: { place: Place }) {
       {conflicts.data !== undefined && items.length === 0 && <Empty>No write was lost to a conflict.</Empty>}
       {items.length > 0 && (
         <div class="card scroll conflicts">
-          <table class="stack">
-            <thead>
-              <tr>
-                <th scope="col">Key</th>
-                <th scope="col">Lost</th>
-                <th scope="col">Won</th>
-                <th scope="col">
-                  <span class="visually-hidden">Actions</span>
-                </th>
+          <Table class="stack" head={["Key", "Lost", "Won", ACTIONS_TITLE]}>
+            {items.map((conflict) => (
+              <tr key={conflict.lost.uuid + (pageOfField(conflict) === null ? "" : JSON.stringify(conflict.lost.data))}>
+                <td class="key">
+                  <a href={pageOfField(conflict) ?? placeLink("keys", conflict.key)}>
+                    <Name>{conflict.key}</Name>
+                  </a>
+                </td>
+                <td data-label="Lost">
+                  <Side version={conflict.lost} />
+                </td>
+                <td data-label="Won">
+                  <Side version={conflict.winner} />
+                </td>
+                <td class="actions">
+                  {pageOfField(conflict) === null && (
+                    <button type="button" onClick={() => choose(conflict)}>
+                      {isDelete(conflict) ? "Delete…" : "Compare and restore…"}
+                    </button>
+                  )}
+                </td>
               </tr>
-            </thead>
-            <tbody>
-              {items.map((conflict) => (
-                <tr
-                  key={conflict.lost.uuid + (pageOfField(conflict) === null ? "" : JSON.stringify(conflict.lost.data))}
-                >
-                  <td class="key">
-                    <a href={pageOfField(conflict) ?? placeLink("keys", conflict.key)}>
-                      <Name>{conflict.key}</Name>
-                    </a>
-                  </td>
-                  <td data-label="Lost">
-                    <Side version={conflict.lost} />
-                  </td>
-                  <td data-label="Won">
-                    <Side version={conflict.winner} />
-                  </td>
-                  <td class="actions">
-                    {pageOfField(conflict) === null && (
-                      <button type="button" onClick={() => choose(conflict)}>
-                        {isDelete(conflict) ? "Delete…" : "Compare and restore…"}
-                      </button>
-                    )}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
+            ))}
+          </Table>
         </div>
       )}
       {typeof next === "string" && (

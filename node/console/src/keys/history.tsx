@@ -10,6 +10,7 @@ import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, Empty, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
+import { ACTIONS_TITLE, Table } from "../ui/table";
 import { ValueDifference } from "./difference";
 import type { Stored } from "./key";
 import type { Rights } from "./rights";
@@ -72,52 +73,39 @@ export function HistoryView({ path, current, rights, onChange }: Props) {
       )}
       {items.length > 0 && (
         <div class="scroll">
-          <table class="stack">
-            <thead>
-              <tr>
-                <th scope="col">Written</th>
-                {hasAuthors && <th scope="col">By</th>}
-                <th scope="col">What</th>
-                <th scope="col">Replaced by</th>
-                <th scope="col">
-                  <span class="visually-hidden">Actions</span>
-                </th>
-              </tr>
-            </thead>
-            <tbody>
-              {items.map((version) => (
-                <tr key={version.uuid}>
+          <Table class="stack" head={["Written", hasAuthors && "By", "What", "Replaced by", ACTIONS_TITLE]}>
+            {items.map((version) => (
+              <tr key={version.uuid}>
+                <td>
+                  <Time at={version.timestamp} />
+                </td>
+                {hasAuthors && (
                   <td>
-                    <Time at={version.timestamp} />
+                    <Name>{authors.data?.get(version.uuid) ?? ""}</Name>
                   </td>
-                  {hasAuthors && (
-                    <td>
-                      <Name>{authors.data?.get(version.uuid) ?? ""}</Name>
-                    </td>
-                  )}
-                  <td>
-                    {version.op === "delete" ? "Deleted" : `${size(version.size ?? 0)}, ${version.content_type}`}
-                    {version.current && <span class="badge good now">now</span>}
-                  </td>
-                  <td>{typeof version.superseded === "string" && REASONS[version.superseded]}</td>
-                  <td class="actions">
-                    {!version.current && version.op === "put" && (
-                      <>
-                        <button type="button" onClick={() => setCompared(version)}>
-                          Compare
+                )}
+                <td>
+                  {version.op === "delete" ? "Deleted" : `${size(version.size ?? 0)}, ${version.content_type}`}
+                  {version.current && <span class="badge good now">now</span>}
+                </td>
+                <td>{typeof version.superseded === "string" && REASONS[version.superseded]}</td>
+                <td class="actions">
+                  {!version.current && version.op === "put" && (
+                    <>
+                      <button type="button" onClick={() => setCompared(version)}>
+                        Compare
+                      </button>
+                      {rights.write && (
+                        <button type="button" onClick={() => setRestored(version)}>
+                          Restore…
                         </button>
-                        {rights.write && (
-                          <button type="button" onClick={() => setRestored(version)}>
-                            Restore…
-                          </button>
-                        )}
-                      </>
-                    )}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
+                      )}
+                    </>
+                  )}
+                </td>
+              </tr>
+            ))}
+          </Table>
         </div>
       )}
       <Command lines={lines} />

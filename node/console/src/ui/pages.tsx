@@ -5,6 +5,7 @@ import type { Page } from "../api/types";
 import { useApi } from "./context";
 import { Failure, Loading } from "./parts";
 import { type Resource, useResource } from "./resource";
+import { Table } from "./table";
 
 /** Items that are shown at first, and that each “Load more” adds. */
 export const PAGE = 100;
@@ -47,18 +48,9 @@ export function PagedTable<T>(props: {
       ) : (
         // What scrolls must be reachable by keyboard.
         <section class="scroll" aria-label={label} tabIndex={0}>
-          <table class="stack">
-            <thead>
-              <tr>
-                {head.map((title) => (
-                  <th key={title} scope="col">
-                    {title}
-                  </th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>{data.items.map(row)}</tbody>
-          </table>
+          <Table class="stack" head={head}>
+            {data.items.map(row)}
+          </Table>
         </section>
       )}
       {data.next !== null && (
