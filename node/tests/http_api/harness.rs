@@ -116,7 +116,11 @@ impl RemoteClient {
     }
 }
 
-fn request(line: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Request<Body> {
+pub(crate) fn request(
+    line: &str,
+    headers: &[(&str, &str)],
+    body: impl Into<Body>,
+) -> Request<Body> {
     let (method, path) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(path);
     let request =
@@ -124,10 +128,13 @@ fn request(line: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Reque
     request.body(body.into()).unwrap()
 }
 
-async fn send(router: &Router, request: Request<Body>) -> Response {
+pub(crate) async fn send(router: &Router, request: Request<Body>) -> Response {
     let response = router.clone().oneshot(request).await.unwrap();
     let (parts, body) = response.into_parts();
-    let body = body.collect().await.unwrap().to_bytes();
+    let is_stream =
+        parts.headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
+    // The body of a stream does not end.
+    let body = if is_stream { Bytes::new() } else { body.collect().await.unwrap().to_bytes() };
     Response { status: parts.status, headers: parts.headers, body }
 }
 
@@ -149,6 +156,19 @@ impl Response {
         assert_eq!(problem["status"], status);
         let found = problem["detail"].as_str().unwrap();
         assert!(found.contains(detail), "{found:?} lacks {detail:?}");
+    }
+
+    /// Asserts that it is a problem with this status and type.
+    #[track_caller]
+    pub(crate) fn assert_kind(&self, status: u16, kind: &str) {
+        assert_eq!((self.status.as_u16(), self.kind().as_str()), (status, kind), "{}", self.text());
+    }
+
+    /// Returns the last part of the problem type; empty if it is not a problem.
+    pub(crate) fn kind(&self) -> String {
+        let json: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        let kind = json["type"].as_str().unwrap_or_default();
+        kind.trim_start_matches("urn:kvs:problem:").to_owned()
     }
 
     pub(crate) fn text(&self) -> String {

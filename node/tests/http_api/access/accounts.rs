@@ -10,7 +10,7 @@ async fn users_are_created_read_changed_listed_and_deleted() {
     let made = node.as_root("POST /api/users", r#"{"name":"bob","scopes":["write","read"]}"#).await;
     assert_eq!(made.expect(201).json()["scopes"], json!(["read", "write"]));
     let again = node.as_root("POST /api/users", r#"{"name":"bob"}"#).await;
-    again.assert_problem(409, "account-exists");
+    again.assert_kind(409, "account-exists");
     for (body, status) in [
         (r#"{"name":""}"#, 422),
         (r#"{"name":"a  b"}"#, 422),
@@ -33,7 +33,7 @@ async fn users_are_created_read_changed_listed_and_deleted() {
     assert_eq!(read["scopes"], json!([]));
     node.as_root("DELETE /api/users/bob", "").await.expect(204);
     for line in ["GET /api/users/bob", "DELETE /api/users/bob", "PATCH /api/users/bob"] {
-        node.as_root(line, "{}").await.assert_problem(404, "account-unknown");
+        node.as_root(line, "{}").await.assert_kind(404, "account-unknown");
     }
     node.stop().await;
 }
@@ -46,24 +46,24 @@ async fn members_have_the_scopes_of_their_group() {
     node.as_root("PUT /kv/a", "1").await.expect(201);
     // The token was created before she had any scopes, and permits nothing.
     node.as_root("PUT /api/groups/family/members/alice", "").await.expect(204);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(403, "scope-missing");
     let alice = node.token("alice", None).await;
     node.call(&alice, "GET /kv/a", "").await.expect(200);
     let members = node.as_root("GET /api/groups/family/members", "").await.expect(200).json();
     assert_eq!(members["items"][0]["name"], "alice");
     node.as_root("DELETE /api/groups/family/members/alice", "").await.expect(204);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(403, "scope-missing");
     let left = node.as_root("DELETE /api/groups/family/members/alice", "").await;
-    left.assert_problem(404, "account-unknown");
+    left.assert_kind(404, "account-unknown");
     node.as_root("PUT /api/groups/family/members/alice", "").await.expect(204);
     node.as_root("PATCH /api/groups/family", r#"{"scopes":["write"]}"#).await.expect(200);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(403, "scope-missing");
     node.as_root("PATCH /api/groups/family", r#"{"scopes":["read"]}"#).await.expect(200);
     node.call(&alice, "GET /kv/a", "").await.expect(200);
     node.as_root("DELETE /api/groups/family", "").await.expect(204);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(403, "scope-missing");
     node.as_root("POST /api/groups", r#"{"name":"family","scopes":["read"]}"#).await.expect(201);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(403, "scope-missing");
     node.stop().await;
 }
 
@@ -84,7 +84,7 @@ async fn system_records_are_not_accessible_as_keys() {
             assert!([403, 405].contains(&answer.status.as_u16()), "{method} {path}: {answer:?}");
         }
     }
-    node.as_root("GET /kv/_system/_ls", "").await.assert_problem(403, "system-key");
+    node.as_root("GET /kv/_system/_ls", "").await.assert_kind(403, "system-key");
     let items = json!({ "items": [{ "op": "get", "key": "_system/users/root" }] }).to_string();
     let batch = node.as_root("POST /kv/_batch", items).await.expect(200).json();
     assert_eq!(batch["items"][0]["status"], 403);
@@ -99,8 +99,7 @@ async fn without_authentication_there_are_no_account_routes() {
     let dir = tempfile::tempdir().unwrap();
     let settings =
         kvs_config::Settings { auth_enabled: false, data_dir: dir.path().to_owned(), ..settings };
-    let clock =
-        std::sync::Arc::new(kvs_system::time::ManualClock::at(crate::access::harness::START));
+    let clock = std::sync::Arc::new(kvs_system::time::ManualClock::at(crate::harness::START));
     let running = kvs_node::node::running::Running::start(settings, clock).unwrap();
     let app = kvs_node::http::App::new(running.node.clone());
     for path in ["/api/users", "/api/groups/x", "/api/tokens", "/api/whoami", "/api/explain"] {
@@ -136,9 +135,9 @@ async fn explain_returns_the_deciding_record_and_bit() {
         (Some("alice"), Some(false))
     );
     let other = node.call(&alice, "GET /api/explain?key=a&action=read&user=root", "").await;
-    other.assert_problem(403, "scope-missing");
+    other.assert_kind(403, "scope-missing");
     node.call(&alice, "GET /api/explain?key=a&action=fly", "")
         .await
-        .assert_problem(400, "query-malformed");
+        .assert_kind(400, "query-malformed");
     node.stop().await;
 }

@@ -175,7 +175,7 @@ async fn an_auditor_lists_the_events_of_a_key_and_its_metadata() {
     let expected = expected.map(|(event, subject)| (event.to_owned(), subject.clone()));
     assert_eq!(listed, expected);
     node.by_socket("GET /api/audit/head", "").await.expect(200);
-    node.call("", "GET /api/audit", "").await.assert_problem(401, "credentials-missing");
+    node.call("", "GET /api/audit", "").await.assert_kind(401, "credentials-missing");
     node.stop().await;
 }
 
@@ -194,7 +194,7 @@ async fn a_proof_that_needs_a_removed_archive_is_refused() {
         std::fs::remove_file(archive.unwrap().path()).unwrap();
     }
     let refused = node.by_socket("GET /api/audit/head?since=100", "").await;
-    refused.assert_problem(404, "archive-absent");
+    refused.assert_kind(404, "archive-absent");
     node.by_socket("GET /api/audit/head?since=256", "").await.expect(200);
     node.stop().await;
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 use kvs_core::audit::{Entry, Event, Outcome};
 use serde_json::json;
 
-use crate::access::harness::{Response, SecuredNode};
+use crate::access::harness::SecuredNode;
+use crate::harness::Response;
 
 /// Attempts that are no denials, since the request is invalid for every caller.
 const NO_DENIALS: [&str; 3] = [

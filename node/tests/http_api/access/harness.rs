@@ -6,9 +6,6 @@ use std::time::Duration;
 use aws_lc_rs::signature::Ed25519KeyPair;
 use axum::Router;
 use axum::body::Body;
-use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
-use http_body_util::BodyExt as _;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use kvs_client::ClusterFile;
 use kvs_config::Settings;
@@ -21,10 +18,8 @@ use kvs_node::storage::store::Flush;
 use kvs_system::time::ManualClock;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tower::ServiceExt as _;
 
-/// The start time of the tests, 2023-11-14T22:13:20Z in Unix milliseconds.
-pub(crate) const START: u64 = 1_700_000_000_000;
+use crate::harness::{Response, START, request, send};
 
 /// A node with authentication and a manual clock.
 pub(crate) struct SecuredNode {
@@ -34,14 +29,6 @@ pub(crate) struct SecuredNode {
     clock: Arc<ManualClock>,
     router: Router,
     owner: Router,
-}
-
-/// A response with its body.
-#[derive(Debug)]
-pub(crate) struct Response {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Bytes,
 }
 
 impl SecuredNode {
@@ -85,12 +72,12 @@ impl SecuredNode {
         headers: &[(&str, &str)],
         body: impl Into<Body>,
     ) -> Response {
-        send(&self.router, line, headers, body).await
+        send(&self.router, request(line, headers, body)).await
     }
 
     /// Sends a request to the admin socket.
     pub(crate) async fn by_socket(&self, line: &str, body: impl Into<Body>) -> Response {
-        send(&self.owner, line, &[], body).await
+        send(&self.owner, request(line, &[], body)).await
     }
 
     /// Sends a request with a token, or without credentials if it is empty.
@@ -113,7 +100,7 @@ impl SecuredNode {
         let headers = [("authorization", bearer.as_str()), ("x-forwarded-for", forwarded)];
         let wanted = |header: &&(&str, &str)| !matches!(header.1, "" | "Bearer ");
         let headers: Vec<_> = headers.iter().filter(wanted).copied().collect();
-        send(&router(app), line, &headers, "").await
+        send(&router(app), request(line, &headers, "")).await
     }
 
     pub(crate) async fn as_root(&self, line: &str, body: impl Into<Body>) -> Response {
@@ -224,60 +211,4 @@ pub(crate) fn sign_with(seed: &[u8; 32], kid: &str, claims: &Claims) -> String {
     let key = EncodingKey::from_ed_der(pair.to_pkcs8v1().unwrap().as_ref());
     let header = Header { kid: Some(kid.to_owned()), ..Header::new(Algorithm::EdDSA) };
     encode(&header, claims, &key).unwrap()
-}
-
-async fn send(
-    router: &Router,
-    line: &str,
-    headers: &[(&str, &str)],
-    body: impl Into<Body>,
-) -> Response {
-    let (method, path) = line.split_once(' ').unwrap();
-    let request = Request::builder().method(method).uri(path);
-    let request =
-        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let response = router.clone().oneshot(request.body(body.into()).unwrap()).await.unwrap();
-    let (parts, body) = response.into_parts();
-    let is_stream =
-        parts.headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
-    // The body of a stream does not end.
-    let body = if is_stream { Bytes::new() } else { body.collect().await.unwrap().to_bytes() };
-    Response { status: parts.status, headers: parts.headers, body }
-}
-
-impl Response {
-    /// Asserts the status.
-    #[track_caller]
-    pub(crate) fn expect(self, status: u16) -> Self {
-        assert_eq!(self.status.as_u16(), status, "{}", self.text());
-        self
-    }
-
-    /// Asserts that it is a problem with this status and type.
-    #[track_caller]
-    pub(crate) fn assert_problem(&self, status: u16, kind: &str) {
-        assert_eq!((self.status.as_u16(), self.kind().as_str()), (status, kind), "{}", self.text());
-    }
-
-    /// Returns the last part of the problem type; empty if it is not a problem.
-    pub(crate) fn kind(&self) -> String {
-        let json: Value = serde_json::from_slice(&self.body).unwrap_or_default();
-        let kind = json["type"].as_str().unwrap_or_default();
-        kind.trim_start_matches("urn:kvs:problem:").to_owned()
-    }
-
-    /// Returns a header; empty if it is absent.
-    pub(crate) fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
-    }
-
-    pub(crate) fn text(&self) -> String {
-        String::from_utf8_lossy(&self.body).into_owned()
-    }
-
-    #[track_caller]
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body)
-            .unwrap_or_else(|error| panic!("{error}: {}", self.text()))
-    }
 }

@@ -8,8 +8,9 @@ use kvs_config::OidcIssuer;
 use kvs_core::audit::Subject;
 use serde_json::{Value, json};
 
-use crate::access::harness::{Response, START, SecuredNode};
+use crate::access::harness::SecuredNode;
 use crate::access::issuer::{DESCRIPTION, KEYS, MockServer, Signer};
+use crate::harness::{Response, START};
 
 const NOW: u64 = START / 1_000;
 
@@ -49,7 +50,7 @@ async fn a_token_of_an_issuer_maps_to_user_and_groups() {
         (&response["token"], &response["expires"]),
         (&Value::Null, &json!((NOW + 36_000) * 1_000))
     );
-    node.call(&plain, "PUT /kv/x", "1").await.assert_problem(403, "scope-missing");
+    node.call(&plain, "PUT /kv/x", "1").await.assert_kind(403, "scope-missing");
 
     let groups = json!({ "groups": ["writers", "nobody's"] });
     let writing = key.token(&with(claims(&issuer), &groups));
@@ -59,7 +60,7 @@ async fn a_token_of_an_issuer_maps_to_user_and_groups() {
     // A change of the group applies at once.
     let nothing = json!({ "scopes": [] }).to_string();
     node.as_root("PATCH /api/groups/corp:writers", nothing).await.expect(200);
-    node.call(&writing, "PUT /kv/x", "1").await.assert_problem(403, "scope-missing");
+    node.call(&writing, "PUT /kv/x", "1").await.assert_kind(403, "scope-missing");
 
     for (sub, kind) in [
         ("ben", "identity-unmapped"),
@@ -68,11 +69,11 @@ async fn a_token_of_an_issuer_maps_to_user_and_groups() {
         ("", "token-malformed"),
     ] {
         let token = key.token(&with(claims(&issuer), &json!({ "sub": sub })));
-        whoami(&node, &token).await.assert_problem(401, kind);
+        whoami(&node, &token).await.assert_kind(401, kind);
     }
     let disabled = json!({ "disabled": true }).to_string();
     node.as_root("PATCH /api/users/corp:ann", disabled).await.expect(200);
-    whoami(&node, &plain).await.assert_problem(401, "identity-unmapped");
+    whoami(&node, &plain).await.assert_kind(401, "identity-unmapped");
     assert_eq!(
         (issuer.request_count(DESCRIPTION), issuer.request_count(KEYS)),
         (1, 1),
@@ -146,7 +147,7 @@ async fn new_keys_are_fetched_and_removed_ones_refused() {
     issuer.publish_keys(&[&new]);
     // Unknown key IDs do not cause more requests.
     for _ in 0..3 {
-        whoami(&node, &by_new).await.assert_problem(401, "token-key");
+        whoami(&node, &by_new).await.assert_kind(401, "token-key");
     }
     assert_eq!(issuer.request_count(KEYS), 1);
     node.advance(Duration::from_secs(30));
@@ -154,12 +155,12 @@ async fn new_keys_are_fetched_and_removed_ones_refused() {
     assert_eq!(issuer.request_count(KEYS), 2);
     whoami(&node, &by_old).await.expect(200);
     node.advance(Duration::from_secs(570));
-    whoami(&node, &by_old).await.assert_problem(401, "token-key");
+    whoami(&node, &by_old).await.assert_kind(401, "token-key");
     whoami(&node, &by_new).await.expect(200);
     // Known keys are fetched again after a while, so that removed ones are noticed.
     node.advance(Duration::from_mins(10));
     issuer.publish_keys(&[]);
-    whoami(&node, &by_new).await.assert_problem(401, "token-key");
+    whoami(&node, &by_new).await.assert_kind(401, "token-key");
     node.stop().await;
 }
 
@@ -170,10 +171,10 @@ async fn an_unreachable_issuer_returns_503_until_its_keys_are_cached() {
     let (token, another) =
         (key.token(&claims(&issuer)), key.token(&with(claims(&issuer), &json!({ "jti": "2" }))));
     let answer = whoami(&node, &token).await;
-    answer.assert_problem(503, "issuer-unreachable");
+    answer.assert_kind(503, "issuer-unreachable");
     assert_eq!(answer.header("retry-after"), "1");
     issuer.publish_keys(&[&key]);
-    whoami(&node, &token).await.assert_problem(503, "issuer-unreachable");
+    whoami(&node, &token).await.assert_kind(503, "issuer-unreachable");
     node.advance(Duration::from_secs(5));
     whoami(&node, &token).await.expect(200);
 
@@ -188,7 +189,7 @@ async fn an_unreachable_issuer_returns_503_until_its_keys_are_cached() {
     node.advance(Duration::from_secs(6));
     whoami(&node, &key.token(&long)).await.expect(200);
     node.advance(Duration::from_mins(10));
-    whoami(&node, &key.token(&long)).await.assert_problem(503, "issuer-unreachable");
+    whoami(&node, &key.token(&long)).await.assert_kind(503, "issuer-unreachable");
     node.stop().await;
 }
 
@@ -335,8 +336,8 @@ async fn an_issuer_cannot_authenticate_users_of_another() {
     let node = start_with(vec![one.settings(), second]).await;
     whoami(&node, &key.token(&claims(&one))).await.expect(200);
     // Both keys have the same ID.
-    whoami(&node, &other.token(&claims(&one))).await.assert_problem(401, "token-signature");
-    whoami(&node, &other.token(&claims(&two))).await.assert_problem(401, "identity-unmapped");
+    whoami(&node, &other.token(&claims(&one))).await.assert_kind(401, "token-signature");
+    whoami(&node, &other.token(&claims(&two))).await.assert_kind(401, "identity-unmapped");
     node.user("two:ann", &["read"]).await;
     let response = whoami(&node, &other.token(&claims(&two))).await.expect(200).json();
     assert_eq!(response["user"], "two:ann");
@@ -363,7 +364,7 @@ async fn users_and_groups_keep_the_names_of_their_issuer() {
     ] {
         let name = format!("corp:{sub}");
         let token = key.token(&with(claims(&issuer), &json!({ "sub": sub, "groups": ["/staff"] })));
-        whoami(&node, &token).await.assert_problem(401, "identity-unmapped");
+        whoami(&node, &token).await.assert_kind(401, "identity-unmapped");
         let user = json!({ "name": name }).to_string();
         let user = node.as_root("POST /api/users", user).await.expect(201).json();
         let route = |method: &str| format!("{method} /api/users/{path}");
@@ -377,7 +378,7 @@ async fn users_and_groups_keep_the_names_of_their_issuer() {
         );
         node.call(&token, "GET /kv/home/x", "").await.expect(200);
         let before = node.entries().await.len();
-        node.call(&token, "PUT /kv/home/x", "2").await.assert_problem(403, "scope-missing");
+        node.call(&token, "PUT /kv/home/x", "2").await.assert_kind(403, "scope-missing");
         let id = user["id"].as_str().unwrap().parse().unwrap();
         assert_eq!(node.entries().await[before].subject, Subject::User(id));
 
@@ -387,7 +388,7 @@ async fn users_and_groups_keep_the_names_of_their_issuer() {
         assert_eq!(members["items"][0]["name"], json!(name), "{members}");
         node.as_root(&format!("DELETE {member}"), "").await.expect(204);
         node.as_root(&route("DELETE"), "").await.expect(204);
-        whoami(&node, &token).await.assert_problem(401, "identity-unmapped");
+        whoami(&node, &token).await.assert_kind(401, "identity-unmapped");
     }
     node.stop().await;
 }
@@ -403,7 +404,7 @@ async fn an_issuer_without_a_prefix_cannot_use_the_prefix_of_another() {
     let token =
         |issuer: &MockServer, sub: &str| key.token(&with(claims(issuer), &json!({ "sub": sub })));
     whoami(&node, &token(&corp, "ann")).await.expect(200);
-    whoami(&node, &token(&any, "corp:ann")).await.assert_problem(401, "identity-unmapped");
+    whoami(&node, &token(&any, "corp:ann")).await.assert_kind(401, "identity-unmapped");
     whoami(&node, &token(&any, "root")).await.expect(200);
     node.stop().await;
 }

@@ -7,8 +7,9 @@ use kvs_config::{Kubernetes, Settings};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::access::harness::{Response, START, SecuredNode};
+use crate::access::harness::SecuredNode;
 use crate::access::issuer::{MockServer, Signer};
+use crate::harness::{Response, START};
 use crate::wait;
 
 const NOW: u64 = START / 1_000;
@@ -74,7 +75,7 @@ async fn a_pod_can_only_write_below_its_prefix() {
     let pod = Pod::start(false).await;
     let token = pod.token(&json!({}));
     pod.put(&token, "shop/x").await.expect(201);
-    pod.put(&token, "home/x").await.assert_problem(403, "scope-missing");
+    pod.put(&token, "home/x").await.assert_kind(403, "scope-missing");
     let requests = pod.server.requests();
     assert_eq!(requests.len(), 1, "{requests:?}");
     assert_eq!(requests[0].path, KEYS);
@@ -155,7 +156,7 @@ async fn a_token_is_reviewed_once_per_minute() {
     pod.node.advance(Duration::from_millis(59_999));
     pod.put(&token, "shop/x").await.expect(200);
     pod.node.advance(Duration::from_millis(1));
-    pod.put(&token, "shop/x").await.assert_problem(401, "token-disowned");
+    pod.put(&token, "shop/x").await.assert_kind(401, "token-disowned");
     pod.node.stop().await;
 }
 
@@ -164,21 +165,21 @@ async fn a_token_is_refused_unless_the_review_confirms_it() {
     let pod = Pod::start(true).await;
     let token = pod.token(&json!({}));
     pod.set_review(true, &[]);
-    pod.put(&token, "shop/x").await.assert_problem(401, "token-audience");
+    pod.put(&token, "shop/x").await.assert_kind(401, "token-audience");
     pod.set_review(true, &["https://kubernetes.default.svc"]);
-    pod.put(&token, "shop/x").await.assert_problem(401, "token-audience");
+    pod.put(&token, "shop/x").await.assert_kind(401, "token-audience");
     pod.set_review(false, &["kvs"]);
-    pod.put(&token, "shop/x").await.assert_problem(401, "token-disowned");
+    pod.put(&token, "shop/x").await.assert_kind(401, "token-disowned");
     pod.server.fails(REVIEWS, 403);
-    pod.put(&token, "shop/x").await.assert_problem(503, "issuer-unreachable");
+    pod.put(&token, "shop/x").await.assert_kind(503, "issuer-unreachable");
     // Tokens of other issuers are not reviewed.
     let reviews = pod.server.request_count(REVIEWS);
     pod.put(&pod.token(&json!({ "iss": "https://other" })), "x")
         .await
-        .assert_problem(401, "token-issuer");
+        .assert_kind(401, "token-issuer");
     assert_eq!(pod.server.request_count(REVIEWS), reviews);
     pod.set_review(true, &["kvs"]);
-    pod.put(&pod.token(&json!({ "exp": NOW })), "x").await.assert_problem(401, "token-expired");
+    pod.put(&pod.token(&json!({ "exp": NOW })), "x").await.assert_kind(401, "token-expired");
     pod.put(&token, "shop/x").await.expect(201);
     pod.node.stop().await;
 }
@@ -210,7 +211,7 @@ async fn redirects_of_a_review_are_not_followed() {
     let (pod, inside) = (Pod::start(true).await, MockServer::start().await);
     pod.server.redirects(REVIEWS, &format!("{}{REVIEWS}", inside.url));
     let answer = pod.put(&pod.token(&json!({})), "shop/x").await;
-    answer.assert_problem(503, "issuer-unreachable");
+    answer.assert_kind(503, "issuer-unreachable");
     assert!(inside.requests().is_empty(), "{:?}", inside.requests());
     assert_eq!(pod.node.login_failures().await, 1);
     pod.node.stop().await;

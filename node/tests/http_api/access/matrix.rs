@@ -8,7 +8,8 @@ use kvs_node::http::{Access, ROUTES, Route};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::access::harness::{Response, START, SecuredNode, sign_with};
+use crate::access::harness::{SecuredNode, sign_with};
+use crate::harness::{Response, START};
 
 /// A valid call, and the status for a caller with permission.
 struct Example {

@@ -144,13 +144,13 @@ async fn owner_and_group_come_from_the_nearest_metadata() {
     let ann = node.user("ann", &["read", "write"]).await;
     node.set("a", json!({ "mode": "cdwr--------" })).await;
     node.as_root("PUT /kv/a/b/c", "1").await.expect(201);
-    node.call(&ann, "GET /kv/a/b/c", "").await.assert_problem(404, "key-absent");
+    node.call(&ann, "GET /kv/a/b/c", "").await.assert_kind(404, "key-absent");
     node.set("a/b", json!({ "mode": "cdwr-------r" })).await;
     node.call(&ann, "GET /kv/a/b/c", "").await.expect(200);
     let listed = node.call(&ann, "GET /kv/a/_ls", "").await.expect(200).json();
     assert_eq!(listed["items"][0]["name"], "b");
     node.set("a/b/c", json!({ "mode": "------------" })).await;
-    node.call(&ann, "GET /kv/a/b/c", "").await.assert_problem(404, "key-absent");
+    node.call(&ann, "GET /kv/a/b/c", "").await.assert_kind(404, "key-absent");
     let listed = node.call(&ann, "GET /kv/a/_ls", "").await.expect(200).json();
     assert_eq!(listed["items"], json!([]), "a prefix of nothing that may be read is not there");
     node.stop().await;
@@ -163,7 +163,7 @@ async fn modes_survive_a_restart() {
     node.as_root("PUT /kv/a/b", "1").await.expect(201);
     node.set("a", json!({ "mode": "cdwr--------" })).await;
     let node = node.restarted().await;
-    node.call(&ann, "GET /kv/a/b", "").await.assert_problem(404, "key-absent");
+    node.call(&ann, "GET /kv/a/b", "").await.assert_kind(404, "key-absent");
     node.as_root("GET /kv/a/b", "").await.expect(200);
     node.stop().await;
 }
@@ -192,7 +192,7 @@ async fn an_unreadable_key_looks_absent_in_every_response() {
             assert!(text.is_empty() || text.contains("never written"), "{line} {key}: {text}");
         }
         let put = node.call(&ann, &format!("PUT /kv/{key}"), "1").await;
-        put.assert_problem(403, "mode-denies");
+        put.assert_kind(403, "mode-denies");
         assert!(put.text().contains("does not let others create"), "{key}: {}", put.text());
     }
     node.stop().await;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::access::harness::{START, SecuredNode};
+use crate::access::harness::SecuredNode;
+use crate::harness::START;
 use crate::rollback::actions;
 
 const ALL: [&str; 3] = ["read", "write", "delete"];
@@ -34,9 +35,7 @@ async fn the_permissions_of_today_apply_to_each_key() {
         node.as_root("GET /kv/a/_export", "").await.json(),
         json!({ "hers": 1, "his": 2, "secret": 2 })
     );
-    node.call(&alice, "GET /kv/a/_rollback?backup=any", "")
-        .await
-        .assert_problem(403, "scope-missing");
+    node.call(&alice, "GET /kv/a/_rollback?backup=any", "").await.assert_kind(403, "scope-missing");
     node.stop().await;
 }
 
@@ -93,6 +92,6 @@ async fn rules_are_set_and_listed_only_within_the_scopes_and_outlast_a_restart()
         (&listed["items"][0]["pattern"], &listed["items"][1]),
         (&json!("a/*"), &json!(null))
     );
-    node.by_socket("PUT /kv/a/x", "1").await.assert_problem(422, "schema-violated");
+    node.by_socket("PUT /kv/a/x", "1").await.assert_kind(422, "schema-violated");
     node.stop().await;
 }

@@ -9,7 +9,8 @@ use kvs_node::http::{App, router};
 use serde_json::json;
 use tower::ServiceExt as _;
 
-use crate::access::harness::{Response, SecuredNode};
+use crate::access::harness::SecuredNode;
+use crate::harness::Response;
 
 /// Starts a node with limits per minute.
 async fn limited(rate_limit: u32, failed_login_limit: u32) -> SecuredNode {
@@ -39,7 +40,7 @@ fn assert_headers(answer: &Response, wanted: [&str; 3]) {
 
 #[track_caller]
 fn assert_refused(answer: &Response, retry_after: &str) {
-    answer.assert_problem(429, "too-many-requests");
+    answer.assert_kind(429, "too-many-requests");
     assert_eq!(answer.header("content-type"), "application/problem+json");
     assert_eq!(answer.header("retry-after"), retry_after, "{}", answer.text());
 }
@@ -93,7 +94,7 @@ async fn limits_apply_per_user_and_for_anonymous_callers_per_address() {
 async fn denied_requests_count_and_health_checks_do_not() {
     let node = limited(2, 9).await;
     for _ in 0..2 {
-        node.call("", "GET /kv/x", "").await.assert_problem(401, "credentials-missing");
+        node.call("", "GET /kv/x", "").await.assert_kind(401, "credentials-missing");
     }
     assert_refused(&node.call("", "GET /kv/x", "").await, "30");
     for path in ["/livez", "/readyz", "/openapi.json", "/docs"] {
@@ -187,10 +188,10 @@ async fn invalid_credentials_are_limited_per_address() {
     node.call(&unseen, "GET /kv/x", "").await.expect(404);
     node.call_from("192.0.2.1", "", "garbage", "GET /kv/x")
         .await
-        .assert_problem(401, "token-malformed");
+        .assert_kind(401, "token-malformed");
 
     node.advance(Duration::from_secs(20));
-    node.call("garbage", "GET /kv/x", "").await.assert_problem(401, "token-malformed");
+    node.call("garbage", "GET /kv/x", "").await.assert_kind(401, "token-malformed");
     assert_refused(&node.call("garbage", "GET /kv/x", "").await, "20");
     node.stop().await;
 }
@@ -201,7 +202,7 @@ async fn a_program_that_repeats_an_expired_token_does_not_lock_out_its_neighbour
     let old = node.user("ann", &["read"]).await;
     node.advance(Duration::from_hours(2));
     for _ in 0..3 {
-        node.call(&old, "GET /kv/x", "").await.assert_problem(401, "token-expired");
+        node.call(&old, "GET /kv/x", "").await.assert_kind(401, "token-expired");
     }
     assert_refused(&node.call(&old, "GET /kv/x", "").await, "20");
     let created = node.by_socket("POST /api/tokens", r#"{"user":"ann"}"#).await.expect(201).json();
@@ -255,7 +256,7 @@ async fn new_limits_apply_at_once_and_refusals_are_in_the_metrics() {
     let node = limited(1, 1).await;
     node.as_root("GET /kv/x", "").await.expect(404);
     assert_refused(&node.as_root("GET /kv/x", "").await, "60");
-    node.call("garbage", "GET /kv/x", "").await.assert_problem(401, "token-malformed");
+    node.call("garbage", "GET /kv/x", "").await.assert_kind(401, "token-malformed");
     assert_refused(&node.call("garbage", "GET /kv/x", "").await, "60");
     let settings = node.running.node.database().settings();
     let wider = Settings { rate_limit: 1_000, ..settings.clone() };
@@ -279,7 +280,7 @@ async fn without_limits_there_are_no_headers() {
     let node = limited_with(1, 1, |settings| settings.rate_limiting_enabled = false).await;
     for _ in 0..3 {
         assert_headers(&node.as_root("GET /kv/x", "").await.expect(404), ["", "", ""]);
-        node.call("garbage", "GET /kv/x", "").await.assert_problem(401, "token-malformed");
+        node.call("garbage", "GET /kv/x", "").await.assert_kind(401, "token-malformed");
     }
     node.stop().await;
 }

@@ -9,8 +9,9 @@ use reqwest::Url;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use crate::access::harness::{Response, START, SecuredNode};
+use crate::access::harness::SecuredNode;
 use crate::access::issuer::{DESCRIPTION, KEYS, MockServer, ReceivedRequest, Signer};
+use crate::harness::{Response, START};
 
 const SECRET: &str = "s3~cr.et+/=";
 const IN_FORM_OR_HEADER: [&str; 2] = ["client_secret_post", "client_secret_basic"];

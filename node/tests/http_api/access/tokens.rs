@@ -17,7 +17,7 @@ async fn admin_routes_require_a_token() {
     let node = SecuredNode::start().await;
     for line in ["GET /api/users", "GET /api/groups", "GET /api/tokens", "POST /api/users"] {
         let refused = node.call("", line, "{}").await;
-        refused.assert_problem(401, "credentials-missing");
+        refused.assert_kind(401, "credentials-missing");
         assert_eq!(refused.headers["www-authenticate"], "Bearer realm=\"kvs\"");
     }
     let users = node.as_root("GET /api/users", "").await.expect(200).json();
@@ -44,7 +44,7 @@ async fn anonymous_access_follows_the_settings_and_never_includes_deletes() {
         node.call("", "PUT /kv/b", "2").await.expect(status(write, 201));
         node.call("", "PUT /kv/a", "2").await.expect(status(write, 200));
         node.call("", "PATCH /kv/a", "2").await.expect(status(read && write, 200));
-        node.call("", "DELETE /kv/a", "").await.assert_problem(401, "credentials-missing");
+        node.call("", "DELETE /kv/a", "").await.assert_kind(401, "credentials-missing");
         node.call("", "PUT /kv/a?ttl=1s", "3").await.expect(401);
         let items = json!({ "items": [
             { "op": "get", "key": "a" }, { "op": "put", "key": "c", "value": 1 },
@@ -57,7 +57,7 @@ async fn anonymous_access_follows_the_settings_and_never_includes_deletes() {
             assert_eq!(items[1]["status"], status(write, 201));
             assert_eq!(items[2]["status"], 401);
         } else {
-            batch.assert_problem(401, "credentials-missing");
+            batch.assert_kind(401, "credentials-missing");
         }
         node.as_root("DELETE /kv/a", "").await.expect(204);
         node.stop().await;
@@ -74,7 +74,7 @@ async fn the_first_token_is_private_and_valid_for_a_day() {
     node.advance(Duration::from_hours(24) - Duration::from_millis(1));
     node.as_root("GET /api/whoami", "").await.expect(200);
     node.advance(Duration::from_millis(1));
-    node.as_root("GET /api/whoami", "").await.assert_problem(401, "token-expired");
+    node.as_root("GET /api/whoami", "").await.assert_kind(401, "token-expired");
     let made = node.by_socket("POST /api/tokens", r#"{"user":"root"}"#).await.expect(201);
     let token = made.json()["token"].as_str().unwrap().to_owned();
     node.call(&token, "GET /api/users", "").await.expect(200);
@@ -88,8 +88,8 @@ async fn a_revoked_token_is_refused_at_once() {
     node.call(&alice, "PUT /kv/a", "1").await.expect(201);
     let id = node.id_of(&alice).await;
     node.as_root(&format!("DELETE /api/tokens/{id}"), "").await.expect(204);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(401, "token-revoked");
-    node.as_root(&format!("GET /api/tokens/{id}"), "").await.assert_problem(404, "account-unknown");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(401, "token-revoked");
+    node.as_root(&format!("GET /api/tokens/{id}"), "").await.assert_kind(404, "account-unknown");
     let other = node.token("alice", None).await;
     node.call(&other, "GET /kv/a", "").await.expect(200);
     node.stop().await;
@@ -101,16 +101,16 @@ async fn a_token_permits_only_what_its_user_currently_may() {
     let alice = node.user("alice", &["read", "write"]).await;
     node.call(&alice, "PUT /kv/a", "1").await.expect(201);
     node.as_root("PATCH /api/users/alice", r#"{"scopes":["read"]}"#).await.expect(200);
-    node.call(&alice, "PUT /kv/a", "2").await.assert_problem(403, "scope-missing");
+    node.call(&alice, "PUT /kv/a", "2").await.assert_kind(403, "scope-missing");
     node.call(&alice, "GET /kv/a", "").await.expect(200);
     node.as_root("PATCH /api/users/alice", r#"{"disabled":true}"#).await.expect(200);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(401, "token-user");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(401, "token-user");
     node.as_root("PATCH /api/users/alice", r#"{"disabled":false}"#).await.expect(200);
     node.call(&alice, "GET /kv/a", "").await.expect(200);
     node.as_root("DELETE /api/users/alice", "").await.expect(204);
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(401, "token-user");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(401, "token-user");
     let again = node.user("alice", &["read"]).await;
-    node.call(&alice, "GET /kv/a", "").await.assert_problem(401, "token-user");
+    node.call(&alice, "GET /kv/a", "").await.assert_kind(401, "token-user");
     node.call(&again, "GET /kv/a", "").await.expect(200);
     node.stop().await;
 }
@@ -126,13 +126,13 @@ async fn the_lifetime_of_a_token_is_chosen_and_limited() {
     let made = make("90s").await.expect(201).json();
     assert_eq!(made["expires"].as_u64().unwrap() - made["issued"].as_u64().unwrap(), 90_000);
     make("30d").await.expect(201);
-    make("2592001s").await.assert_problem(422, "content-wrong");
-    make("999ms").await.assert_problem(422, "content-wrong");
+    make("2592001s").await.assert_kind(422, "content-wrong");
+    make("999ms").await.assert_kind(422, "content-wrong");
     let token = made["token"].as_str().unwrap();
     node.advance(Duration::from_millis(89_999));
     node.call(token, "GET /api/whoami", "").await.expect(200);
     node.advance(Duration::from_millis(1));
-    node.call(token, "GET /api/whoami", "").await.assert_problem(401, "token-expired");
+    node.call(token, "GET /api/whoami", "").await.assert_kind(401, "token-expired");
     node.stop().await;
 }
 
@@ -152,7 +152,7 @@ async fn tokens_of_an_old_signing_key_are_valid_until_it_is_revoked() {
     let rotated = node.as_root("POST /api/keys", r#"{"revoke_old":true}"#).await.expect(201);
     assert_eq!(rotated.json()["revoked"].as_array().unwrap().len(), 2);
     for token in [&before, &after, &node.root] {
-        node.call(token, "GET /api/whoami", "").await.assert_problem(401, "token-revoked");
+        node.call(token, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
     }
     let made = node.by_socket("POST /api/tokens", r#"{"user":"root"}"#).await.expect(201);
     let token = made.json()["token"].as_str().unwrap().to_owned();
@@ -173,7 +173,7 @@ async fn accounts_and_revocations_survive_a_restart() {
     for token in [&alice, &root] {
         node.call(token, "GET /api/whoami", "").await.expect(200);
     }
-    node.call(&revoked, "GET /api/whoami", "").await.assert_problem(401, "token-revoked");
+    node.call(&revoked, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
     assert!(!node.dir.path().join("root-token").exists(), "there is no second token");
     node.stop().await;
 }
@@ -186,7 +186,7 @@ async fn a_token_issued_in_the_future_is_refused_beyond_the_clock_tolerance() {
     let future = kvs_core::token::Claims { iat: UnixSeconds(claims.iat.0 + 61), ..claims.clone() };
     node.call(&node.sign(&future), "GET /api/whoami", "")
         .await
-        .assert_problem(401, "token-not-yet-valid");
+        .assert_kind(401, "token-not-yet-valid");
     let drifted = kvs_core::token::Claims { iat: UnixSeconds(claims.iat.0 + 60), ..claims };
     node.call(&node.sign(&drifted), "GET /api/whoami", "").await.expect(200);
     node.stop().await;

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::access::harness::{Response, SecuredNode};
+use crate::access::harness::SecuredNode;
+use crate::harness::Response;
 
 const ALL: [&str; 3] = ["read", "write", "delete"];
 const PRIVATE: &str = "cdwr--------";
@@ -64,11 +65,11 @@ async fn keys_that_the_caller_cannot_read_stay_and_make_a_move_fail_without_thei
     node.call(&alice, "PUT /kv/a/mine", "1").await.expect(201);
     node.call(&bob, "PUT /kv/a/secret", "1").await.expect(201);
     node.set("a/secret", json!({ "mode": PRIVATE })).await;
-    transfer(&node, &alice, "_copy", "a/secret", "b").await.assert_problem(404, "key-absent");
+    transfer(&node, &alice, "_copy", "a/secret", "b").await.assert_kind(404, "key-absent");
     assert_eq!(transfer(&node, &alice, "_copy", "a", "b").await.expect(200).json()["keys"], 1);
     node.as_root("GET /kv/b/secret/_metadata", "").await.expect(404);
     let moved = transfer(&node, &alice, "_move", "a", "c").await;
-    moved.assert_problem(409, "incomplete");
+    moved.assert_kind(409, "incomplete");
     assert!(!moved.text().contains("secret"), "{}", moved.text());
     assert_eq!(keys(&node).await, ["a/secret", "b/mine", "c/mine"]);
     node.stop().await;

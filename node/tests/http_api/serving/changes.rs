@@ -9,14 +9,8 @@ use kvs_client::{
 };
 
 use super::served::{NOW, Served, serve, serve_with};
+use super::watching::summaries;
 use crate::wait::{self, DEADLINE};
-
-fn keys(page: &serde_json::Value) -> Vec<String> {
-    let text = |item: &serde_json::Value| {
-        format!("{} {}", item["op"].as_str().unwrap(), item["key"].as_str().unwrap())
-    };
-    page["items"].as_array().unwrap().iter().map(text).collect()
-}
 
 #[tokio::test]
 async fn changes_are_in_commit_order_and_can_be_polled() {
@@ -34,14 +28,14 @@ async fn changes_are_in_commit_order_and_can_be_polled() {
         .await
         .unwrap();
     let page = served.get("/kv/a/_changes").await.json();
-    assert_eq!(keys(&page), ["put a/2", "delete a/1", "metadata a"]);
+    assert_eq!(summaries(&page), ["put a/2", "delete a/1", "metadata a"]);
     assert_eq!(page["next"], serde_json::Value::Null);
 
     let cursor = page["cursor"].as_str().unwrap();
     let poll = format!("/kv/a/_changes?after={cursor}");
-    assert_eq!(keys(&served.get(&poll).await.json()), [""; 0]);
+    assert_eq!(summaries(&served.get(&poll).await.json()), [""; 0]);
     served.put("a/3", "1").await;
-    assert_eq!(keys(&served.get(&poll).await.json()), ["put a/3"]);
+    assert_eq!(summaries(&served.get(&poll).await.json()), ["put a/3"]);
     served.stop().await;
 }
 
@@ -74,11 +68,11 @@ async fn a_time_range_includes_its_start_and_not_its_end() {
     served.put("c", "1").await;
     let (second, third) = (NOW + 1_000, NOW + 2_000);
     let span = served.get(&format!("/kv/_changes?since={second}&until={third}")).await.json();
-    assert_eq!(keys(&span), ["put b"]);
+    assert_eq!(summaries(&span), ["put b"]);
     let from = served.get("/kv/_changes?since=2023-11-14T22:13:21Z").await.json();
-    assert_eq!(keys(&from), ["put b", "put c"], "{NOW} is 2023-11-14T22:13:20Z");
+    assert_eq!(summaries(&from), ["put b", "put c"], "{NOW} is 2023-11-14T22:13:20Z");
     let until = served.get("/kv/_changes?until=2023-11-14T23:13:21+01:00").await.json();
-    assert_eq!(keys(&until), ["put a"]);
+    assert_eq!(summaries(&until), ["put a"]);
     served.stop().await;
 }
 

@@ -4,14 +4,7 @@ use kvs_config::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::served::{Served, serve, serve_with};
-use crate::wait;
-
-async fn until_held(served: &Served, count: usize) {
-    let line = format!("kvs_blocking_queries {count}");
-    let has_line = async || served.get("/metrics").await.text.lines().any(|known| known == line);
-    wait::until(&line, has_line).await;
-}
+use super::served::{serve, serve_with};
 
 #[tokio::test]
 async fn a_request_can_be_held_for_longer_than_the_timeout_for_requests() {
@@ -29,9 +22,9 @@ async fn a_client_that_disconnects_is_not_waited_for() {
     let served = serve().await;
     let mut client = TcpStream::connect(served.address).await.unwrap();
     client.write_all(b"GET /v1/kv/a?index=1 HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-    until_held(&served, 1).await;
+    served.wait_for_metric("kvs_blocking_queries 1").await;
     drop(client);
-    until_held(&served, 0).await;
+    served.wait_for_metric("kvs_blocking_queries 0").await;
     served.stop().await;
 }
 
@@ -40,7 +33,7 @@ async fn a_node_that_stops_answers_held_requests() {
     let served = serve().await;
     let held = served.get("/v1/kv/a?index=1");
     let stopping = async {
-        until_held(&served, 1).await;
+        served.wait_for_metric("kvs_blocking_queries 1").await;
         served.shutdown.cancel();
     };
     let (held, ()) = tokio::join!(held, stopping);

@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::wait::DEADLINE;
+use crate::wait::{self, DEADLINE};
 
 /// The start time of the clocks.
 pub(crate) const NOW: u64 = 1_700_000_000_000;
@@ -123,6 +123,12 @@ impl Served {
         let answered = self.get(path).await;
         assert_eq!(answered.status.as_u16(), status, "{path}: {answered:?}");
         answered.problem()
+    }
+
+    /// Waits until the metrics have this line.
+    pub(crate) async fn wait_for_metric(&self, line: &str) {
+        let has_line = async || self.get("/metrics").await.text.lines().any(|known| known == line);
+        wait::until(line, has_line).await;
     }
 
     /// Drains the server and stops the node.

@@ -11,13 +11,13 @@ use tokio::net::TcpStream;
 
 use super::served::{Served, serve, serve_with};
 use crate::events::Events;
-use crate::wait::{self, DEADLINE};
+use crate::wait::DEADLINE;
 
 async fn stream(served: &Served, path: &str) -> Events {
     Events::open(Client::new().get(served.url(path))).await
 }
 
-fn summaries(page: &Value) -> Vec<String> {
+pub(super) fn summaries(page: &Value) -> Vec<String> {
     let text = |item: &Value| {
         format!("{} {}", item["op"].as_str().unwrap(), item["key"].as_str().unwrap())
     };
@@ -37,12 +37,6 @@ async fn cursor_of_now(served: &Served) -> String {
     let page = served.get("/kv/_changes?after=now").await.json();
     assert_eq!((&page["items"], &page["next"]), (&json!([]), &Value::Null));
     page["cursor"].as_str().unwrap().to_owned()
-}
-
-async fn until_waiting(served: &Served, count: usize) {
-    let line = format!("kvs_streams_open {count}");
-    let has_line = async || served.get("/metrics").await.text.lines().any(|known| known == line);
-    wait::until(&line, has_line).await;
 }
 
 #[tokio::test]
@@ -179,7 +173,7 @@ async fn a_page_waits_for_a_change_of_its_keys_and_its_session_has_that() {
     let served = serve_with(|settings| settings.limits.streams_total = 1).await;
     let path = "/kv/a/_changes?after=now&wait=10m&values";
     let writing = async {
-        until_waiting(&served, 1).await;
+        served.wait_for_metric("kvs_streams_open 1").await;
         assert_eq!(served.refused(path, 503).await, "too-many-streams");
         served.put("b", "1").await;
         Client::new().put(served.url("/kv/a")).body("2").send().await.unwrap()
@@ -190,7 +184,7 @@ async fn a_page_waits_for_a_change_of_its_keys_and_its_session_has_that() {
     let page: Value = polled.json().await.unwrap();
     assert_eq!(summaries(&page), ["put a"]);
     assert_eq!(page["items"][0]["data"], 2);
-    until_waiting(&served, 0).await;
+    served.wait_for_metric("kvs_streams_open 0").await;
     served.stop().await;
 }
 
@@ -212,13 +206,13 @@ async fn a_page_stops_waiting_for_an_expiry_and_when_the_node_stops() {
     served.put_for("a", "5s").await;
     let path = "/kv/_changes?after=now&wait=10m";
     let expiring = async {
-        until_waiting(&served, 1).await;
+        served.wait_for_metric("kvs_streams_open 1").await;
         served.clock.advance(Duration::from_secs(6));
     };
     let (page, ()) = tokio::join!(served.get(path), expiring);
     assert_eq!(summaries(&page.json()), ["expire a"]);
     let stopping = async {
-        until_waiting(&served, 1).await;
+        served.wait_for_metric("kvs_streams_open 1").await;
         served.shutdown.cancel();
     };
     let (page, ()) = tokio::join!(served.get(path), stopping);
@@ -258,7 +252,7 @@ async fn a_stream_follows_an_earlier_response_and_ends_properly_in_every_version
     }
     let http2 = Client::builder().http2_prior_knowledge().build().unwrap();
     let mut events = Events::open(http2.get(served.url("/kv/_changes"))).await;
-    until_waiting(&served, 3).await;
+    served.wait_for_metric("kvs_streams_open 3").await;
     served.put("a", "1").await;
     assert_eq!(events.summary().await, "put a");
     served.shutdown.cancel();

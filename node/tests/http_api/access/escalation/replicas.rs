@@ -11,7 +11,8 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::Attempts;
-use crate::access::harness::{START, SecuredNode};
+use crate::access::harness::SecuredNode;
+use crate::harness::START;
 
 /// Returns a version that another node wrote at `millis`.
 fn elsewhere(key: &Key, millis: u64, body: Body) -> Write {
