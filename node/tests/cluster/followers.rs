@@ -17,14 +17,17 @@ use crate::support::{
 const TEMPLATE: &str = "{% for key in keys('app') %}{{ key }}={{ get(key) }} {% endfor %}end\n";
 
 /// A user with a home of their own, whose commands get these servers.
-struct User {
+pub(super) struct User {
     home: TempDir,
     servers: String,
 }
 
 impl User {
     fn of(nodes: &[&Process]) -> Self {
-        let urls: Vec<String> = nodes.iter().map(|node| node.url()).collect();
+        Self::with_servers(&nodes.iter().map(|node| node.url()).collect::<Vec<_>>())
+    }
+
+    pub(super) fn with_servers(urls: &[String]) -> Self {
         Self { home: tempfile::tempdir().unwrap(), servers: urls.join(",") }
     }
 
@@ -55,8 +58,12 @@ impl User {
     }
 
     fn render(&self) -> Running {
-        fs::write(self.home.path().join("app.j2"), TEMPLATE).unwrap();
-        self.start(&["render", "app.j2"])
+        self.render_with(TEMPLATE, &[])
+    }
+
+    pub(super) fn render_with(&self, template: &str, options: &[&str]) -> Running {
+        fs::write(self.home.path().join("app.j2"), template).unwrap();
+        self.start(&[&["render", "app.j2"], options].concat())
     }
 
     /// Starts `kvs watch`, and waits until it prints a write to this node.
@@ -72,14 +79,14 @@ impl User {
 }
 
 /// A command that runs until it is dropped.
-struct Running {
+pub(super) struct Running {
     child: Child,
     out: PathBuf,
     err: PathBuf,
 }
 
 impl Running {
-    fn output(&self) -> String {
+    pub(super) fn output(&self) -> String {
         fs::read_to_string(&self.out).unwrap()
     }
 

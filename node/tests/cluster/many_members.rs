@@ -127,7 +127,7 @@ async fn measure_idle(nodes: &[Process]) {
     // Only Linux reports this.
     let Some((before, after)) = before.zip(after) else { return };
     let each = after.saturating_sub(before) / u32::try_from(idle.len()).unwrap();
-    let metrics = metrics(&idle[0]).await;
+    let metrics = idle[0].metrics().await;
     println!(
         "an idle node uses {:.1} % of a core and {:.0} MiB",
         100.0 * each.div_duration_f64(round),
@@ -144,7 +144,7 @@ async fn all_healthy(nodes: &[Process]) {
         };
         wait::until(&format!("{} has converged", node.address()), is_converged).await;
         let is_quiet = async || {
-            let metrics = metrics(node).await;
+            let metrics = node.metrics().await;
             for (name, limit) in ALERT_LIMITS {
                 let value = greatest(&metrics, name);
                 if value.is_none_or(|value| value > limit) {
@@ -179,10 +179,6 @@ fn assert_only_reported_down(nodes: &[Process], ids: &[String]) {
 
 fn references(nodes: &[Process]) -> Vec<&Process> {
     nodes.iter().collect()
-}
-
-async fn metrics(node: &Process) -> String {
-    String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap()
 }
 
 /// The greatest absolute value of the samples with this name.

@@ -33,7 +33,7 @@ async fn wait_until_healthy(node: &Process) {
 }
 
 /// A JSON string that compresses to about 60 % of its length.
-fn noise(length: usize) -> String {
+pub(super) fn noise(length: usize) -> String {
     let letters: String = (0..length).map(|_| rand::random_range('a'..='z')).collect();
     format!("{letters:?}")
 }

@@ -7,13 +7,8 @@ use kvs_client::{ClientError, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use super::reachability::noise;
 use crate::support::{Home, Process, Site, all_connected, all_converged, wait};
-
-/// Text that does not compress well.
-fn noise(length: usize) -> String {
-    let letters = (0..length).map(|_| char::from(b'a' + rand::random::<u8>() % 26));
-    format!("\"{}\"", letters.collect::<String>())
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_node_restarts_at_another_address_and_catches_up() {

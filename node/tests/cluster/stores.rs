@@ -90,7 +90,7 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     second.wait_for_status("the other store", sees_apart(1)).await;
     first.logs(["founded apart", "kvs cluster rejoin"]).await;
     assert!(run(&homes[0], ["cluster", "status"]).contains("! the store of node"));
-    let metrics = String::from_utf8(first.fetch("/metrics").await.unwrap()).unwrap();
+    let metrics = first.metrics().await;
     assert!(metrics.contains("\nkvs_peers_founded_apart 2\n"), "{metrics}");
     for key in ["both/later", "both/earlier"] {
         first.put(key, "\"here\"").await;

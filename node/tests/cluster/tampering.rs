@@ -112,7 +112,7 @@ async fn peers_detect_a_rewritten_log() {
     for node in [&first, &second] {
         let why = reports_rewrite(&node.client(), rewriter).await;
         assert!(why.contains("cannot prove") || why.contains("other entries"), "{why}");
-        let metrics = String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap();
+        let metrics = node.metrics().await;
         assert!(metrics.contains(r#"kvs_audit_peers{state="rewritten"} 1"#), "{metrics}");
         node.logs(["ERROR", "a node rewrote its audit log"]).await;
     }
@@ -146,7 +146,7 @@ async fn a_node_that_stops_sending_its_head_is_reported_as_silent() {
         head.peers.iter().find(|peer| peer.node == name)?.silent_since
     })
     .await;
-    let metrics = String::from_utf8(first.fetch("/metrics").await.unwrap()).unwrap();
+    let metrics = first.metrics().await;
     assert!(metrics.contains(r#"kvs_audit_peers{state="silent"} 1"#), "{metrics}");
     first.logs(["WARN", "cannot be checked any more", "it keeps no audit log"]).await;
     for node in [first, second] {

@@ -30,6 +30,10 @@ impl Process {
         fetch(&format!("{}{path}", self.url())).await
     }
 
+    pub(crate) async fn metrics(&self) -> String {
+        String::from_utf8(self.fetch("/metrics").await.unwrap()).unwrap()
+    }
+
     /// Nothing until the node belongs to a cluster.
     pub(crate) async fn status(&self) -> Option<ClusterStatus> {
         serde_json::from_slice(&self.fetch("/cluster").await?).unwrap()

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::fmt::Debug;
-use std::fs::File;
-use std::process::Child;
 use std::sync::{Arc, Mutex};
 
 use futures_util::TryStreamExt as _;
@@ -18,7 +16,8 @@ use uuid::Uuid;
 
 use super::clients::{FOLLOWED, User};
 use super::{RETRY_DELAY, Shared};
-use crate::support::{Machine, wait};
+use crate::cluster::followers::{self, Running};
+use crate::support::wait;
 
 /// The reader changes nodes after at most this many events.
 const MAX_EVENTS: u32 = 60;
@@ -94,26 +93,19 @@ fn apply(content: &mut Content, event: WatchEvent) {
 
 /// `kvs render`, which prints a line with the whole folder after each change.
 pub(super) struct Renderer {
-    child: Child,
-    machine: Machine,
+    command: Running,
+    _user: followers::User,
 }
 
 impl Renderer {
     pub(super) fn start(urls: &[String]) -> Self {
-        let machine = Machine::new();
-        machine.file("all.j2", &format!("{{{{ tree('{FOLLOWED}') | tojson }}}}\n"));
-        let output = File::create(machine.path("printed")).unwrap();
-        let arguments = ["render", "all.j2", "--debounce", "10ms", "--server", &urls.join(",")];
-        let mut child = machine.spawn_into(arguments, output.into());
-        // A full pipe would stop it.
-        let mut messages = child.stderr.take().unwrap();
-        let mut log = File::create(machine.path("messages")).unwrap();
-        std::thread::spawn(move || std::io::copy(&mut messages, &mut log));
-        Self { child, machine }
+        let user = followers::User::with_servers(urls);
+        let template = format!("{{{{ tree('{FOLLOWED}') | tojson }}}}\n");
+        Self { command: user.render_with(&template, &["--debounce", "10ms"]), _user: user }
     }
 
     fn complete_lines(&self) -> Vec<String> {
-        let printed = std::fs::read_to_string(self.machine.path("printed")).unwrap();
+        let printed = self.command.output();
         let lines = printed.split_inclusive('\n').filter(|line| line.ends_with("}\n"));
         lines.map(str::to_owned).collect()
     }
@@ -143,16 +135,4 @@ impl Renderer {
 
 fn parse(line: &str) -> BTreeMap<String, u64> {
     serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
-}
-
-impl Drop for Renderer {
-    fn drop(&mut self) {
-        // This fails if it has ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            let messages = std::fs::read_to_string(self.machine.path("messages"));
-            println!("=== messages of kvs render:\n{}", messages.unwrap_or_default());
-        }
-    }
 }
