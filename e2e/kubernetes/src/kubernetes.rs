@@ -80,6 +80,18 @@ pub(crate) async fn apply(client: &Client, namespace: &str, manifest: &str) -> R
     Ok(())
 }
 
+/// A custom resource that refers to the cluster `db`, with these fields in its spec.
+pub(crate) fn resource(kind: &str, name: &str, fields: &Value) -> Value {
+    let mut spec = json!({ "cluster": "db" });
+    for (field, value) in fields.as_object().into_iter().flatten() {
+        spec[field] = value.clone();
+    }
+    json!({
+        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": kind,
+        "metadata": { "name": name }, "spec": spec,
+    })
+}
+
 /// Applies one object.
 pub(crate) async fn apply_object(
     client: &Client,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::Outcome;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
 /// Time until a cause is reported.
@@ -20,9 +20,7 @@ const GARBLED: &str = "garbled";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Cluster::start_with_agent(testbed, namespace, Duration::from_secs(90)).await?;
     agent.load("db", 100, 100).await?;
     let absent = image(&cluster, "localhost/no-such-image:1", "no-such-image").await?;
     // This program also has a command `run`, but not the options of a node.

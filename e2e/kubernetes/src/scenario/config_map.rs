@@ -81,14 +81,7 @@ impl Shop {
 
 /// Creates a `KvsConfigMap`.
 pub(super) async fn make(cluster: &Cluster, name: &str, fields: Value) -> Result<(), Failure> {
-    let mut spec = json!({ "cluster": "db" });
-    for (field, value) in fields.as_object().into_iter().flatten() {
-        spec[field] = value.clone();
-    }
-    let object = json!({
-        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsConfigMap",
-        "metadata": { "name": name }, "spec": spec,
-    });
+    let object = kubernetes::resource("KvsConfigMap", name, &fields);
     let Cluster { testbed, namespace, .. } = cluster;
     Ok(kubernetes::apply_object(&testbed.client, namespace, &object).await?)
 }

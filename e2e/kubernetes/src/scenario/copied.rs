@@ -38,10 +38,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 }
 
 async fn copied(testbed: &Testbed, namespace: &str, there: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     agent.load("db", 100, 100).await?;
     until(
         "something is written",

@@ -25,9 +25,7 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 /// Creates a cluster and starts writing.
 async fn writing(testbed: &Testbed, namespace: &str) -> Result<(Cluster, Agent), Failure> {
     let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Cluster::start_with_agent(testbed, namespace, Duration::from_secs(90)).await?;
     agent.load("db", 300, 0).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
     Ok((cluster, agent))

@@ -19,10 +19,7 @@ const RECOVERY_DEADLINE: Duration = Duration::from_secs(30);
 const WITHIN: Duration = Duration::from_mins(2);
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     agent.load("db", 200, 200).await?;
     let (mut machines, mut others, mut slowest) = (0, 0, Duration::ZERO);
     for pod in cluster.pods().await? {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Outcome, rotation};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
 const WITHIN: Duration = Duration::from_mins(2);
@@ -24,10 +24,7 @@ const NAMED: &str = "db-2";
 const FREE: &str = "db-0";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     agent.load("db", 200, 200).await?;
     let settings = reload(&cluster).await?;
     let before = uid(&cluster, FREE).await?;

@@ -24,10 +24,7 @@ const COPY: &str = "copy";
 
 /// Scales up while the only member is down.
 pub(super) async fn scale_up_without_member(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     for key in ["changed", "deleted"] {
         cluster.kvs(&["put", key, "1"]).await?;
     }
@@ -80,10 +77,7 @@ async fn scale_up_without(cluster: &Cluster, agent: &Agent, member: &Pod) -> Res
 
 /// Loses the only disk.
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     for key in ["app/one", "app/two"] {
         cluster.kvs(&["put", key, "1"]).await?;
     }

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::Outcome;
 use super::injected::without_warning;
 use crate::failure::{Failure, expect};
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
 const WITHIN: Duration = Duration::from_mins(2);
@@ -22,10 +22,7 @@ const WITHIN: Duration = Duration::from_mins(2);
 const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     agent.load("db", 100, 100).await?;
     let pods = cluster.uids().await?;
 

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{Outcome, rotation};
 use crate::failure::{Failure, expect};
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
 const WITHIN: Duration = Duration::from_mins(2);
@@ -17,10 +17,7 @@ const WITHIN: Duration = Duration::from_mins(2);
 const CHILD: &str = "db-peers";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    let (cluster, agent) = Cluster::start_with_agent(testbed, namespace, WITHIN).await?;
     agent.load("db", 200, 200).await?;
     cluster.change_spec(json!({ "mode": "Paused" })).await?;
     cluster.wait_for_condition("Paused", "True", "spec.mode", WITHIN).await?;

@@ -173,9 +173,7 @@ async fn change_of_mind(cluster: &Cluster) -> Result<Duration, Failure> {
 
 pub(super) async fn hibernate(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Cluster::start_with_agent(testbed, namespace, Duration::from_secs(90)).await?;
     agent.load("db", 200, 0).await?;
     sleep(Duration::from_secs(5)).await;
     let report = agent.stop_without_failures().await?;

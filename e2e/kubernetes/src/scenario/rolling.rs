@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Outcome, drain};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 
 /// Timeout of a rollout of three pods.
 const WITHIN: Duration = Duration::from_mins(3);
@@ -21,9 +21,7 @@ const LOAD_IN_GATE: u32 = 200;
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Cluster::start_with_agent(testbed, namespace, Duration::from_secs(90)).await?;
     let load = if testbed.is_gate() { LOAD_IN_GATE } else { LOAD };
     agent.load("db", load, load).await?;
     let image = change(&cluster, json!({ "image": testbed.next_image() })).await?;

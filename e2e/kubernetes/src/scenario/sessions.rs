@@ -8,16 +8,14 @@ use serde_json::json;
 use super::{Outcome, rolling};
 use crate::failure::expect;
 use crate::load::SessionReport;
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Cluster, Testbed};
 
 /// Minimum number of writes, so that the restart of each pod meets some.
 const WRITES: u64 = 500;
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    cluster.make(json!({})).await?;
-    cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+        Cluster::start_with_agent(testbed, namespace, Duration::from_secs(90)).await?;
     agent.start_sessions("db", None).await?;
     let took = rolling::change(&cluster, json!({ "image": testbed.next_image() })).await?;
     let report = agent.stop_sessions().await?;

@@ -218,14 +218,7 @@ pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Ou
 
 /// Creates a `KvsUser`.
 async fn beside(guarded: &Guarded, name: &str, fields: Value) -> Result<(), Failure> {
-    let mut spec = json!({ "cluster": "db" });
-    for (field, value) in fields.as_object().into_iter().flatten() {
-        spec[field] = value.clone();
-    }
-    let object = json!({
-        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsUser",
-        "metadata": { "name": name }, "spec": spec,
-    });
+    let object = kubernetes::resource("KvsUser", name, &fields);
     let cluster = &guarded.cluster;
     Ok(kubernetes::apply_object(&cluster.testbed.client, &cluster.namespace, &object).await?)
 }

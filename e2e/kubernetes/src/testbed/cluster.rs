@@ -28,6 +28,19 @@ impl Cluster {
         Self { testbed: testbed.clone(), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
+    /// Starts an agent, creates the cluster `db` with three nodes, and waits until it has settled.
+    pub(crate) async fn start_with_agent(
+        testbed: &Testbed,
+        namespace: &str,
+        within: Duration,
+    ) -> Result<(Self, Agent), Failure> {
+        let agent = Agent::start(testbed, namespace).await?;
+        let cluster = Self::new(testbed, namespace, "db");
+        cluster.make(json!({})).await?;
+        cluster.wait_until_settled(3, within).await?;
+        Ok((cluster, agent))
+    }
+
     /// Creates the cluster, with small nodes and without authentication unless the spec says otherwise.
     pub(crate) async fn make(&self, spec: Value) -> Result<(), Failure> {
         let mut object = json!({

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::table::InvalidManifest;
 use super::{answer, changed, expect_message};
 use crate::failure::Failure;
+use crate::kubernetes::resource;
 use crate::testbed::Testbed;
 
 const BACKUP: &str = "KvsBackup";
@@ -103,7 +104,7 @@ static CHANGES: &[(&str, &str, &str, &str)] = &[
 /// Tries all; returns their number.
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Result<usize, Failure> {
     for (kind, spec, words) in SPECS {
-        let object = object(kind, "wrong", &serde_saphyr::from_str(spec)?);
+        let object = resource(kind, "wrong", &serde_saphyr::from_str(spec)?);
         let answered = answer(testbed, "POST", &path(namespace, kind), &object).await;
         expect_message(answered, &InvalidManifest { what: spec, expected: words })?;
     }
@@ -111,12 +112,12 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Result<usize, Fai
         let spec = json!({ "schedule": "0 3 * * *" });
         let spec = if *kind == SCHEDULE { spec } else { json!({}) };
         let answered =
-            answer(testbed, "POST", &path(namespace, kind), &object(kind, name, &spec)).await;
+            answer(testbed, "POST", &path(namespace, kind), &resource(kind, name, &spec)).await;
         expect_message(answered, &InvalidManifest { what: name, expected: words })?;
     }
     for (kind, from, to, words) in CHANGES {
         let read = |text: &str| -> Result<Value, Failure> {
-            Ok(object(kind, "changing", &serde_saphyr::from_str(text)?))
+            Ok(resource(kind, "changing", &serde_saphyr::from_str(text)?))
         };
         let answered = changed(testbed, namespace, &read(from)?, &read(to)?).await?;
         expect_message(answered, &InvalidManifest { what: to, expected: words })?;
@@ -126,15 +127,4 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Result<usize, Fai
 
 fn path(namespace: &str, kind: &str) -> String {
     format!("{namespace}/{}s", kind.to_lowercase())
-}
-
-fn object(kind: &str, name: &str, fields: &Value) -> Value {
-    let mut spec = json!({ "cluster": "db" });
-    for (field, value) in fields.as_object().into_iter().flatten() {
-        spec[field] = value.clone();
-    }
-    json!({
-        "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": kind,
-        "metadata": { "name": name }, "spec": spec,
-    })
 }
