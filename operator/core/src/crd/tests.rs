@@ -8,8 +8,7 @@ mod kinds;
 mod kubernetes;
 
 fn schema() -> Value {
-    let definition = serde_json::to_value(definition()).unwrap();
-    definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()
+    kinds::schema("KvsCluster")
 }
 
 fn cluster(name: &str, spec: Value) -> Value {
@@ -22,15 +21,8 @@ fn cluster(name: &str, spec: Value) -> Value {
     object
 }
 
-/// Messages of the rules that the object violates, after defaulting.
 fn refused(object: &Value, old: Option<&Value>) -> Vec<String> {
-    let schema = schema();
-    let filled = |object: &Value| kube_cel::apply_defaults(&schema, object);
-    let (object, old) = (filled(object), old.map(filled));
-    match kube_cel::validate(&schema, &object, old.as_ref()) {
-        Ok(()) => Vec::new(),
-        Err(errors) => errors.into_vec().into_iter().map(|error| error.message).collect(),
-    }
+    kinds::refused("KvsCluster", object, old)
 }
 
 fn check(spec: Value, says: &str) {

@@ -1,7 +1,5 @@
 //! Simulates a cluster in which every step succeeds: pods start and nodes sync.
 
-use std::collections::BTreeSet;
-
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
@@ -353,20 +351,8 @@ fn new_claim(ordinal: Ordinal, size: u64) -> ObservedClaim {
         uid: format!("claim-{ordinal}"),
         resource_version: "1".into(),
         requested: size,
-        operator_requested: None,
-        class: None,
-        unbound: false,
-        node: None,
-        decommissioned: false,
-        deleting: false,
-        restore: None,
-        problem: None,
         capacity: Some(size),
-        resize_problem: None,
-        delete_with_set: false,
-        rescue: false,
-        inherited: false,
-        rejected_requests: BTreeSet::new(),
+        ..ObservedClaim::default()
     }
 }
 

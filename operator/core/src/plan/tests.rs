@@ -104,20 +104,9 @@ fn claim(ordinal: Ordinal) -> ObservedClaim {
         uid: "claim".into(),
         resource_version: "1".into(),
         requested: 1 << 30,
-        operator_requested: None,
-        class: None,
-        unbound: false,
         node: Some(node(ordinal)),
-        decommissioned: false,
-        deleting: false,
-        restore: None,
-        problem: None,
         capacity: Some(1 << 30),
-        resize_problem: None,
-        delete_with_set: false,
-        rescue: false,
-        inherited: false,
-        rejected_requests: BTreeSet::new(),
+        ..ObservedClaim::default()
     }
 }
 

@@ -21,18 +21,19 @@ fn cluster() -> KvsCluster {
     .unwrap()
 }
 
-fn input(cluster: &KvsCluster, plan: &Plan, now: u64) -> KvsClusterStatus {
+fn input<'a>(
+    cluster: &'a KvsCluster,
+    observed: &'a ObservedState,
+    plan: &'a Plan,
+) -> StatusInput<'a> {
+    let (newer, problem, missing_fields) = (None, None, None);
+    StatusInput { cluster, observed, plan, template_hash: "t", newer, problem, missing_fields }
+}
+
+fn status_at(cluster: &KvsCluster, plan: &Plan, now: u64) -> KvsClusterStatus {
     let (now, cluster_file) = (UnixMillis(now), ClusterFileState::Present);
     let observed = ObservedState { now, cluster_file, ..ObservedState::default() };
-    status(&StatusInput {
-        cluster,
-        observed: &observed,
-        plan,
-        template_hash: "t",
-        newer: None,
-        problem: None,
-        missing_fields: None,
-    })
+    status(&input(cluster, &observed, plan))
 }
 
 fn condition(status: &KvsClusterStatus, kind: &str) -> (String, String) {
@@ -43,9 +44,9 @@ fn condition(status: &KvsClusterStatus, kind: &str) -> (String, String) {
 #[test]
 fn status_is_stable() {
     let mut cluster = cluster();
-    let first = input(&cluster, &Plan::default(), 1_000);
+    let first = status_at(&cluster, &Plan::default(), 1_000);
     cluster.status = Some(first.clone());
-    assert_eq!(input(&cluster, &Plan::default(), 900_000), first);
+    assert_eq!(status_at(&cluster, &Plan::default(), 900_000), first);
     assert_eq!(first.endpoint.as_deref(), Some("http://db.apps.svc:8080"));
 }
 
@@ -62,10 +63,10 @@ fn overdue_steps_degrade_except_canaries_and_restores() {
         let plan =
             Plan { kind: Some(OperationKind::Rollout), blocked: vec![wait], ..Plan::default() };
         let mut cluster = cluster();
-        cluster.status = Some(input(&cluster, &plan, 0));
-        let in_time = input(&cluster, &plan, 10 * 60_000);
+        cluster.status = Some(status_at(&cluster, &plan, 0));
+        let in_time = status_at(&cluster, &plan, 10 * 60_000);
         assert_eq!(condition(&in_time, "Degraded").0, "False");
-        assert_eq!(condition(&input(&cluster, &plan, 10 * 60_000 + 1), "Degraded").0, late);
+        assert_eq!(condition(&status_at(&cluster, &plan, 10 * 60_000 + 1), "Degraded").0, late);
         assert_eq!(condition(&in_time, "Progressing"), ("True".into(), "Rollout".into()));
     }
 }
@@ -78,7 +79,7 @@ fn required_user_action_degrades_at_once() {
         reason: BlockedReason::ClusterFileLost,
     };
     let plan = Plan { kind: Some(OperationKind::Start), blocked: vec![wait], ..Plan::default() };
-    let status = input(&cluster(), &plan, 0);
+    let status = status_at(&cluster(), &plan, 0);
     assert_eq!(condition(&status, "Degraded"), ("True".into(), "IdentityLost".into()));
     assert!(status.message.unwrap().contains("restore the Secret"));
 }
@@ -95,11 +96,11 @@ fn fenced_node_does_not_hide_other_problems() {
         blocked: vec![wait(BlockedReason::Fenced(1))],
         ..Plan::default()
     };
-    let status = input(&cluster(), &fenced, 0);
+    let status = status_at(&cluster(), &fenced, 0);
     assert_eq!(condition(&status, "Degraded"), ("True".into(), "Fenced".into()));
     let refused = BlockedReason::InvalidConfig("revisions: 300".into());
     let both = Plan { blocked: vec![wait(BlockedReason::Fenced(1)), wait(refused)], ..fenced };
-    let status = input(&cluster(), &both, 0);
+    let status = status_at(&cluster(), &both, 0);
     assert_eq!(condition(&status, "Degraded"), ("True".into(), "ConfigurationRefused".into()));
 }
 
@@ -153,17 +154,7 @@ fn of(replicas: u32, members: impl IntoIterator<Item = ObservedMember>) -> Obser
 }
 
 fn status_of(observed: &ObservedState) -> KvsClusterStatus {
-    let (cluster, plan) = (cluster(), Plan::default());
-    let (cluster, plan) = (&cluster, &plan);
-    status(&StatusInput {
-        cluster,
-        observed,
-        plan,
-        template_hash: "t",
-        newer: None,
-        problem: None,
-        missing_fields: None,
-    })
+    status(&input(&cluster(), observed, &Plan::default()))
 }
 
 #[test]
@@ -214,23 +205,11 @@ fn starting_pod() -> ObservedPod {
 
 fn pending_claim() -> ObservedClaim {
     ObservedClaim {
-        delete_with_set: false,
         uid: "claim".into(),
         resource_version: "1".into(),
         requested: 1,
-        operator_requested: None,
-        class: None,
         unbound: true,
-        node: None,
-        decommissioned: false,
-        deleting: false,
-        restore: None,
-        problem: None,
-        capacity: None,
-        resize_problem: None,
-        rescue: false,
-        inherited: false,
-        rejected_requests: std::collections::BTreeSet::new(),
+        ..ObservedClaim::default()
     }
 }
 
@@ -264,15 +243,7 @@ fn duplicate_node_is_reported() {
 fn outdated_crds_degrade() {
     let (cluster, observed, plan) = (cluster(), ObservedState::default(), Plan::default());
     let fields = Some("KvsCluster.spec.fenced");
-    let input = StatusInput {
-        cluster: &cluster,
-        observed: &observed,
-        plan: &plan,
-        template_hash: "t",
-        newer: None,
-        problem: None,
-        missing_fields: fields,
-    };
+    let input = StatusInput { missing_fields: fields, ..input(&cluster, &observed, &plan) };
     let status = status(&input);
     assert_eq!(condition(&status, "Degraded"), ("True".into(), "CrdsOlder".into()));
     let message = status.message.unwrap();
@@ -291,21 +262,21 @@ fn rejected_pod_degrades_despite_changing_details() {
     let quota =
         |used: u32| refused(&format!("exceeded quota: two, requested: pods=1, used: pods={used}"));
     let mut cluster = cluster();
-    let first = input(&cluster, &quota(2), 0);
+    let first = status_at(&cluster, &quota(2), 0);
     // It is reported at once, but may resolve in a moment.
     assert_eq!(condition(&first, "Degraded").0, "False");
     assert!(first.message.clone().unwrap().contains("exceeded quota: two"));
     cluster.status = Some(first);
-    let second = input(&cluster, &quota(3), 30_000);
+    let second = status_at(&cluster, &quota(3), 30_000);
     assert_eq!(condition(&second, "Degraded").0, "False");
     cluster.status = Some(second);
-    let third = input(&cluster, &quota(3), 31_000);
+    let third = status_at(&cluster, &quota(3), 31_000);
     assert_eq!(condition(&third, "Degraded"), ("True".into(), "PodRefused".into()));
 }
 
 #[test]
 fn rejection_reason_outlives_its_event() {
-    let status = input(&cluster(), &refused("exceeded quota: two"), 0);
+    let status = status_at(&cluster(), &refused("exceeded quota: two"), 0);
     assert_eq!(previous_refusal(&status, 1).as_deref(), Some("exceeded quota: two"));
     assert_eq!(previous_refusal(&status, 2), None);
 }
@@ -321,15 +292,8 @@ fn write_error_does_not_hide_other_problems() {
     let (cluster, plan) = (cluster(), Plan { blocked: waits, ..Plan::default() });
     let observed =
         ObservedState { cluster_file: ClusterFileState::Present, ..ObservedState::default() };
-    let status = status(&StatusInput {
-        cluster: &cluster,
-        observed: &observed,
-        plan: &plan,
-        template_hash: "t",
-        newer: None,
-        problem: Some("Service db: a policy denied the request"),
-        missing_fields: None,
-    });
+    let problem = Some("Service db: a policy denied the request");
+    let status = status(&StatusInput { problem, ..input(&cluster, &observed, &plan) });
     assert_eq!(condition(&status, "Degraded"), ("True".into(), "StepFailed".into()));
     let message = status.message.unwrap();
     assert!(message.contains("Service db: a policy") && message.contains("revisions: 300"));

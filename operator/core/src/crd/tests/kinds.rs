@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn schema(kind: &str) -> Value {
+pub(super) fn schema(kind: &str) -> Value {
     let mut all = definitions().into_iter();
     let definition = all.find(|one| one.spec.names.kind == kind).unwrap();
     let definition = serde_json::to_value(definition).unwrap();
@@ -16,7 +16,7 @@ fn object(name: &str, spec: &Value) -> Value {
 }
 
 /// Messages of the rules that the object violates, after defaulting.
-fn refused(kind: &str, object: &Value, old: Option<&Value>) -> Vec<String> {
+pub(super) fn refused(kind: &str, object: &Value, old: Option<&Value>) -> Vec<String> {
     let schema = schema(kind);
     let filled = |object: &Value| kube_cel::apply_defaults(&schema, object);
     let (object, old) = (filled(object), old.map(filled));

@@ -33,16 +33,7 @@ fn pair() -> KvsCluster {
 /// The status with the plan that the operator would have.
 fn reported(cluster: &KvsCluster, observed: &ObservedState) -> KvsClusterStatus {
     let plan = &plan(&DesiredState::new(cluster, "t"), observed);
-    let (newer, problem, missing_fields) = (None, None, None);
-    status(&StatusInput {
-        cluster,
-        observed,
-        plan,
-        template_hash: "t",
-        newer,
-        problem,
-        missing_fields,
-    })
+    status(&input(cluster, observed, plan))
 }
 
 /// A condition as `STATUS REASON: MESSAGE`, or nothing if it is absent.

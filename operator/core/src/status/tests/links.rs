@@ -14,15 +14,8 @@ fn with(connected: Option<bool>, address: Option<&str>) -> KvsClusterStatus {
     member.sites.others.extend(connected.map(other));
     let (address, error) = (address.map(str::to_owned), Some("timed out".into()));
     member.sites.links.push(Link { site: Some("iad".into()), address, error, ..Link::default() });
-    status(&StatusInput {
-        cluster: &site(),
-        observed: &ObservedState { members: [(0, member)].into(), ..ObservedState::default() },
-        plan: &Plan::default(),
-        template_hash: "",
-        newer: None,
-        problem: None,
-        missing_fields: None,
-    })
+    let observed = ObservedState { members: [(0, member)].into(), ..ObservedState::default() };
+    status(&StatusInput { template_hash: "", ..input(&site(), &observed, &Plan::default()) })
 }
 
 #[test]
@@ -46,6 +39,6 @@ fn a_site_without_members_counts_only_while_it_is_dialled() {
 #[test]
 fn other_sites_stay_listed_while_no_node_answers() {
     let cluster = KvsCluster { status: Some(with(Some(true), None)), ..site() };
-    let status = input(&cluster, &Plan::default(), 0);
+    let status = status_at(&cluster, &Plan::default(), 0);
     assert_eq!((status.other_sites.len(), is_unlinked(&status)), (1, true));
 }
