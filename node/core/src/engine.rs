@@ -410,6 +410,8 @@ impl Engine {
         if !self.coverage.is_only_member || self.next_single_member_advance_at > now.uptime {
             return Ok(());
         }
+        // A node that has just founded or restored its cluster has not checked its clock yet, and sessions wait for this.
+        self.compare_clock_with_peers(now);
         self.next_single_member_advance_at = now.uptime + self.config.sync_interval;
         let clock = host.advance_clock(self.trusted_time(now).unwrap_or_default())?;
         self.tracker.advance_replicated(&self.members, clock);

@@ -247,6 +247,7 @@ impl MemberRecords {
         self.get(node).is_some_and(|member| member.state == MemberState::Joined)
     }
 
+    #[cfg(test)]
     pub fn insert_node(&mut self, record: NodeRecord) {
         self.nodes.insert(record.node, record);
     }

@@ -57,7 +57,7 @@ impl Cluster {
         let running = database.uptime();
         let view = self.failure_detector.view();
         let met = status.peers.iter().map(|peer| PeerStatus {
-            note: self.note(peer, &view.nodes),
+            note: format_note(peer, database).or_else(|| self.note(peer, &view.nodes)),
             ..met_peer(peer, &self.replication, running)
         });
         let met_ids: BTreeSet<NodeId> = status.peers.iter().map(|peer| peer.node).collect();
@@ -121,6 +121,14 @@ impl Cluster {
         let tcp_only = tcp_only.map(|node| format!("{} {TCP_ONLY}", node.info.peer));
         peer.failure.clone().or(silence).or(tcp_only)
     }
+}
+
+/// A member may return to an earlier release just while another site raises the format.
+fn format_note(peer: &PeerReplication, database: &Database) -> Option<String> {
+    let format = database.writer().format().number();
+    (peer.state == Some(MemberState::Joined) && peer.newest_format? < format).then(|| {
+        format!("its release cannot read format {format}, so it gets no writes; upgrade it")
+    })
 }
 
 /// Tombstones and expired values that are not purged yet.

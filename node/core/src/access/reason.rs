@@ -82,11 +82,6 @@ impl Reason {
             _ => None,
         }
     }
-
-    /// Whether other credentials might help.
-    pub const fn asks_for_credentials(&self) -> bool {
-        matches!(self, Self::Expired(_) | Self::NeverAnonymous(_) | Self::AnonymousOff(_))
-    }
 }
 
 impl fmt::Display for Reason {

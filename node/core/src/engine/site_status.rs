@@ -59,6 +59,11 @@ impl Engine {
                 shown.push(link);
             }
         }
+        if shown.is_empty() && self.config.site.is_none() && self.members.has_several_sites() {
+            let state =
+                LinkState::Down("this node accepts no link without the setting `site`".into());
+            shown.push(LinkReport { gateway: self.config.node, site: None, address: None, state });
+        }
         shown.sort_by_key(|link| (link.site.clone(), link.address.clone()));
         shown
     }

@@ -85,7 +85,7 @@ impl Engine {
             self.send_reports(now);
             self.request_proofs(now);
         }
-        self.update_node_record(now, host)
+        self.update_node_records(now, host)
     }
 
     /// Only the node that starts a sync takes over proofs, so each node starts one with each gateway in every interval.
@@ -99,7 +99,7 @@ impl Engine {
         }
     }
 
-    fn update_node_record<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
+    fn update_node_records<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
         let may_write = self.phase == Phase::Serving
             && self.leaving.is_none()
             && self.trusted_time(now).is_some();
@@ -109,12 +109,24 @@ impl Engine {
         let secrets = self.sites.secrets.as_ref().or(stored.map(|record| &record.secrets));
         let secrets = secrets.cloned().unwrap_or_default();
         let newest_format = self.config.newest_format.number();
-        let record = NodeRecord { node, site, newest_format, secrets };
-        if stored == Some(&record) {
+        let own = NodeRecord { node, site, newest_format, secrets };
+        let own = Some(own).filter(|own| stored != Some(own));
+        let records: Vec<NodeRecord> = own.into_iter().chain(self.downgraded_records()).collect();
+        if records.is_empty() {
             return Ok(());
         }
-        host.write_members(&[], &[record])?;
+        host.write_members(&[], &records)?;
         self.reload_members(now, host)
+    }
+
+    /// A peer that has returned to a release without sites cannot correct its record, on which other sites would raise the
+    /// format.
+    fn downgraded_records(&self) -> impl Iterator<Item = NodeRecord> {
+        self.local_hellos().filter_map(|&Hello { node, newest_format, .. }| {
+            let stored = self.members.node(node)?;
+            (stored.newest_format > newest_format)
+                .then(|| NodeRecord { newest_format, ..stored.clone() })
+        })
     }
 
     /// The first record of a node that joins. Its own would come after its initial sync, and until then other sites would

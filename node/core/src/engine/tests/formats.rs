@@ -52,7 +52,13 @@ fn a_member_whose_format_is_behind_is_raised_even_to_the_latest_one() {
         let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(1).wall));
         engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
         let summary = engine.members.summary();
-        let hello = Hello { membership: summary, format, ..*hello(2, Phase::Serving, at(1).wall) };
+        let watermarks = engine.tracker.watermarks(Timestamp::MIN);
+        let hello = Hello {
+            membership: summary,
+            format,
+            watermarks,
+            ..*hello(2, Phase::Serving, at(1).wall)
+        };
         let request = PeerRequest::Hello(Box::new(hello));
         engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
         engine.step(Input::UpgradeFormat, at(2), 0, &mut host);

@@ -106,3 +106,10 @@ fn the_last_member_waits_for_no_write_of_a_forgotten_one() {
     assert!(engine.coverage().covers(lost, written));
     assert!(!engine.coverage().proves(lost, written), "the client must learn of the loss");
 }
+
+#[test]
+fn a_new_only_member_covers_earlier_sessions_at_once() {
+    let (engine, _) = founder();
+    let written = Timestamp::at(at(0).wall.before(Duration::from_secs(5)));
+    assert!(engine.coverage().covers(crate::id::NodeTag::of(node(7)), written));
+}

@@ -98,3 +98,31 @@ fn a_site_behind_a_busy_link_stays_reachable_until_the_link_fails() {
     engine.step(Input::Link(closed), at(40), 0, &mut host);
     assert_eq!(engine.site_to_forget(&site("sin"), at(40)), Ok(vec![node(5)]));
 }
+
+#[test]
+fn other_sites_learn_that_a_member_has_returned_to_an_earlier_release() {
+    let (mut engine, mut host) = gateway();
+    join(&mut engine, &mut host, 2);
+    let membership = host.members.summary();
+    let watermarks = engine.tracker.watermarks(Timestamp::MIN);
+    let hello =
+        Hello { newest_format: 1, watermarks, membership, ..*hello(2, Phase::Serving, at(2).wall) };
+    let request = PeerRequest::Hello(Box::new(hello));
+    engine.step(Input::Request { peer: node(2), request }, at(2), 0, &mut host);
+    assert_eq!(host.members.node(node(2)).unwrap().newest_format, 1);
+}
+
+#[test]
+fn a_member_of_a_site_names_the_setting_that_it_lacks_for_a_link() {
+    let (mut engine, mut host) = founder();
+    let records = [(engine.config.node, "fra"), (node(5), "sin")].map(|(node, name)| NodeRecord {
+        node,
+        site: site(name),
+        newest_format: 2,
+        secrets: vec![],
+    });
+    host.write_members(&[joined(5)], &records).unwrap();
+    change_members(&mut engine, &mut host, 1);
+    let links = engine.status(at(1)).links;
+    assert!(matches!(&links[0].state, LinkState::Down(error) if error.contains("`site`")));
+}
