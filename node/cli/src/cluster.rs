@@ -147,8 +147,19 @@ fn leave_progress(status: &ClusterStatus) -> String {
 impl Upgrade {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
-        let before = client.full().cluster().await?.format;
+        let health = client.full().health().await?;
+        let before = match health.format {
+            Some(format) => format,
+            None => client.full().cluster().await?.format,
+        };
         let status = client.full().upgrade().await?;
+        if status.format == before && is_earlier_release(&health.version) {
+            let (name, version) = (&status.name, &health.version);
+            return Err(Failure::new(format!(
+                "{name} still runs release {version}, which has no newer format than {before}; restart all \
+                 nodes with this release first"
+            )));
+        }
         if self.remote.json {
             return output::json(&status);
         }
@@ -164,4 +175,11 @@ impl Upgrade {
         }
         output::line(format_args!("The cluster now writes format {format}"))
     }
+}
+
+fn is_earlier_release(version: &str) -> bool {
+    let minor = |version: &str| -> Vec<Option<u32>> {
+        version.split('.').take(2).map(|number| number.parse().ok()).collect()
+    };
+    minor(version) < minor(env!("CARGO_PKG_VERSION"))
 }

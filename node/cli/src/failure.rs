@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use kvs_client::{ClientError, SESSION_BEHIND};
+use kvs_client::{ClientError, Problem, SESSION_BEHIND};
 use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
 
@@ -100,10 +100,7 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         error if error.problem().is_some_and(|problem| problem.kind == SESSION_BEHIND) => {
             "; to accept earlier data, remove ~/.kvs/sessions".to_owned()
         }
-        // The client checks keys itself, so the reserved name is that of a route.
-        ClientError::Problem(problem)
-            if problem.kind.ends_with(":key-malformed") && problem.detail.contains("is \"_") =>
-        {
+        ClientError::Problem(problem) if is_unknown_request(problem) => {
             "; the node may run an earlier release, which lacks this feature".to_owned()
         }
         _ => String::new(),
@@ -111,6 +108,16 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
     // Scripts must not take a node that did not answer for a key that is missing.
     let unanswered = matches!(error, ClientError::Connect { .. } | ClientError::Interrupted { .. });
     Failure::with_code(reason + &hint, if unanswered { NOT_RUNNING } else { FAILED })
+}
+
+/// Whether the node lacks a route or a parameter that this program uses.
+fn is_unknown_request(Problem { kind, detail, .. }: &Problem) -> bool {
+    match kind.rsplit(':').next().unwrap_or_default() {
+        // The client checks keys itself, so the reserved name is that of a route.
+        "key-malformed" => detail.contains("is \"_"),
+        "query-malformed" => detail.contains("is unknown"),
+        kind => kind == "no-route",
+    }
 }
 
 fn credentials_hint() -> String {

@@ -18,6 +18,7 @@ use crate::{CommandResult, Failure, output, terminal};
 
 /// The keys of each action that are shown before the question.
 const SHOWN: u64 = 10;
+const FORMAT_WITH_LINEAGE: u8 = 4;
 
 /// Return a key and all keys below it to an earlier time, or to a backup.
 ///
@@ -86,7 +87,8 @@ impl Rollback {
         options.metadata = self.with.metadata;
         options.allow_wider_access = self.with.allow_wider_access;
         options.until = self.until.map(|Time(until)| until);
-        let preview = self.pass(&client, &mut options).await?;
+        let mut shown = Vec::new();
+        let preview = self.pass(&client, &mut options, &mut shown).await?;
         preview.notes.iter().for_each(output::notice);
         if preview.counts.is_empty() && preview.warning.is_none() {
             self.check_prefix(&client).await?;
@@ -101,15 +103,24 @@ impl Rollback {
             .map(|options| self.command(&options));
         if change + restore + delete > 0 {
             preview.warning.iter().for_each(output::notice);
+            let has_history = client.full().health().await?.format >= Some(FORMAT_WITH_LINEAGE);
+            if !has_history {
+                output::notice(
+                    "before `kvs cluster upgrade`, only a new backup can undo a rollback",
+                );
+            }
             terminal::confirm(self.yes, &format!("Roll {} back?", format::prefix(self.path())))?;
             // Before the first write, since the command may be killed, and '10m ago' is another time by then.
-            self.print(&format!("To continue after an interruption: {again}\nTo undo: {undo}"))?;
+            self.print(&format!("To continue after an interruption: {again}"))?;
+            if has_history {
+                self.print(&format!("To undo: {undo}"))?;
+            }
         } else if !self.yes {
             // With --yes it goes on, so that --acks waits for the writes of an earlier run.
             return preview.check();
         }
         options.preview = false;
-        let done = self.pass(&client, &mut options).await.inspect_err(|_| {
+        let done = self.pass(&client, &mut options, &mut shown).await.inspect_err(|_| {
             output::notice(format_args!("a part may be rolled back; to continue: {again}"));
         })?;
         let [changed, restored, deleted] = done.writes();
@@ -150,15 +161,17 @@ impl Rollback {
     fn command(&self, target: &str) -> String {
         let metadata = if self.with.metadata { " --metadata" } else { "" };
         let wider = if self.with.allow_wider_access { " --allow-wider-access" } else { "" };
-        format!("kvs rollback {} {target}{metadata}{wider}", shell_word(&self.prefix))
+        let (prefix, remote) = (shell_word(&self.prefix), self.remote.to_options());
+        format!("kvs rollback {prefix} {target}{metadata}{wider}{remote}")
     }
 
     /// Goes through all keys once. A preview shows the first keys of each action, and the rollback those that it leaves
-    /// alone.
+    /// alone, unless they were `shown`.
     async fn pass(
         &self,
         client: &Client,
         options: &mut RollbackOptions,
+        shown: &mut Vec<(Action, bool, String)>,
     ) -> Result<Outcome, Failure> {
         let (mut counts, is_preview) = (BTreeMap::new(), options.preview);
         let progress = terminal::key_counter();
@@ -166,11 +179,11 @@ impl Rollback {
             let count = counts.entry(item.action).or_default();
             *count += 1;
             progress.inc(1);
-            let is_shown = if is_preview {
-                self.dry_run || *count <= SHOWN && !self.remote.json
-            } else {
-                is_left_alone(item.action)
-            };
+            let line = (item.action, item.metadata, item.key.clone());
+            let is_first = is_preview && *count <= SHOWN && !self.remote.json;
+            let is_new = !is_preview && is_left_alone(item.action) && !shown.contains(&line);
+            let is_shown = self.dry_run || is_first || is_new;
+            shown.extend(is_first.then_some(line));
             if is_shown { progress.suspend(|| self.print_item(&item)) } else { Ok(()) }
         });
         let last_page = passing.await;

@@ -100,7 +100,7 @@ struct Revoke {
 /// until they expire.
 #[derive(Debug, Args)]
 struct RotateKey {
-    /// Revoke all older keys, and with them all existing tokens
+    /// Revoke all older keys, and with them all existing tokens, also those of edges
     #[arg(long)]
     revoke_old: bool,
 
@@ -126,7 +126,11 @@ impl Tokens {
                 if target.remote.json {
                     return output::json(&rotated);
                 }
-                let older = if revoke_old { "are refused" } else { "stay valid" };
+                let older = if revoke_old {
+                    "are refused, and edges need new invitations"
+                } else {
+                    "stay valid"
+                };
                 output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
                 output::line(&rotated.kid)
             }

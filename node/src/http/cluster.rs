@@ -3,6 +3,7 @@
 pub(super) mod admin;
 pub(super) mod merge;
 pub(super) mod site;
+pub(super) mod upgrade;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -83,12 +83,14 @@ pub(super) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[503])
 }
 
-/// `GET /health`. Callers without `admin:cluster:read` see only the status, mode and version.
+/// `GET /health`. Callers without `admin:cluster:read` see only the status, mode, version and format.
 pub(super) async fn state(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
     let node = &call.node;
+    let format = Some(node.database().writer().format().number());
+    let public = Health { status: status(node).to_owned(), format, ..health(node) };
     if node.database().settings().auth_enabled && !call.caller.permits(Right::ReadCluster) {
-        return json(&Health { status: status(node).to_owned(), ..health(node) });
+        return json(&public);
     }
     let node_id = Some(node.database().identity().node.uuid());
     let view = match node.cluster() {
@@ -100,13 +102,12 @@ pub(super) async fn state(call: Call) -> HandlerResult {
     };
     let view = view.as_ref();
     json(&Health {
-        status: status(node).to_owned(),
         node_id,
         members: view.map(|view| view.members.joined().count() as u64),
         convergence: view.map(|view| cluster::convergence(node.database(), view)),
         filled: view.and_then(|view| view.bootstrap_share),
         reason: reason(node, view),
-        ..health(node)
+        ..public
     })
 }
 
@@ -153,6 +154,7 @@ fn health(node: &Node) -> Health {
         status: "ok".to_owned(),
         mode: node.health_mode().name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        format: None,
         node_id: None,
         members: None,
         convergence: None,

@@ -133,15 +133,14 @@ impl Change {
         let sites = try_map(sites, |text| {
             acks::parse_sites(&text).map_err(|reason| invalid("sites", reason))
         })?;
-        for (name, is_set, since) in [
-            ("acks", matches!(acks, Field::Set(_)), Format::Three),
-            ("sites", matches!(sites, Field::Set(_)), Format::Four),
-        ] {
-            if is_set && call.node.database().writer().format() < since {
-                let reason =
-                    "nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
-                return Err(invalid(name, reason.to_owned()));
-            }
+        let format = call.node.database().writer().format();
+        if matches!(acks, Field::Set(_)) && format < Format::Three {
+            let reason =
+                "nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
+            return Err(invalid("acks", reason.to_owned()));
+        }
+        if matches!(sites, Field::Set(_)) && format < Format::Four {
+            return Err(Problem::NeedsUpgrade("`sites` in metadata"));
         }
         Ok(Self {
             owner: map(owner, UserId::new),

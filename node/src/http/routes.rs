@@ -3,7 +3,7 @@
 use kvs_core::Right;
 
 use super::accounts::{groups, permissions, tokens, users};
-use super::cluster::{admin, merge, site};
+use super::cluster::{admin, merge, site, upgrade};
 use super::listing::tree;
 use super::{
     Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
@@ -205,9 +205,9 @@ pub static ROUTES: &[Route] = &[
         .access(CLUSTER)
         .body(BodyRule::Value)
         .describe(site::describe_forget),
-    Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&admin::upgrade))
+    Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&upgrade::upgrade))
         .access(CLUSTER)
-        .describe(admin::describe_upgrade),
+        .describe(upgrade::describe),
     Route::get("list_edges", "/api/edges", Endpoint::Plain(&edges::list))
         .access(Access::Reading(Right::ReadCluster))
         .describe(edges::describe_list),

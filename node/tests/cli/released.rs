@@ -10,7 +10,7 @@ use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::Value;
 
 use self::interface::lost;
-use crate::support::{Machine, stdout, text};
+use crate::support::{Machine, one_line, stdout, text};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -52,6 +52,16 @@ struct Owner {
 }
 
 impl Owner {
+    fn of(release: &Path, name: &'static str) -> Self {
+        let (machine, data) = (Machine::new(), format!("data-{name}"));
+        let archive = File::open(release.join(format!("{data}.tar"))).unwrap();
+        tar::Archive::new(archive).unpack(machine.path("")).unwrap();
+        std::fs::rename(machine.path("data"), machine.path(&data)).unwrap();
+        let owner = Self { machine, name };
+        owner.start();
+        owner
+    }
+
     fn start(&self) {
         let config = format!(
             "port: 0\ndigest_leaves: 65536\nclustering_enabled: false\ndata_dir: data-{}\n",
@@ -95,12 +105,8 @@ impl Owner {
 fn data_of_every_release_is_complete_after_a_clean_stop_and_after_a_kill() {
     for release in releases() {
         for (name, export) in [("clean", "export.ndjson"), ("killed", "export-killed.ndjson")] {
-            let owner = Owner { machine: Machine::new(), name };
+            let owner = Owner::of(&release, name);
             let (machine, data) = (&owner.machine, format!("data-{name}"));
-            let archive = File::open(release.join(format!("{data}.tar"))).unwrap();
-            tar::Archive::new(archive).unpack(machine.path("")).unwrap();
-            std::fs::rename(machine.path("data"), machine.path(&data)).unwrap();
-            owner.start();
             owner.has_all_of(&release.join(export));
             owner.answers_as_in(&release.join("answers.json"));
             owner.ask("put new/key 1");
@@ -108,6 +114,38 @@ fn data_of_every_release_is_complete_after_a_clean_stop_and_after_a_kill() {
             machine.run(["stop", name]);
             machine.run(["audit", "verify", &data]);
         }
+    }
+}
+
+#[test]
+fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_afterwards() {
+    for commit in ["4371725", "da9c300"] {
+        let release = Path::new(PROJECT).join(format!("node/tests/released/0.1.0-{commit}"));
+        let owner = Owner::of(&release, "clean");
+        let machine = &owner.machine;
+        super::growth::start(machine, "hub", "");
+        machine.file(
+            "edge",
+            &machine.run(["edge", "invite", "shop", "--pull", "x", "--local", "hub"]),
+        );
+        let joined = machine.kvs(["edge", "join", "edge", "clean"]).assert().code(1);
+        one_line(&joined, ["`kvs cluster upgrade`", "nothing was changed"]);
+
+        let backup = owner.ask("backup create");
+        let backup = backup.split(':').next().unwrap();
+        let roll_back = || {
+            owner.ask("put new/key 1");
+            owner.ask(&format!("rollback new --from-backup {backup} --yes"))
+        };
+        assert!(!roll_back().contains("To undo"));
+        assert!(owner.ask("cluster upgrade").contains("now writes format"));
+        machine.run(["restart", "clean"]);
+        owner.has_all_of(&release.join("export.ndjson"));
+        // With two nodes on this machine, the command has to name its own.
+        let printed = roll_back().replace('\'', "");
+        let undo = printed.lines().find_map(|line| line.strip_prefix("To undo: kvs ")).unwrap();
+        machine.kvs([]).args(undo.split(' ')).arg("--yes").assert().success();
+        assert_eq!(owner.ask("get new/key"), "1\n");
     }
 }
 

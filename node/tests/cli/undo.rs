@@ -28,7 +28,7 @@ fn a_rollback_asks_first_and_fails_if_it_leaves_a_key_out() {
     assert!(stdout(&asked).contains("restore  a/calm\n"), "{asked}");
     node.kvs(["get", "a/calm"]).assert().code(1);
     let done = node.kvs(["rollback", "a", "--to", time, "--yes"]).assert().code(1);
-    assert!(stdout(&done).contains("unknown  a/busy"), "{done}");
+    assert_eq!(stdout(&done).matches("unknown  a/busy").count(), 1, "{done}");
     assert_eq!(
         [node.run(["get", "a/busy"]), node.run(["get", "a/calm"])]
             .map(|text| text.trim().to_owned()),

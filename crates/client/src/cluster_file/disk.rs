@@ -63,8 +63,9 @@ impl Invitation {
     pub fn load(path: &Path) -> Result<Self, FileError> {
         let text =
             read(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;
-        check_mode(path)?;
-        Self::parse(&text).map_err(|wrong| FileError::Wrong { path: path.to_owned(), wrong })
+        let invitation = Self::parse(&text)
+            .map_err(|wrong| FileError::Wrong { path: path.to_owned(), wrong })?;
+        check_mode(path).map(|()| invitation)
     }
 }
 

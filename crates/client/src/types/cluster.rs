@@ -20,6 +20,9 @@ pub struct Health {
     pub mode: String,
     /// The version of the program.
     pub version: String,
+    /// The data format that the node writes. Only in `GET /health`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<u8>,
     /// The id of the node. For callers that can read the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_id: Option<Uuid>,
@@ -84,7 +87,7 @@ pub struct Member {
 }
 
 /// The response of `GET /cluster`: the cluster, as seen by this node.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterStatus {
     /// The id of the cluster.

@@ -8,7 +8,8 @@ use serde_json::{Map, Value};
 use crate::render::output::replace;
 use crate::{CommandResult, Failure, output};
 
-/// Sets top-level settings, and tells the user. The file is unchanged if the result would be invalid.
+/// Sets top-level settings, and tells the user. The file is unchanged if the result would be invalid. `null` removes a
+/// setting, since an earlier release may refuse even its name.
 pub fn set(path: &Path, settings: &[(&str, Value)]) -> CommandResult {
     if settings.is_empty() {
         return Ok(());
@@ -37,6 +38,7 @@ pub fn set(path: &Path, settings: &[(&str, Value)]) -> CommandResult {
 fn with_settings(text: &str, settings: &[(&str, Value)]) -> String {
     if let Ok(mut object) = serde_json::from_str::<Map<String, Value>>(text) {
         object.extend(settings.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
+        object.retain(|name, _| !settings.contains(&(name, Value::Null)));
         return format!("{:#}\n", Value::Object(object));
     }
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
@@ -49,7 +51,7 @@ fn with_settings(text: &str, settings: &[(&str, Value)]) -> String {
         let end =
             lines.len().min(start + 1) + further_lines(lines.get(start + 1..).unwrap_or_default());
         // JSON is YAML.
-        lines.splice(start..end, [format!("{name}: {value}")]);
+        lines.splice(start..end, (!value.is_null()).then(|| format!("{name}: {value}")));
     }
     let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
     lines.join(line_end) + line_end
@@ -68,6 +70,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn null_removes_a_setting() {
+        for (before, after) in [("site: a\nport: 1\n", "port: 1\n"), ("{\"site\": \"a\"}", "{}\n")]
+        {
+            assert_eq!(with_settings(before, &[("site", Value::Null)]), after);
+        }
+    }
 
     #[test]
     fn a_setting_is_replaced_in_its_place_or_added_and_all_else_stays() {

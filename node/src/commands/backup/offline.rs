@@ -111,7 +111,8 @@ impl Restore {
         }
         output::line(
             "tokens that were revoked and users that were deleted since the backup are valid again: \
-             delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready",
+             delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
+             after that command, all clients and edges need new tokens",
         )
     }
 }

@@ -273,8 +273,8 @@ impl Summary {
             return Ok(());
         }
         Err(Failure::new(
-            "some records are withheld, so keep the backup; correct the modes with `kvs chmod` and repeat \
-             the command, or add --allow-wider-access",
+            "some records are withheld, so keep the backup; if more users could read them, correct the \
+             modes with `kvs chmod` and repeat the command, or add --allow-wider-access",
         ))
     }
 }

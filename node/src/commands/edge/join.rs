@@ -9,6 +9,7 @@ use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::Client;
 use kvs_config::Settings;
+use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Request, Response};
 use kvs_edge::status::{CopyState, Edge, EdgeStatus};
@@ -64,7 +65,7 @@ impl Join {
         let client = node.client()?;
         // A stopped node may be prepared far from its hub.
         if let Some(client) = &client {
-            check_hub(&invitation, client)
+            check_stores(&invitation, client)
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
@@ -108,7 +109,11 @@ fn small_caches(settings: &Settings) -> Changes {
     small.into_iter().flatten().collect()
 }
 
-async fn check_hub(invitation: &Invitation, own: &Client) -> Result<(), String> {
+async fn check_stores(invitation: &Invitation, own: &Client) -> Result<(), String> {
+    let health = own.full().health().await.map_err(|error| error.to_string())?;
+    if health.format < Some(Format::Four.number()) {
+        return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
+    }
     let edges: Vec<Edge> = own.list_route("api/edges").await.map_err(|error| error.to_string())?;
     if edges.iter().any(|edge| edge.name == invitation.name) {
         return Err(

@@ -1,4 +1,4 @@
-//! Administration of a node and its cluster: mode, drain, restart, leave, rejoin, forget, upgrade.
+//! Administration of a node and its cluster: mode, drain, restart, leave, rejoin, forget.
 
 use std::time::Duration;
 
@@ -180,22 +180,6 @@ pub(in crate::http) async fn forget_member(
     cluster.forget_member(member).await?;
     tracing::warn!(node = %member, "a member was removed from the cluster");
     Ok(())
-}
-
-/// `POST /cluster/upgrade`: switches the cluster to the next data format.
-pub(in crate::http) async fn upgrade(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
-    let format = cluster(&call.node)?.upgrade_format().await?;
-    tracing::info!(format = format.number(), "the cluster writes this data format");
-    json(&status_of(&call.node).await?)
-}
-
-pub(in crate::http) fn describe_upgrade(operation: OperationBuilder) -> OperationBuilder {
-    let upgraded = "`format` is the current format. Nothing changed if it was the newest already.";
-    operation
-        .summary(Some("Switches the cluster to the next data format, once all members support it"))
-        .answers::<ClusterStatus>(200, upgraded)
-        .refuses(&[404, 409, 503])
 }
 
 async fn view(cluster: &Cluster) -> Result<ReplicationStatus, Problem> {

@@ -38,7 +38,9 @@ fn example(route: &Route, token: &str) -> Example {
         | "list_audit_entries" | "audit_head" | "consul_read" | "consul_delete"
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
-        | "list_schemas" | "list_violations" | "read_schema" | "list_edges" => (nothing(), 200),
+        | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade" => {
+            (nothing(), 200)
+        }
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -64,10 +66,8 @@ fn example(route: &Route, token: &str) -> Example {
         | "delete_schema"
         | "revoke_token" => (nothing(), 204),
         // The node has no cluster and no hub.
-        "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin"
-        | "cluster_upgrade" | "site_leave" | "delete_backup" | "edge_status" | "leave_hub" => {
-            (nothing(), 404)
-        }
+        "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin" | "site_leave"
+        | "delete_backup" | "edge_status" | "leave_hub" => (nothing(), 404),
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
         "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),
