@@ -37,9 +37,9 @@ pub enum Command {
     WithContext(VersionVector, Box<Self>),
     /// Run the command only if the record is still as it was when access was granted.
     Guarded(PermissionGuard, Box<Self>),
-    /// Run the command only if this is still the newest version, which may be a tombstone, or if there is none: the
-    /// tombstone may have been purged.
-    IfNewest(Option<VersionId>, Box<Self>),
+    /// Takes a key of an edge back from its hub, if this is still its newest version, which may be a tombstone, or if there is
+    /// none: the tombstone may have been purged. The key has a past that this store lacks, so its version gets no lineage.
+    Return(Option<VersionId>, Box<Self>),
     /// The command is a step of a rollback, and its version gets this owner. The earlier value must not become that of a
     /// user who has created the key anew since.
     Rollback(Option<UserId>, Box<Self>),
@@ -146,6 +146,18 @@ pub enum Decision {
     Reject(Rejection),
 }
 
+impl Decision {
+    /// Changes the version that is committed.
+    fn map(self, change: impl FnOnce(Version) -> Version) -> Self {
+        match self {
+            Self::Commit { version, superseded } => {
+                Self::Commit { version: change(version), superseded }
+            }
+            other => other,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Rejection {
     /// There is nothing to delete.
@@ -214,30 +226,26 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             }
         }
         Command::Delete { condition, uuid } => delete(current, &condition, uuid, context),
-        Command::Edit(edited, command) => match decide(current, *command, context) {
-            Decision::Commit { version, superseded } if context.format >= Format::Four => {
-                let version = fields::edit(current, version, &edited, context.purge_horizon);
-                Decision::Commit { version, superseded }
-            }
-            decision => decision,
-        },
-        Command::Rollback(owner, command) => match decide(current, *command, context) {
-            Decision::Commit { version, superseded } => {
-                Decision::Commit { version: Version { owner, ..version }, superseded }
-            }
-            decision => decision,
-        },
+        Command::Edit(edited, command) if context.format >= Format::Four => {
+            decide(current, *command, context)
+                .map(|version| fields::edit(current, version, &edited, context.purge_horizon))
+        }
+        Command::Rollback(owner, command) => {
+            decide(current, *command, context).map(|version| Version { owner, ..version })
+        }
         Command::Merge(version) => merge_in(current, version),
         Command::Guarded(guard, command) if guard == PermissionGuard::of(current, context.now) => {
             decide(current, *command, context)
         }
-        Command::IfNewest(newest, command)
+        Command::Return(newest, command)
             if current.is_none_or(|head| Some(head.uuid) == newest) =>
         {
+            decide(current, *command, context).map(|version| Version { lineage: None, ..version })
+        }
+        Command::Guarded(..) | Command::Return(..) => Decision::Reject(Rejection::Changed),
+        Command::Edit(_, command) | Command::WithContext(_, command) => {
             decide(current, *command, context)
         }
-        Command::Guarded(..) | Command::IfNewest(..) => Decision::Reject(Rejection::Changed),
-        Command::WithContext(_, command) => decide(current, *command, context),
     }
 }
 

@@ -114,7 +114,10 @@ impl<H: Host> Mirror<H> {
             None => self.retry = Backoff::default(),
             Some(_) => self.retry.increase(LONGEST_RETRY, &mut self.host),
         }
-        if fault == Some(Fault::Reset) {
+        if let Some(lost @ Fault::WritesLost) = &fault {
+            self.state.status.note(self.host.now(), lost.to_string());
+        }
+        if matches!(fault, Some(Fault::Reset | Fault::WritesLost)) {
             self.hub_cursor = None;
         }
         if fault.as_ref().is_some_and(|fault| *fault != Fault::Busy) {

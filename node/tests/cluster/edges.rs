@@ -2,6 +2,7 @@
 
 mod losses;
 mod rules;
+mod sites;
 
 use std::fs;
 
@@ -12,7 +13,7 @@ use reqwest::Method;
 
 use super::accounts::{AUTH, root_token};
 use crate::support::{
-    Home, Process, Site, TestClock, all_connected, all_converged, json, kvs, problem, wait,
+    Home, Process, Site, TestClock, all_connected, all_converged, json, problem, wait,
 };
 
 const SHOP: &str = "shop --pull catalog --push state";
@@ -72,18 +73,9 @@ fn administrator(home: &Home) -> Client {
     kvs_cli::remote::connect_socket(&home.data().join("admin.sock"), wait::DEADLINE).unwrap()
 }
 
-/// Runs a command at a node, and returns its output.
-fn run(home: &Home, arguments: &str) -> String {
-    let server = format!("--server=unix:{}/admin.sock", home.data().display());
-    let output =
-        kvs().args(arguments.split(' ')).arg(server).env("HOME", home.folder()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
 fn invite(hub: &Home, arguments: &str) -> String {
     let path = hub.folder().join("invitation");
-    fs::write(&path, run(hub, &format!("edge invite {arguments}"))).unwrap();
+    fs::write(&path, hub.run(format!("edge invite {arguments}").split(' '))).unwrap();
     format!("edge_file: {}\n", path.display())
 }
 
@@ -184,7 +176,7 @@ async fn values_pass_through_an_edge_that_is_a_hub_with_their_type_flags_and_exp
     let till =
         start_edge(&hub.site.home(3, &invite(&region, "till --pull catalog/a --push state/till")))
             .await;
-    run(&hub.home, "put catalog/a 1 --ttl 2h");
+    hub.home.run(["put", "catalog/a", "1", "--ttl", "2h"]);
     till.wait_for_value("catalog/a", "1").await;
     assert_eq!(
         till.client().metadata("catalog/a").await.unwrap().expires,
@@ -251,10 +243,7 @@ async fn a_disabled_edge_is_locked_out_and_keeps_what_it_has() {
     for (node, line) in
         [(&edge, "kvs_edge_failing 1"), (&hub.process, "kvs_edges{state=\"disabled\"} 1")]
     {
-        assert!(
-            String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap().contains(line),
-            "{line}"
-        );
+        assert!(node.metrics().await.contains(line), "{line}");
     }
     assert_eq!(
         problem(hub.root.put("state/a", json("2")).await),

@@ -5,7 +5,6 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::Serialize;
 
-use super::stores::run;
 use crate::support::{MAX_SKEW, Network, Process, Site, TestClock, all_connected, all_converged};
 
 pub(super) const NODES: usize = 3;
@@ -122,7 +121,7 @@ impl FaultyCluster {
                     status.peers.iter().all(|other| other.id != peer.id || !other.reachable)
                 };
                 first.wait_for_status("that a lost member is down", is_down).await;
-                run(&self.homes[0].home, ["member", "forget", &peer.id.to_string(), "--yes"]);
+                self.homes[0].home.run(["member", "forget", &peer.id.to_string(), "--yes"]);
             }
         }
     }

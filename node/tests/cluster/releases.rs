@@ -81,6 +81,11 @@ async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
 
     let nodes = earlier.each_ref().map(|home| Some(home.start()));
     all_connected(&running(&nodes)).await;
+    for command in ["cluster upgrade", "edge list", "get a --at 2026-01-01T00:00:00Z"] {
+        let output = homes[0].attempt(command.split(' '));
+        let names_release = String::from_utf8_lossy(&output.stderr).contains(" release");
+        assert!(!output.status.success() && names_release, "{output:?}");
+    }
     let addresses = homes.each_ref().map(Home::address);
     let balancer = Balancer::start((site.ip(200), PORT).into(), addresses).await;
     let (stop, _) = watch::channel(false);

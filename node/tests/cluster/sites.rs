@@ -11,7 +11,6 @@ use kvs_client::{ClusterFile, PageOptions, Value};
 use kvs_load::proxy::Line;
 use kvs_system::time::monotonic;
 
-use super::stores::run;
 use crate::support::{
     Home, LINK_PORT, Process, TwoSites, all_connected, all_linked, gateway, kvs, wait,
 };
@@ -248,13 +247,13 @@ async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key() {
     iad.put("own", "1").await;
     iad.stop().await;
 
-    run(&sites.fra[0], ["site", "forget", "iad", "--yes"]);
+    sites.fra[0].run(["site", "forget", "iad", "--yes"]);
     let mut reset = kvs();
     reset.args(["reset-identity", "--yes"]).arg(home.write_config()).current_dir(home.folder());
     assert!(reset.output().unwrap().status.success());
     let iad = [home.start()];
     all_linked(&fra, &iad).await;
-    run(home, ["cluster", "kept", "--merge"]);
+    home.run(["cluster", "kept", "--merge"]);
     fra[0].wait_for_value("own", "1").await;
     assert_eq!((iad[0].text("deleted").await, iad[0].text("last").await), (None, None));
 }

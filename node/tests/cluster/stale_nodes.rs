@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use kvs_client::full::ClusterStatus;
 use kvs_client::{ClientError, WatchEvent};
 
-use crate::cluster::stores::run;
 use crate::support::{
     Home, PORT, Process, Site, all_connected, all_converged, import, json, kvs, problem, wait,
 };
@@ -153,7 +152,8 @@ async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revi
     all_connected(&[&first, &second]).await;
     all_converged(&[&first, &second]).await;
     assert!(
-        run(&homes[1], ["cluster", "kept", "--merge"])
+        homes[1]
+            .run(["cluster", "kept", "--merge"])
             .contains(&format!("0 added, 0 replaced, 0 deleted, {KEYS} kept"))
     );
     for index in 0..KEYS {
@@ -299,9 +299,9 @@ async fn after_a_split_brain_both_halves_keep_their_data_and_one_is_merged_into_
         node.wait_for_value(&format!("written by/{half}"), "1").await;
     }
     for home in &homes[2..] {
-        run(home, ["cluster", "rejoin", "--yes"]);
+        home.run(["cluster", "rejoin", "--yes"]);
     }
-    run(&homes[3], ["cluster", "kept", "--merge"]);
+    homes[3].run(["cluster", "kept", "--merge"]);
     for node in &nodes {
         node.wait_for_value("written by/right", "1").await;
         for index in 0..KEYS {

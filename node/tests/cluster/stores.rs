@@ -1,8 +1,6 @@
 //! No node gives up its data because of what a peer says: clusters that grow, stores that were founded apart, nodes that
 //! lose their disk, and nodes that have left.
 
-use std::process::Output;
-
 use kvs_client::full::ClusterStatus;
 
 use crate::support::{
@@ -11,18 +9,6 @@ use crate::support::{
 
 /// A node with the file of the cluster and without seeds.
 const SEEDLESS: &str = "cluster_file: ../cluster.kvs\n";
-
-/// Runs `kvs` for the node of a home, and returns its output. It must succeed.
-pub(crate) fn run<const N: usize>(home: &Home, arguments: [&str; N]) -> String {
-    let output = attempt(home, arguments);
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-fn attempt<const N: usize>(home: &Home, arguments: [&str; N]) -> Output {
-    let socket = format!("unix:{}", home.data().join("admin.sock").display());
-    kvs().args(arguments).args(["--server", &socket]).output().unwrap()
-}
 
 fn sees_apart(count: usize) -> impl Fn(&ClusterStatus) -> bool {
     move |status| status.peers.iter().filter(|peer| peer.founded_apart).count() == count
@@ -38,7 +24,7 @@ async fn stopped_first_of_three(site: &Site, settings: &str) -> [Home; 3] {
     let homes = site.cluster::<3>(settings);
     let first = homes[0].with_settings("seed_nodes: []\n").start();
     first.wait_until_ready().await;
-    run(&homes[0], ["put", "shop/db", "1"]);
+    homes[0].run(["put", "shop/db", "1"]);
     first.stop().await;
     homes
 }
@@ -70,9 +56,9 @@ async fn a_larger_store_without_writes_gives_way_to_the_node_with_the_data() {
     all_ready(&[&second, &third]).await;
     let _first = homes[0].start();
     for home in &homes {
-        let has_key = async || attempt(home, ["get", "shop/db"]).status.success().then_some(());
+        let has_key = async || home.attempt(["get", "shop/db"]).status.success().then_some(());
         wait::until("the node has the key", has_key).await;
-        assert_eq!(run(home, ["cluster", "kept"]), "this node keeps no earlier store\n");
+        assert_eq!(home.run(["cluster", "kept"]), "this node keeps no earlier store\n");
     }
 }
 
@@ -89,7 +75,7 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     first.wait_for_status("the other store", sees_apart(2)).await;
     second.wait_for_status("the other store", sees_apart(1)).await;
     first.logs(["founded apart", "kvs cluster rejoin"]).await;
-    assert!(run(&homes[0], ["cluster", "status"]).contains("! the store of node"));
+    assert!(homes[0].run(["cluster", "status"]).contains("! the store of node"));
     let metrics = first.metrics().await;
     assert!(metrics.contains("\nkvs_peers_founded_apart 2\n"), "{metrics}");
     for key in ["both/later", "both/earlier"] {
@@ -99,21 +85,22 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     all_converged(&[&second, &third]).await;
     assert_eq!((first.text("only/there").await, second.text("shop/db").await), (None, None));
 
-    assert_eq!(attempt(&homes[1], ["cluster", "rejoin"]).status.code(), Some(2), "it asks first");
-    assert!(run(&homes[1], ["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
+    assert_eq!(homes[1].attempt(["cluster", "rejoin"]).status.code(), Some(2), "it asks first");
+    assert!(homes[1].run(["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
     third.put("only/there", "\"there, last\"").await;
-    run(&homes[2], ["cluster", "rejoin", "--yes"]);
-    let early = attempt(&homes[1], ["cluster", "kept", "--merge"]);
+    homes[2].run(["cluster", "rejoin", "--yes"]);
+    let early = homes[1].attempt(["cluster", "kept", "--merge"]);
     assert!(String::from_utf8_lossy(&early.stderr).contains("later writes on node3"), "{early:?}");
     first.wait_for_status("one store", sees_apart(0)).await;
     let changes = "keep key both/earlier: it was written later here\nreplace key both/later\nadd key only/there\n";
     let summary = "1 to add, 1 to replace, 0 to delete, 1 kept, 0 unchanged\n";
     assert!(
-        run(&homes[2], ["cluster", "kept", "--merge", "--dry-run"])
+        homes[2]
+            .run(["cluster", "kept", "--merge", "--dry-run"])
             .ends_with(&format!("{changes}{summary}"))
     );
     assert_eq!(second.text("only/there").await, None);
-    assert!(run(&homes[2], ["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
+    assert!(homes[2].run(["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
     for (key, text) in [
         ("shop/db", "1"),
         ("only/there", "\"there, last\""),
@@ -123,8 +110,8 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
         first.wait_for_value(key, text).await;
     }
     all_converged(&[&first, &second, &third]).await;
-    assert!(run(&homes[1], ["cluster", "kept", "--merge"]).contains("0 to add, 0 to replace"));
-    run(&homes[1], ["cluster", "kept", "--delete", "--yes"]);
+    assert!(homes[1].run(["cluster", "kept", "--merge"]).contains("0 to add, 0 to replace"));
+    homes[1].run(["cluster", "kept", "--delete", "--yes"]);
     assert_eq!(second.status().await.unwrap().kept_stores, []);
 }
 
@@ -167,7 +154,7 @@ async fn a_node_that_has_left_serves_nothing_and_stays_out_until_it_is_asked_to_
     all_connected(&[&first, &second]).await;
     second.put("a", "1").await;
     let mut watch = second.client().watch("", None).await.unwrap();
-    run(&homes[1], ["cluster", "leave", "--yes"]);
+    homes[1].run(["cluster", "leave", "--yes"]);
     assert!(!matches!(watch.next().await, Some(Ok(_))), "its streams end");
     first.put("a", "2").await;
     assert_eq!(read_fails_with(&second, "a").await, "503 departing");
@@ -183,10 +170,10 @@ async fn a_node_that_has_left_serves_nothing_and_stays_out_until_it_is_asked_to_
     assert!(!second.client().readyz().await.unwrap());
     assert_eq!(first.status().await.unwrap().peers.len(), 1);
 
-    assert!(run(&homes[1], ["cluster", "rejoin"]).starts_with("node2 has joined cluster"));
+    assert!(homes[1].run(["cluster", "rejoin"]).starts_with("node2 has joined cluster"));
     assert_eq!(second.text("a").await.as_deref(), Some("2"));
     assert_eq!(second.status().await.unwrap().kept_stores, []);
-    let again = attempt(&homes[1], ["cluster", "rejoin"]);
+    let again = homes[1].attempt(["cluster", "rejoin"]);
     assert!(String::from_utf8_lossy(&again.stderr).contains("nothing for it to join"), "{again:?}");
 }
 
@@ -244,12 +231,12 @@ async fn a_rescue_file_does_not_publish_what_its_node_had_made_private() {
     first.stop().await;
     let second = homes[1].start();
     second.wait_until_writable("hr/salary").await;
-    run(&homes[1], ["chmod", "cdwr--------", "hr"]);
+    homes[1].run(["chmod", "cdwr--------", "hr"]);
     let first = homes[0].start();
     let status =
         second.wait_for_status("what it kept", |status| status.kept_stores.len() == 2).await;
     first.wait_until_ready().await;
-    let import = attempt(&homes[0], ["import", &status.kept_stores[1].path]);
+    let import = homes[0].attempt(["import", &status.kept_stores[1].path]);
     assert!(
         String::from_utf8_lossy(&import.stderr).contains("hr/salary was private"),
         "{import:?}"
@@ -265,7 +252,7 @@ async fn a_merge_waits_for_what_a_member_wrote_just_before_it_went_away() {
     second.wait_for_status("what it kept", |status| !status.kept_stores.is_empty()).await;
     all_converged(&[&first, &second]).await;
     // Frozen, it still counts as reachable for a while.
-    let merge = first.frozen(async { attempt(&homes[1], ["cluster", "kept", "--merge"]) }).await;
+    let merge = first.frozen(async { homes[1].attempt(["cluster", "kept", "--merge"]) }).await;
     assert_eq!(
         (merge.status.code(), second.text("only there").await),
         (Some(1), None),
@@ -286,7 +273,7 @@ async fn a_node_without_room_to_keep_its_store_stops_with_all_its_data() {
     std::fs::remove_file(blocker).unwrap();
     let second = homes[1].start();
     second.wait_until_ready().await;
-    run(&homes[1], ["cluster", "kept", "--merge"]);
+    homes[1].run(["cluster", "kept", "--merge"]);
     assert_eq!(second.text("only there").await.as_deref(), Some("1"));
     assert_eq!(second.text("price").await.as_deref(), Some("\"newer\""));
 }

@@ -38,6 +38,21 @@ pub(crate) struct Home {
 }
 
 impl Home {
+    /// Runs a command at its node, and returns the output. It must succeed.
+    pub(crate) fn run<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> String {
+        let output = self.attempt(arguments);
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    pub(crate) fn attempt<'a>(
+        &self,
+        arguments: impl IntoIterator<Item = &'a str>,
+    ) -> std::process::Output {
+        let server = format!("--server=unix:{}/admin.sock", self.data().display());
+        super::kvs().args(arguments).arg(server).env("HOME", self.folder()).output().unwrap()
+    }
+
     /// A single node in a temporary folder. `settings` are further lines of YAML.
     pub(crate) fn new(settings: &str) -> Self {
         let temporary = tempfile::tempdir().unwrap();

@@ -21,7 +21,7 @@ pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stde
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
 pub(crate) use program::{KVS, import, kvs, signal};
-pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, json, problem};
+pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
 pub(crate) use seed::Seed;
 pub(crate) use site::{PEER_PORT, PORT, Site};
 pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};

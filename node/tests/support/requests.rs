@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use super::{DEADLINE, Process, wait};
 
 /// An HTTP client without the system's certificates, since loading them takes longer than most requests.
-fn http() -> reqwest::Client {
+pub(crate) fn http() -> reqwest::Client {
     let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]);
     builder.connect_timeout(DEADLINE).read_timeout(DEADLINE).build().unwrap()
 }

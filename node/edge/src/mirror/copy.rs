@@ -23,7 +23,8 @@ use crate::status::Direction;
 const MAX_CORRECTIONS: u32 = 3;
 const CORRECTION_PERIOD: Duration = Duration::from_mins(10);
 const SECOND_WRITER: &str = "pushing pauses for ten minutes, since a second writer keeps changing it at \
-                             the hub; stop the clone of this edge, or give it an invitation of its own";
+                             the hub; look for a clone of this edge, or for another edge with this prefix \
+                             in `kvs edge list`";
 const NOT_IN_SYNC: &str =
     "the hub may have a later version, so it waits until all nodes of this edge are in sync";
 
@@ -172,9 +173,15 @@ impl<H: Host> Mirror<H> {
             return Ok(());
         }
         let request = Request::Write(locals.iter().map(|local| local.entry.clone()).collect());
-        let outcomes = match self.host.call(request).await? {
-            Response::Write(outcomes) if outcomes.len() == locals.len() => outcomes,
-            _ => return Err(unexpected()),
+        let outcomes = match self.host.call(request).await {
+            Ok(Response::Write(outcomes)) if outcomes.len() == locals.len() => outcomes,
+            Ok(_) => return Err(unexpected()),
+            // A large value is sent alone, and must not hold up other keys.
+            Err(fault @ Fault::TooLarge) if locals.len() == 1 => {
+                vec![Outcome::Refused(fault.to_string())]
+            }
+            Err(fault @ Fault::TooLarge) => return Err(Fault::Refused(fault.to_string())),
+            Err(fault) => return Err(fault),
         };
         for (local, outcome) in locals.into_iter().zip(outcomes) {
             let is_correction =

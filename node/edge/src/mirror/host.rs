@@ -75,14 +75,21 @@ pub enum Fault {
     /// This request is refused, and others may work.
     #[error("{0}")]
     Refused(String),
+    #[error("a proxy before the hub refuses the request as too large (413)")]
+    TooLarge,
     #[error("the hub is busy with other edges")]
     Busy,
-    /// A cursor is no longer valid, or the hub has lost writes that the edge has seen.
+    #[error(
+        "the hub has given up a node with writes that this edge had seen, so pulled keys may go back"
+    )]
+    WritesLost,
+    /// A cursor is no longer valid.
     #[error("changes were missed, so all prefixes are compared")]
     Reset,
     #[error(
-        "the hub has another store than the one that this edge mirrors, so nothing is copied; to change \
-         the hub, first run `kvs edge leave`"
+        "the hub has another store than the one that this edge mirrors, or a backup from before its \
+         first invitation, so nothing is copied; to mirror it, run `kvs edge leave`, empty the pulled \
+         prefixes, and join again"
     )]
     OtherStore,
 }

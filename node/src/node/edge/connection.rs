@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kvs_cli::failure::with_cause;
-use kvs_client::{Client, ClientError, SESSION_INVALID};
+use kvs_client::{Client, ClientError, SESSION_BEHIND, SESSION_INVALID};
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Request, Response, WAIT_SECONDS, transfer_time};
@@ -124,7 +124,7 @@ impl HubConnection {
             }
             _ => {}
         }
-        if self.session.take_lost_members().is_some() { Err(Fault::Reset) } else { answer }
+        if self.session.take_lost_members().is_some() { Err(Fault::WritesLost) } else { answer }
     }
 
     /// With new connections, which a load balancer may give to another node.
@@ -201,17 +201,19 @@ fn token_key(invitation: &Invitation) -> Option<CursorKey> {
 
 fn fault(error: &ClientError) -> Fault {
     let Some(problem) = error.problem() else {
-        let text = with_advice(with_cause(error));
-        // Only a push can be too large for a proxy.
-        return if error.status() == Some(413) {
-            Fault::Refused(text)
-        } else {
-            Fault::Unavailable(text)
+        return match error.status() {
+            Some(413) => Fault::TooLarge,
+            _ => Fault::Unavailable(with_advice(with_cause(error))),
         };
     };
     let text = format!("the hub answers: {}", problem.detail);
     match (problem.status, problem.kind.rsplit(':').next().unwrap_or_default()) {
         _ if problem.kind == SESSION_INVALID => Fault::OtherStore,
+        _ if problem.kind == SESSION_BEHIND => Fault::Unavailable(
+            "the hub lacks writes that this edge has seen at another of its nodes or sites; the edge waits \
+             until they arrive, or until the hub forgets that node or site"
+                .to_owned(),
+        ),
         (_, "cursor-unknown" | "cursor-malformed") => Fault::Reset,
         (401, "token-key" | "token-audience" | "token-expired") => Fault::Unavailable(format!(
             "{text}; check that this is the hub of the invitation, or invite the edge again"

@@ -91,7 +91,7 @@ impl MirrorHost {
                 })
             })?;
         let guarded = |command| match expected {
-            Some(version) => Command::IfNewest(version, Box::new(command)),
+            Some(version) => Command::Return(version, Box::new(command)),
             None => command,
         };
         Ok(command.map(|command| Write { record: RecordId::value(key), command: guarded(command) }))

@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Hub, SHOP, administrator, run, start_edge, until_error, until_value};
+use super::{Hub, SHOP, administrator, start_edge, until_error, until_value};
 use crate::cluster::backups;
 use crate::support::Home;
 
 /// Moves a new backup and the cluster file out of the data directory.
 fn back_up(home: &Home) -> PathBuf {
-    run(home, "backup create");
+    home.run(["backup", "create"]);
     let folder = home.folder().join("backups");
     fs::rename(home.data().join("backups"), &folder).unwrap();
     fs::copy(home.data().join("cluster.kvs"), folder.join("cluster.kvs")).unwrap();
@@ -61,10 +61,16 @@ async fn a_restored_or_empty_edge_gets_its_last_values_back() {
     let backup = back_up(&home);
     edge.put("state/a", "2").await;
     until_value(&hub.root, "state/a", Some("2")).await;
+    let lost_at = edge.status().await.unwrap().now;
     edge.kill();
     restore(&backup, &home);
     for event in ["this edge was restored", "took the place of another"] {
         let edge = start_edge(&home).await;
+        let rollback = home.attempt(["rollback", "state", "--to", &lost_at.to_string(), "--yes"]);
+        assert!(
+            String::from_utf8_lossy(&rollback.stdout).contains("unknown  state/a"),
+            "{rollback:?}"
+        );
         assert_eq!(edge.text("state/a").await.unwrap(), "2");
         until_event(&hub, event).await;
         edge.kill();

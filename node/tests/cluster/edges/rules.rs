@@ -1,11 +1,12 @@
 //! Who may read and write mirrored prefixes.
 
+use axum::extract::{DefaultBodyLimit, State};
 use kvs_client::{BatchItem, Client, UserPatch};
 use kvs_edge::invitation::Invitation;
 use reqwest::Method;
 use serde_json::{Value, json as object};
 
-use super::{Hub, SHOP, run, start_edge, until_error, until_mirrored, until_value};
+use super::{Hub, SHOP, start_edge, until_error, until_mirrored, until_value};
 use crate::support::{json, problem};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,14 +45,14 @@ async fn a_lost_scope_or_a_closed_prefix_deletes_nothing_and_stops_no_other_pref
     until_value(&hub.root, "state/a", Some("2")).await;
     hub.until_listed(|edge| edge.state == "failing").await;
 
-    run(&hub.home, "chmod cdwr-------- catalog");
+    hub.home.run(["chmod", "cdwr--------", "catalog"]);
     hub.invite(SHOP);
     until_error(&edge, "the mode of catalog").await;
     assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
 
     edge.stop().await;
-    run(&hub.home, "chmod cdwr-------r catalog");
-    run(&hub.home, "chmod cdwr-------- catalog/a");
+    hub.home.run(["chmod", "cdwr-------r", "catalog"]);
+    hub.home.run(["chmod", "cdwr--------", "catalog/a"]);
     hub.put("catalog/b", "2").await;
     let edge = start_edge(&home).await;
     assert_eq!(
@@ -85,7 +86,8 @@ async fn values_that_the_hub_refuses_are_named_and_block_no_others() {
 async fn the_token_of_an_edge_reaches_nothing_but_its_prefixes() {
     let hub = Hub::start("").await;
     hub.put("secret", "1").await;
-    let token = Invitation::parse(&run(&hub.home, &format!("edge invite {SHOP}"))).unwrap().token;
+    let token =
+        Invitation::parse(&hub.home.run(format!("edge invite {SHOP}").split(' '))).unwrap().token;
     let client = Client::new(&hub.process.url(), token.as_deref()).unwrap();
     let send = async |request: Value| {
         client.call_route::<Value>(Method::POST, "api/mirror", &request).await
@@ -108,4 +110,27 @@ async fn the_token_of_an_edge_reaches_nothing_but_its_prefixes() {
         (&Value::Null, &object!("secret"))
     );
     assert_eq!(client.get("secret").await.unwrap_err().status(), Some(403));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_is_too_large_for_a_proxy_holds_up_no_other_key() {
+    let forward = async |State(hub): State<String>,
+                         headers: http::HeaderMap,
+                         body: bytes::Bytes| {
+        let request = crate::support::http().post(hub + "/api/mirror").headers(headers).body(body);
+        let response = request.send().await.map_err(|_closed| http::StatusCode::BAD_GATEWAY);
+        response.map(http::Response::<reqwest::Body>::from)
+    };
+    let hub = Hub::start("").await;
+    let proxy = axum::Router::new().fallback(forward).layer(DefaultBodyLimit::max(65_000));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let arguments = format!("shop --push state --hub {}", listener.local_addr().unwrap());
+    let serving = axum::serve(listener, proxy.with_state(hub.process.url())).into_future();
+    let _proxy: tokio::task::JoinSet<_> = [serving].into_iter().collect();
+
+    let edge = start_edge(&hub.site.home(2, &super::invite(&hub.home, &arguments))).await;
+    edge.put("state/large", &format!("{:?}", "x".repeat(66_000))).await;
+    edge.put("state/small", "1").await;
+    until_value(&hub.root, "state/small", Some("1")).await;
+    until_error(&edge, "state/large is not copied: a proxy").await;
 }

@@ -16,10 +16,6 @@ fn shown(node: &Process, command: &str) -> String {
     stdout(&kvs(node, command).success()).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-async fn metrics(node: &Process) -> String {
-    String::from_utf8(node.fetch("/metrics").await.unwrap()).unwrap()
-}
-
 async fn is_converged(node: &Process) -> bool {
     node.client().health().await.unwrap().convergence == Some(Convergence::Converged)
 }
@@ -50,11 +46,11 @@ async fn status_health_and_metrics_show_a_working_link_and_then_its_failure() {
     assert!(!status.contains('!'), "{status}");
     assert_has(&shown(node, "member list"), ["fra1 alive", "iad1 alive"]);
     assert_has(
-        &metrics(node).await,
+        &node.metrics().await,
         [&format!("{link_up} 1"), r#"kvs_site_lag_seconds{peer_site="fra"}"#],
     );
     assert_has(
-        &metrics(&iad[gateway]).await,
+        &iad[gateway].metrics().await,
         [r#"kvs_link_bytes_total{peer_site="fra",direction="in"}"#],
     );
 
@@ -64,7 +60,7 @@ async fn status_health_and_metrics_show_a_working_link_and_then_its_failure() {
     assert_has(&shown(node, "cluster status"), ["! the site fra is not connected"]);
     assert_has(&shown(node, "site list"), ["fra none 0 of 2", &format!("fra down {address}")]);
     kvs(node, "cluster sync").failure();
-    let metrics = metrics(node).await;
+    let metrics = node.metrics().await;
     assert_has(&metrics, [&format!("{link_up} 0"), r#"kvs_site_connected{peer_site="fra"} 0"#]);
     assert!(!metrics.contains(r#"name="fra1""#), "alerts about single peers would fire");
 }

@@ -17,23 +17,13 @@ async fn assert_apart(fra: &Process, iad: &Process) {
 
 /// Takes the steps of the manual, after which both sites have the writes of both.
 async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) {
-    let run = |arguments: &[&str]| {
-        let mut command = kvs();
-        command.args(arguments).current_dir(home.folder()).env("HOME", home.folder());
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
     iad.stop().await;
-    run(&["reset-identity", "--yes"]);
+    let mut reset = kvs();
+    reset.args(["reset-identity", "--yes"]).current_dir(home.folder()).env("HOME", home.folder());
+    assert!(reset.output().unwrap().status.success());
     let iad = [home.start_ready().await];
     iad[0].wait_for_value("fra", "1").await;
-    run(&[
-        "cluster",
-        "kept",
-        "--merge",
-        "--server",
-        &format!("unix:{}/admin.sock", home.data().display()),
-    ]);
+    home.run(["cluster", "kept", "--merge"]);
     fra[0].wait_for_value("iad", "1").await;
     replicate(fra, &iad, "1").await;
 }

@@ -22,7 +22,7 @@ impl Write {
     pub fn bytes(&self) -> usize {
         let mut command = &self.command;
         while let Command::Guarded(_, inner)
-        | Command::IfNewest(_, inner)
+        | Command::Return(_, inner)
         | Command::Rollback(_, inner)
         | Command::WithContext(_, inner)
         | Command::Edit(_, inner) = command
