@@ -40,6 +40,8 @@ pub const HOME: &str = "kvs.kalzu.dev/namespace-uid";
 
 /// Key of the cluster file in the identity Secret.
 pub const CLUSTER_FILE: &str = "cluster.kvs";
+/// The node's container. Others are injected, such as by a service mesh.
+pub const CONTAINER: &str = "kvs";
 pub const CLIENT_PORT: u16 = 8080;
 /// For nodes and the operator.
 pub const PEER_PORT: u16 = 9080;

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams};
 use kube::{Client, Error, ResourceExt as _};
-use kvs_operator_core::names::{Names, RESTORE};
+use kvs_operator_core::names::{CONTAINER, Names, RESTORE};
 use kvs_operator_core::observed::{ObservedPod, ObservedRestorePod, Outcome, Readiness};
 use kvs_types::UnixMillis;
 
@@ -20,8 +20,6 @@ const SCHEDULING_TIMEOUT: Duration = Duration::from_secs(20);
 /// The first restarts may be due to a disk that is still attached to the previous pod.
 const MAX_CRASHES: i32 = 2;
 const MAX_LENGTH: usize = 400;
-/// The node's container. Others are injected, such as by a service mesh.
-const NODE: &str = "kvs";
 /// Waiting reasons of every normal start.
 const NORMAL_WAITS: &[&str] = &["ContainerCreating", "PodInitializing"];
 
@@ -87,7 +85,7 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 pub(super) fn node(pod: &Pod) -> Option<&ContainerStatus> {
-    containers(pod).find(|container| container.name == NODE)
+    containers(pod).find(|container| container.name == CONTAINER)
 }
 
 /// Whether the node's container is still in its normal start.
@@ -105,7 +103,7 @@ fn problem(pod: &Pod) -> Option<String> {
     let other = |container: &ContainerStatus| {
         Some(format!("container {}: {}", container.name, of_container(container)?))
     };
-    let mut others = containers(pod).filter(|container| container.name != NODE);
+    let mut others = containers(pod).filter(|container| container.name != CONTAINER);
     let own = node(pod).and_then(of_container);
     own.or_else(|| others.find_map(other)).or_else(|| unscheduled(pod))
 }
@@ -132,7 +130,7 @@ fn out_of_memory(container: &ContainerStatus) -> String {
     let limit = limits.and_then(|limits| limits.get("memory"));
     let limit = limit.map(|limit| format!(" of {}", limit.0)).unwrap_or_default();
     let advice = match &*container.name {
-        NODE => {
+        CONTAINER => {
             ": raise it in spec.resources, or in the namespace's LimitRange if it comes from there"
         }
         _ => "",

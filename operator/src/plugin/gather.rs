@@ -8,6 +8,7 @@ use std::path::Path;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, LogParams};
 use kube::{Api, ResourceExt as _};
+use kvs_operator_core::names::CONTAINER;
 use serde_json::Value;
 
 use super::dry_run::LAST_APPLIED;
@@ -59,11 +60,11 @@ pub(super) async fn gather(
             list(connection, &connection.namespace, "kvs.kalzu.dev/v1alpha1", kind, "").await;
         add(&format!("{kind}.json"), &text(&found.unwrap_or_default()))?;
     }
-    for (namespace, label) in [
-        (connection.namespace.as_str(), ours.as_str()),
-        (operator, "app.kubernetes.io/name=kvs-operator"),
+    for (namespace, label, container) in [
+        (connection.namespace.as_str(), ours.as_str(), CONTAINER),
+        (operator, "app.kubernetes.io/name=kvs-operator", "operator"),
     ] {
-        match logs(connection, namespace, label).await {
+        match logs(connection, namespace, label, container).await {
             Ok(logs) => logs.iter().try_for_each(|(path, text)| add(path, text))?,
             // Without permission to read logs, the rest is still useful.
             Err(error) => add(&format!("{namespace}.no-logs"), &format!("{error}\n"))?,
@@ -130,12 +131,14 @@ async fn logs(
     connection: &Connection,
     namespace: &str,
     label: &str,
+    container: &str,
 ) -> Result<Vec<(String, String)>, PluginError> {
     let pods: Api<Pod> = Api::namespaced(connection.client.clone(), namespace);
     let mut found = Vec::new();
     for pod in pods.list(&ListParams::default().labels(label)).await?.items {
         for (previous, of) in [(false, "log"), (true, "previous.log")] {
-            let wanted = LogParams { previous, tail_lines: Some(LINES), ..LogParams::default() };
+            let (container, tail_lines) = (Some(container.to_owned()), Some(LINES));
+            let wanted = LogParams { container, previous, tail_lines, ..LogParams::default() };
             // Containers that never ran have no log.
             if let Ok(text) = pods.logs(&pod.name_any(), &wanted).await {
                 found.push((format!("{}.{of}", pod.name_any()), text));

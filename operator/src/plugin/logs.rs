@@ -7,7 +7,7 @@ use futures_util::{AsyncBufReadExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, LogParams};
 use kube::{Api, ResourceExt as _};
-use kvs_operator_core::names::Names;
+use kvs_operator_core::names::{CONTAINER, Names};
 
 use super::{Connection, PluginError};
 
@@ -23,10 +23,11 @@ pub(super) async fn logs(
     if found.is_empty() {
         return Err(PluginError::Failed(format!("{name} has no pods in {}", connection.namespace)));
     }
+    let wanted = LogParams { container: Some(CONTAINER.into()), ..wanted.clone() };
     let mut streams = Vec::new();
     for pod in found {
         let pod = pod.name_any();
-        match pods.log_stream(&pod, wanted).await {
+        match pods.log_stream(&pod, &wanted).await {
             Ok(lines) => {
                 let named = move |line: String| format!("{pod} {line}");
                 streams.push(Box::pin(lines.lines().map_ok(named)));

@@ -10,7 +10,7 @@ use kvs_operator_core::build::{Environment, ResourceBuilder, has_fixed_user};
 use kvs_operator_core::crd::{KvsCluster, MOVED_TO, MemberState, MemberStatus};
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::forecast::{Forecast, forecast, other_changes};
-use kvs_operator_core::names::Names;
+use kvs_operator_core::names::{CONTAINER, Names};
 use kvs_operator_core::notice::{EDGE_COPIED, FOUNDED_APART};
 use kvs_operator_core::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
@@ -116,7 +116,7 @@ fn keyring(live: &KvsCluster) -> Option<ObservedKeyring> {
 
 fn image(set: &StatefulSet) -> Option<String> {
     let containers = &set.spec.as_ref()?.template.spec.as_ref()?.containers;
-    containers.iter().find(|one| one.name == "kvs")?.image.clone()
+    containers.iter().find(|one| one.name == CONTAINER)?.image.clone()
 }
 
 /// The nodes that answered according to the status, in the state that their claims record.

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use kvs_operator_core::crd::TlsMode;
-use kvs_operator_core::names::Names;
+use kvs_operator_core::names::{CONTAINER, Names};
 
 use super::{Connection, ConnectionArgs, PluginError};
 
@@ -38,8 +38,8 @@ pub(super) async fn ui(
         command
     };
     let create = [
-        "exec", &pod, "--", "kvs", "token", "create", "--root", "--ttl", TOKEN_TTL, "--local",
-        CONFIG,
+        "exec", &pod, "-c", CONTAINER, "--", "kvs", "token", "create", "--root", "--ttl",
+        TOKEN_TTL, "--local", CONFIG,
     ];
     let token = text(kubectl().args(create).output())?;
     let (_forwarding, port) = forward(kubectl().args(["port-forward", &pod, ":8080"]))?;

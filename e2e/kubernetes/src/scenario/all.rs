@@ -323,9 +323,9 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "mesh",
         criteria: "pods with the containers of a service mesh: a cluster created, changed, scaled and deleted without \
-                   a warning, no failed request",
+                   a warning, no failed request; `kubectl exec` and `kubectl kvs` use the node's container",
         gate: false,
-        requires: &[Requirement::AdmissionPolicies],
+        requires: &[Requirement::AdmissionPolicies, Requirement::Plugin],
         run: |testbed, namespace| Box::pin(injected::mesh(testbed, namespace)),
     },
     Scenario {

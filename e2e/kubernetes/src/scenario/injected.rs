@@ -27,6 +27,7 @@ pub(super) async fn mesh(testbed: &Testbed, namespace: &str) -> Outcome {
     enforce(testbed, namespace, MESH).await?;
     cluster.make(json!({})).await?;
     let made = cluster.wait_until_settled(3, WITHIN).await?;
+    commands_reach_the_node(&cluster).await?;
     agent.load("db", 100, 100).await?;
     cluster.change_spec(json!({ "config": { "revisions": 5 } })).await?;
     let changed = cluster.wait_until_settled(3, WITHIN).await?;
@@ -41,6 +42,20 @@ pub(super) async fn mesh(testbed: &Testbed, namespace: &str) -> Outcome {
          warning; {} writes and {} reads, none failed; {} keys on every node",
         report.written, report.read, found.keys,
     ))
+}
+
+/// The proxy is the first container of each pod.
+async fn commands_reach_the_node(cluster: &Cluster) -> Result<(), Failure> {
+    let Cluster { testbed, namespace, .. } = cluster;
+    let log = testbed.kubectl(&["-n", namespace, "logs", "db-0", "-c", "kvs"]).await?;
+    let line = log.lines().last().ok_or_else(|| Failure::new("the node has logged nothing"))?;
+    let logs = cluster.plugin(&["logs", "db"]).await?;
+    expect(logs.contains(line), || format!("`kubectl kvs logs` prints {logs}"))?;
+    let file = testbed.folder("mesh")?.join("db.tar");
+    cluster.plugin(&["gather", "db", "-o", &file.to_string_lossy()]).await?;
+    let is_gathered = String::from_utf8_lossy(&std::fs::read(file)?).contains(line);
+    expect(is_gathered, || "`kubectl kvs gather` leaves out the node's log".into())?;
+    testbed.kubectl(&["-n", namespace, "exec", "db-0", "--", "kvs", "--version"]).await.map(drop)
 }
 
 pub(super) async fn registry(testbed: &Testbed, namespace: &str) -> Outcome {

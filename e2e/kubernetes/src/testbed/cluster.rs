@@ -141,7 +141,7 @@ impl Cluster {
 
     /// Runs `kvs` in a pod.
     pub(crate) async fn kvs_in(&self, pod: &str, arguments: &[&str]) -> Result<String, Failure> {
-        let exec = ["-n", &self.namespace, "exec", pod, "--", "kvs"];
+        let exec = ["-n", &self.namespace, "exec", pod, "-c", "kvs", "--", "kvs"];
         let local = ["--local", "/etc/kvs/config/config.yaml"];
         self.testbed.kubectl(&[&exec[..], arguments, &local].concat()).await
     }

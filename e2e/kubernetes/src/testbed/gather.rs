@@ -57,9 +57,12 @@ impl Testbed {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         for pod in pods.list(&ListParams::default()).await?.items {
             let name = pod.name_any();
+            // A pod in a service mesh has several containers.
+            let mut containers = pod.spec.into_iter().flat_map(|spec| spec.containers);
+            let node = containers.find(|one| one.name == "kvs").map(|one| one.name);
             for (previous, of) in [(false, "log"), (true, "previous.log")] {
-                let tail_lines = Some(5_000);
-                let wanted = LogParams { previous, tail_lines, ..LogParams::default() };
+                let (container, tail_lines) = (node.clone(), Some(5_000));
+                let wanted = LogParams { container, previous, tail_lines, ..LogParams::default() };
                 // Pods that never ran have no logs.
                 if let Ok(text) = pods.logs(&name, &wanted).await {
                     std::fs::write(folder.join(format!("{name}.{of}")), text)?;

@@ -5,10 +5,12 @@ use serde_json::{Value, json};
 use super::config::site_file;
 use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
 use crate::crd::TlsMode;
-use crate::names::{CLIENT_PORT, LINK_PORT, PEER_PORT};
+use crate::names::{CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT};
 
 /// Readable for owner and group; `fsGroup` sets the group.
 const SECRET_MODE: i32 = 0o440;
+/// Without this annotation, `kubectl exec` and `kubectl logs` use the first container, which may be an injected one.
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 pub(super) fn mount(name: &str, path: &str) -> Value {
     json!({ "name": name, "mountPath": path, "readOnly": true })
@@ -26,7 +28,7 @@ impl ResourceBuilder<'_> {
         merge(&mut labels, to_json(&spec.pod_labels));
         merge(&mut labels, to_json(&self.names.labels()));
         let mut template = json!({
-            "metadata": { "labels": labels },
+            "metadata": { "labels": labels, "annotations": { DEFAULT_CONTAINER: CONTAINER } },
             "spec": {
                 "serviceAccountName": self.names.cluster,
                 "automountServiceAccountToken": self.reviews_tokens(),
@@ -105,7 +107,7 @@ impl ResourceBuilder<'_> {
     pub(super) fn base_container(&self) -> Value {
         let spec = &self.cluster.spec;
         let mut container = json!({
-            "name": "kvs",
+            "name": CONTAINER,
             "image": spec.image.as_ref().unwrap_or(&self.environment.image),
             "terminationMessagePolicy": "FallbackToLogsOnError",
             "securityContext": {

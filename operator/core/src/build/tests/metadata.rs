@@ -31,6 +31,7 @@ fn inherited_metadata_is_on_every_object() {
     let pods = &set["spec"]["template"]["metadata"];
     assert_eq!((&pods["labels"]["team"], &pods["labels"]["only"]), (&json!("pods"), &json!("all")));
     assert_eq!(pods["annotations"]["note"], "pods");
+    assert_eq!(pods["annotations"]["kubectl.kubernetes.io/default-container"], "kvs");
     let claims = &set["spec"]["volumeClaimTemplates"][0]["metadata"];
     assert_eq!(
         (&claims["labels"]["team"], &claims["annotations"]["note"]),
