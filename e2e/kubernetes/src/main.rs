@@ -66,6 +66,9 @@ struct Run {
     /// Command that starts API servers of other releases: `e2e/cluster/versions`
     #[arg(long)]
     versions: Option<PathBuf>,
+    /// Folder with the charts of the last release, whose images have the tag `released`
+    #[arg(long)]
+    released_charts: Option<String>,
     /// Image archive for a cluster that a scenario starts (repeatable)
     #[arg(long = "archive")]
     archives: Vec<PathBuf>,

@@ -1,7 +1,5 @@
 //! What scenarios require beside a Kubernetes cluster.
 
-use std::path::Path;
-
 use clap::ValueEnum;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt as _;
@@ -9,9 +7,6 @@ use kube::api::{Api, ListParams};
 
 use crate::machine;
 use crate::testbed::Testbed;
-
-/// The commit of the charts that the scenario `upgrade` starts with. Their KvsCluster lacks `spec.bootstrap`.
-pub(crate) const OLD_CHARTS_COMMIT: &str = "f23a4b210eb4c4dd48ebe8c44b1a9994a8bfe2ee";
 
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
@@ -35,8 +30,8 @@ pub(crate) enum Requirement {
     Plugin,
     /// The program `kvs`
     Cli,
-    /// A clone with the repository's history
-    GitHistory,
+    /// The charts and images of the last release
+    LastRelease,
 }
 
 impl Requirement {
@@ -62,11 +57,9 @@ impl Requirement {
             Self::Helm => (machine::is_installed("helm"), "helm is not installed"),
             Self::Plugin => (machine::is_installed("kubectl-kvs"), "kubectl-kvs is not installed"),
             Self::Cli => (machine::is_installed("kvs"), "kvs is not installed"),
-            Self::GitHistory => (
-                machine::run(Path::new("git"), &["cat-file", "-e", OLD_CHARTS_COMMIT])
-                    .await
-                    .is_ok(),
-                "git cannot read the commit of the old charts; a shallow clone needs `git fetch --unshallow`",
+            Self::LastRelease => (
+                testbed.released_charts().is_some(),
+                "the last release was not built; see `scripts/released-program --images`",
             ),
         };
         (!is_met).then_some(reason)

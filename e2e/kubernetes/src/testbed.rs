@@ -59,6 +59,7 @@ pub(crate) struct Testbed {
     machines: Option<PathBuf>,
     s3: Option<String>,
     versions: Option<PathBuf>,
+    released_charts: Option<String>,
     archives: Vec<PathBuf>,
     out: PathBuf,
     gate: bool,
@@ -77,6 +78,7 @@ impl Testbed {
             machines: run.machines.clone(),
             s3: run.s3.clone(),
             versions: run.versions.clone(),
+            released_charts: run.released_charts.clone(),
             archives: run.archives.clone(),
             out: run.out.clone(),
             gate: run.selection.gate,
@@ -91,6 +93,16 @@ impl Testbed {
     /// The node's image under another tag, which pods treat as another image.
     pub(crate) fn next_image(&self) -> String {
         format!("{}kvs:next", self.registry)
+    }
+
+    /// Name of an image of the last release.
+    pub(crate) fn released_image(&self, name: &str) -> String {
+        format!("{}{name}:released", self.registry)
+    }
+
+    /// Folder with the charts of the last release.
+    pub(crate) fn released_charts(&self) -> Option<&str> {
+        self.released_charts.as_deref()
     }
 
     /// Creates an empty folder on this machine.

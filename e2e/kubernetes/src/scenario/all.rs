@@ -287,12 +287,13 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "upgrade",
-        criteria: "upgrade from the first release's charts to the current ones under load, and then of the CRDs, \
-                   which the operator requests, in a service mesh, with a quota that fits exactly, and with another \
-                   cluster applied from git: running pods do not change until `kubectl kvs adopt`, no failed request, \
-                   no acknowledged write lost; uninstalled and reinstalled, with CRDs, data and identity kept",
+        criteria: "charts, operator and nodes of the last release upgraded under load, with sessions, watchers, a \
+                   KvsUser and a KvsConfigMap, in a service mesh, with a quota that fits exactly, and with another \
+                   cluster applied from git: the operator requests new CRDs, pods do not change until `kubectl kvs \
+                   adopt` and can return, schemas need `kvs cluster upgrade`; no failed request, no write lost, no \
+                   change missed; uninstalled and reinstalled, with CRDs, data and identity kept",
         gate: false,
-        requires: &[Requirement::Helm, Requirement::Plugin, Requirement::GitHistory],
+        requires: &[Requirement::Helm, Requirement::Plugin, Requirement::LastRelease],
         run: |testbed, namespace| Box::pin(upgrade::run(testbed, namespace)),
     },
     Scenario {

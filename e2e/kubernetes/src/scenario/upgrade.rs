@@ -1,7 +1,7 @@
-//! Upgrades from the charts of an early commit, including CRDs. Its images are not available, so current ones
-//! are used.
+//! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, and switches the format.
 
-use std::path::Path;
+mod application;
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
@@ -12,23 +12,23 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::Instant;
 
+use self::application::Application;
 use super::Outcome;
 use super::gitops::Git;
 use super::helm::{SMALL, helm, uninstalled};
 use super::injected::{join_mesh, removed};
 use super::quota::quota;
-use super::rolling::{never_two_down, replaced};
+use super::rolling::{change, never_two_down, replaced};
 use crate::failure::{Failure, expect};
-use crate::requirement::OLD_CHARTS_COMMIT;
+use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
-use crate::{kubernetes, machine};
 
 const CURRENT: &str = "charts";
 const KINDS: [&str; 5] =
     ["kvsclusters", "kvsusers", "kvsbackups", "kvsbackupschedules", "kvsconfigmaps"];
-/// A field that is newer than the old charts.
-const NEW_FIELD: &str = "bootstrap";
+/// A field of the spec that the last release lacks, and one of the first few, which `CrdsOlder` names.
+const NEW_FIELD: &str = "config.audit_max_size";
 const WITHIN: Duration = Duration::from_mins(2);
 
 /// What the operator's chart does with the CRDs.
@@ -39,25 +39,15 @@ enum Crds {
 }
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let old = old_charts(testbed).await?;
+    let old = testbed.released_charts().ok_or_else(|| Failure::new("there are no old charts"))?;
     let done = match without_kinds(testbed, namespace).await {
-        Ok(()) => upgrade_and_reinstall(testbed, namespace, &old).await,
+        Ok(()) => Box::pin(upgrade_and_reinstall(testbed, namespace, old)).await,
         Err(failure) => Err(failure),
     };
     // Other scenarios need the current CRDs and the shared operator.
     let _ = helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await;
     testbed.install().await?;
     done
-}
-
-/// Extracts the old charts from the repository's history; returns their folder.
-async fn old_charts(testbed: &Testbed) -> Result<String, Failure> {
-    let folder = testbed.folder("old-charts")?.display().to_string();
-    let archive = format!("{folder}/charts.tar");
-    machine::run(Path::new("git"), &["archive", "-o", &archive, OLD_CHARTS_COMMIT, "charts"])
-        .await?;
-    machine::run(Path::new("tar"), &["-xf", &archive, "-C", &folder]).await?;
-    Ok(format!("{folder}/charts"))
 }
 
 /// Deletes the CRDs, unless clusters of others exist.
@@ -125,33 +115,24 @@ async fn known(testbed: &Testbed) -> Result<usize, Failure> {
 async fn has_new_field(testbed: &Testbed) -> Result<bool, Failure> {
     let definition = definitions(testbed).get(&full("kvsclusters")).await?;
     let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
-    Ok(definition.data.pointer(&format!("{schema}/{NEW_FIELD}")).is_some())
+    let field = NEW_FIELD.replace('.', "/properties/");
+    Ok(definition.data.pointer(&format!("{schema}/{field}")).is_some())
 }
 
-/// Installs the operator from these charts for all namespaces, with this image for nodes.
+/// Installs the operator of these charts for all namespaces. The pod always changes: an operator checks the CRDs when
+/// it starts to lead, and then every two minutes.
 async fn operator(
     testbed: &Testbed,
     namespace: &str,
     charts: &str,
-    nodes: &str,
-) -> Result<(), Failure> {
-    operator_with(testbed, namespace, charts, nodes, Crds::Install).await
-}
-
-/// The same, with or without its CRDs. The pod always changes: an operator checks the CRDs when it starts to
-/// lead, and then every two minutes.
-async fn operator_with(
-    testbed: &Testbed,
-    namespace: &str,
-    charts: &str,
-    nodes: &str,
     crds: Crds,
 ) -> Result<(), Failure> {
     let definitions = crds == Crds::Install;
-    let image = testbed.image("kvs-operator");
+    let image_of = if charts == CURRENT { Testbed::image } else { Testbed::released_image };
+    let (image, nodes) = (image_of(testbed, "kvs-operator"), image_of(testbed, "kvs"));
     let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
     let values = format!(
-        "image.repository={repository},image.tag={tag},nodeImage={nodes},podAnnotations.of={charts},\
+        "image.repository={repository},image.tag={tag},nodeImage={nodes},\
          crds.install={definitions},podAnnotations.definitions=d-{definitions}"
     );
     let chart = format!("{charts}/kvs-operator");
@@ -161,8 +142,9 @@ async fn operator_with(
 
 async fn release(namespace: &str, charts: &str) -> Result<(), Failure> {
     let chart = format!("{charts}/kvs-cluster");
+    let values = format!("{SMALL},config.auth_enabled=true");
     until("the kinds are known to Helm", Duration::from_secs(20), async || {
-        let upgrade = ["upgrade", "--install", "db", &chart, "-n", namespace, "--set", SMALL];
+        let upgrade = ["upgrade", "--install", "db", &chart, "-n", namespace, "--set", &values];
         helm(&upgrade).await.map(Some)
     })
     .await
@@ -170,13 +152,13 @@ async fn release(namespace: &str, charts: &str) -> Result<(), Failure> {
 }
 
 async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
+    let cluster = Cluster::new(testbed, namespace, "db");
+    let agent = Agent::start(testbed, namespace).await?;
     // As in a company with a service mesh, quotas and clusters in git. Six nodes, the agent, two operators, and one more
     // while they are replaced.
     let in_mesh = join_mesh(testbed, namespace).await?;
     quota(&cluster, &json!({ "pods": "10" })).await?;
-    operator(testbed, namespace, old, &testbed.image("kvs")).await?;
+    operator(testbed, namespace, old, Crds::Install).await?;
     release(namespace, old).await?;
     let in_git = Cluster::new(testbed, namespace, "in-git");
     let git = Git::begin(&in_git);
@@ -186,17 +168,19 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let (pods, pods_in_git) = (cluster.uids().await?, in_git.uids().await?);
     let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
     let before = generation().await?.unwrap_or_default();
-    agent.load("db", 200, 200).await?;
+    let (old_nodes, new_nodes) = (testbed.released_image("kvs"), testbed.image("kvs"));
+    let application = Application::start(&cluster, &agent).await?;
+    application.check("installed", &old_nodes).await?;
 
     // A newer operator has a newer default image, and reports outdated CRDs.
-    operator_with(testbed, namespace, CURRENT, &testbed.next_image(), Crds::Keep).await?;
+    operator(testbed, namespace, CURRENT, Crds::Keep).await?;
     expect(!has_new_field(testbed).await?, || {
         "CRDs were updated although that was disabled".into()
     })?;
     let dropped = format!("KvsCluster.spec.{NEW_FIELD}");
     let (_, reported) = cluster.wait_for_condition("Degraded", "True", "CrdsOlder", WITHIN).await?;
     cluster.wait_for_condition("Degraded", "True", &dropped, WITHIN).await?;
-    operator(testbed, namespace, CURRENT, &testbed.next_image()).await?;
+    operator(testbed, namespace, CURRENT, Crds::Install).await?;
     expect(has_new_field(testbed).await?, || "the upgrade did not update the CRDs".into())?;
     // An operator that checked too early checks again after two minutes.
     cluster.wait_for_condition("Degraded", "False", "", Duration::from_mins(3)).await?;
@@ -209,31 +193,43 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     // The new CRDs may add defaults once.
     let edits = generation().await?.unwrap_or_default() - before;
     expect(edits <= 1, || format!("the spec in git was changed {edits} times by the upgrade"))?;
+    application.check("operator upgraded", &old_nodes).await?;
     drop(git);
     removed(&in_git).await?;
     let began = Instant::now();
     cluster.plugin(&["adopt", "db"]).await?;
     never_two_down(&cluster, 3, replaced(&cluster, &pods)).await?;
     let adopted = began.elapsed();
+    application.check("adopted", &new_nodes).await?;
+    application.schemas_need_new_format().await?;
+    let returned = change(&cluster, json!({ "image": old_nodes })).await?;
+    application.check("returned", &old_nodes).await?;
+    change(&cluster, json!({ "image": null })).await?;
+    testbed.kubectl(&["-n", namespace, "exec", "db-0", "--", "kvs", "cluster", "upgrade"]).await?;
+    application.schemas_work().await?;
+    application.check("format switched", &new_nodes).await?;
+    let sessions = agent.stop_sessions().await?;
     let report = agent.stop_without_failures().await?;
-    agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
+    application.find_writes().await?;
 
     // Uninstalls everything but CRDs, disks and identity, and reinstalls it.
     uninstalled(&cluster, "db").await?;
     helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await?;
     expect(known(testbed).await? == KINDS.len(), || "CRDs were deleted with the operator".into())?;
-    operator(testbed, namespace, CURRENT, &testbed.next_image()).await?;
+    operator(testbed, namespace, CURRENT, Crds::Install).await?;
     release(namespace, CURRENT).await?;
     let back = cluster.wait_until_settled(3, WITHIN).await?;
-    let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
+    let found = application.find_writes().await?;
+    application.check("reinstalled", &new_nodes).await?;
     uninstalled(&cluster, "db").await?;
     Ok(format!(
-        "old charts to current ones, with current images for both: CrdsOlder reported after {reported:.0?}, until \
-         the CRDs were updated; no pod restarted by it, UpdateAvailable reported, adopted in {adopted:.0?}; {} \
-         writes and {} reads, none failed; all uninstalled and reinstalled, settled in {back:.0?} \
+        "CrdsOlder reported after {reported:.0?}, until the CRDs were updated; no pod restarted by the new operator; \
+         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again, format switched; {} writes and {} reads, \
+         none failed; watchers got {} changes and missed none; all uninstalled and reinstalled, settled in {back:.0?} \
          with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",
-        report.written,
-        report.read,
+        report.written + sessions.written,
+        report.read + sessions.read,
+        sessions.events,
         found.keys,
         if in_mesh { "each in a service mesh" } else { "without a service mesh" },
     ))
