@@ -210,6 +210,11 @@ pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Ou
     .await?;
     cluster.make(spec).await?;
     cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
+    // The new Service has another address, and the cluster's DNS caches the former one for 30 s.
+    until("the new Service answers", Duration::from_mins(1), async || {
+        Ok((guarded.asks("GET", "/readyz", &first).await? == 200).then_some(()))
+    })
+    .await?;
     let (_, took) = apply(&first).await?;
     let now = cluster.of::<Secret>().get("mine").await?.uid();
     expect(now == uid, || "the adopted Secret was deleted".into())?;
