@@ -126,8 +126,9 @@ impl SavedWatermarks {
     }
 
     /// The same for a store that is given up without knowing for which cluster. That may be a site that it has forgotten.
-    pub fn shared_with_forgotten(&self) -> Timestamp {
-        let had_sites = self.replicated_everywhere.is_some();
+    /// A node that `has_site` may have forgotten the other site before it had copied the records that name sites.
+    pub fn shared_with_forgotten(&self, has_site: bool) -> Timestamp {
+        let had_sites = has_site || self.replicated_everywhere.is_some();
         let forgotten = self.replicated_when_forgotten.values().filter(|_| had_sites);
         forgotten.copied().fold(self.shared_up_to(), Timestamp::min)
     }

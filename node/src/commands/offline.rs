@@ -125,9 +125,10 @@ impl ResetIdentity {
         let (consequence, replicated_up_to) = if self.discard {
             ("writes that only it has are lost", Timestamp::MAX)
         } else {
+            let watermarks = local::cluster::read(store)?.watermarks;
             (
                 "its store is kept as a backup",
-                local::cluster::read(store)?.watermarks.shared_with_forgotten(),
+                watermarks.shared_with_forgotten(settings.site.is_some()),
             )
         };
         let question =

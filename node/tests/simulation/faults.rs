@@ -255,7 +255,10 @@ impl World {
     pub(crate) fn reset_identity(&mut self, at: usize) {
         self.crash(at);
         let disk = self.machines[at].disk.clone();
-        let replicated_up_to = cluster::read(&*disk).unwrap().watermarks.shared_with_forgotten();
+        let replicated_up_to = cluster::read(&*disk)
+            .unwrap()
+            .watermarks
+            .shared_with_forgotten(self.machines[at].site.is_some());
         start_over::schedule(&*disk, &StartOver::new(Cause::NewIdentity, replicated_up_to))
             .unwrap();
         self.start_within(at, Duration::from_millis(100));

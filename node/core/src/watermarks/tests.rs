@@ -232,3 +232,20 @@ fn a_relayed_proof_counts_only_under_its_list_and_in_one_direction() {
     tracker.set_members(&members(&[1, 3]));
     assert_eq!(tracker.received_up_to(node(3)), None);
 }
+
+#[test]
+fn a_site_that_forgot_another_before_it_knew_its_name_has_not_shared_its_later_writes() {
+    let both = members(&[1, 2]);
+    let mut tracker = tracker(&both);
+    tracker.record_sync(&both, node(2), at(50));
+    let mut records: Vec<Member> = both.iter().cloned().collect();
+    records[1].state = MemberState::Forgotten;
+    let alone: MemberRecords = records.into_iter().collect();
+    tracker.set_members(&alone);
+    tracker.advance_replicated(&alone, at(900_000));
+
+    let saved = tracker.saved();
+    assert!(saved.shared_up_to() > at(50));
+    assert_eq!(saved.shared_with_forgotten(true), at(50));
+    assert_eq!(saved.replicated_to(&alone, node(1), [node(2)].into_iter()), at(50));
+}
