@@ -92,7 +92,7 @@ impl Arguments {
         }
         match result {
             Ok(()) => self.report(&transfer),
-            Err(error) => Err(transfer.explain(error).await),
+            Err(error) => Err(transfer.explain(&self.remote, error).await),
         }
     }
 
@@ -157,7 +157,7 @@ impl Transfer {
         }
     }
 
-    async fn explain(&self, error: ClientError) -> Failure {
+    async fn explain(&self, remote: &Remote, error: ClientError) -> Failure {
         let from = &self.request.from;
         if self.keys > 0 {
             let done = format!("{} at least {}", self.verb(), counted(self.keys, "key"));
@@ -171,7 +171,7 @@ impl Transfer {
             _ if self.request.recursive => {
                 Failure::new(format!("there is no key at or below {from}"))
             }
-            _ => get::explain_absence(&self.client, from, error).await,
+            _ => get::explain_absence(&self.client, remote, from, error).await,
         }
     }
 }

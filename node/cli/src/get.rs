@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
-use kvs_client::{Absence, Client, ClientError, ListOptions, Problem, Stored, Value};
+use kvs_client::{Absence, Client, ClientError, ListOptions, Problem, Value};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped_lines;
 
@@ -61,7 +61,12 @@ impl Get {
                     None => error.into(),
                 })?
             }
-            (None, None) => read(&client, &self.key).await?,
+            (None, None) => match client.get(&self.key).await {
+                Ok(stored) => stored,
+                Err(error) => {
+                    return Err(explain_absence(&client, &self.remote, &self.key, error).await);
+                }
+            },
         };
         if self.remote.json { output::json(&stored) } else { self.print(&stored.value) }
     }
@@ -95,25 +100,23 @@ fn print_on_terminal(value: &Value, string: Option<&str>) -> CommandResult {
     output::line(format::excerpt(value))
 }
 
-pub async fn read(client: &Client, key: &str) -> Result<Stored, Failure> {
-    match client.get(key).await {
-        Err(error) => Err(explain_absence(client, key, error).await),
-        stored => Ok(stored?),
-    }
-}
-
 /// On a terminal, adds what the user may have meant: a deleted key, a key with others below it, or a similar one.
-pub(crate) async fn explain_absence(client: &Client, key: &str, error: ClientError) -> Failure {
+pub(crate) async fn explain_absence(
+    client: &Client,
+    remote: &Remote,
+    key: &str,
+    error: ClientError,
+) -> Failure {
     if error.absence().is_none() || !io::stderr().is_terminal() {
         return Failure::for_key(key, error);
     }
     let removed = error.problem().and_then(removal).map(|removal| format!("{key}: {removal}"));
     let hint = match removed {
         Some(_) if history::previous(client, key).await.is_ok() => {
-            Some(format!("to restore it: kvs restore {}", shell_word(key)))
+            Some(format!("to restore it: kvs restore {}{}", shell_word(key), remote.to_options()))
         }
         Some(_) => None,
-        None => similar_key(client, key).await,
+        None => similar_key(client, remote, key).await,
     };
     match Failure::for_key(key, error) {
         Failure::Reason { text, code } => {
@@ -135,10 +138,14 @@ fn removal(problem: &Problem) -> Option<String> {
     Some(format!("{verb} {}", format::relative_time(problem.since?)))
 }
 
-async fn similar_key(client: &Client, key: &str) -> Option<String> {
+async fn similar_key(client: &Client, remote: &Remote, key: &str) -> Option<String> {
     let below = client.ls(key, &ListOptions::default()).await.ok()?;
     if !below.items.is_empty() {
-        return Some(format!("there are keys below it: kvs ls {}", shell_word(key)));
+        return Some(format!(
+            "there are keys below it: kvs ls {}{}",
+            shell_word(key),
+            remote.to_options()
+        ));
     }
     let (folder, name) = key.rsplit_once('/').unwrap_or(("", key));
     let siblings = client.ls(folder, &ListOptions::default()).await.ok()?.items;

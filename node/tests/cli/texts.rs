@@ -108,6 +108,8 @@ fn the_error_for_a_deleted_key_has_the_time_and_the_command_to_restore_it() {
         output.contains("home/lamp: deleted ") && output.contains("kvs restore home/lamp"),
         "{output}"
     );
+    let (output, _) = node.on_terminal(["get", "home/lamp", "--local", "node1"], "");
+    assert!(output.contains("kvs restore home/lamp --local node1"), "{output}");
     let missing = node.kvs(["get", "home/lamp"]).assert().code(1);
     assert!(stderr(&missing).contains("404") && stderr(&missing).contains("deleted at"));
 }

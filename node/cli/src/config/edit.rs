@@ -14,12 +14,13 @@ pub fn set(path: &Path, settings: &[(&str, Value)]) -> CommandResult {
     if settings.is_empty() {
         return Ok(());
     }
-    let lines: Vec<String> =
-        settings.iter().map(|(name, value)| format!("{name}: {value}")).collect();
-    let failed = |reason: String| {
-        let (lines, path) = (lines.join("`, `"), path.display());
-        Failure::new(format!("cannot set `{lines}` in {path}: {reason}"))
+    let describe = |(name, value): &(&str, Value)| match value {
+        Value::Null => format!("`{name}` to its default"),
+        value => format!("`{name}: {value}`"),
     };
+    let changes = settings.iter().map(describe).collect::<Vec<_>>().join(", ");
+    let action = format!("set {changes} in {}", path.display());
+    let failed = |reason: String| Failure::new(format!("cannot {action}: {reason}"));
     let changed =
         with_settings(&text::read(path).map_err(|error| failed(error.to_string()))?, settings);
     let files = kvs_config::Files { main: Some((path, &changed)), live: None };
@@ -30,7 +31,7 @@ pub fn set(path: &Path, settings: &[(&str, Value)]) -> CommandResult {
         other => other,
     })?;
     if is_changed {
-        output::notice(format_args!("set `{}` in {}", lines.join("`, `"), path.display()));
+        output::notice(&action);
     }
     Ok(())
 }
