@@ -279,6 +279,12 @@ async fn a_rolling_upgrade_ends_with_the_newest_format() {
     third.stop().await;
     let refused = upgrade_format(&first).await.unwrap_err();
     assert!(refused.contains("node3"), "{refused}");
+    let standalone =
+        homes[2].clone().with_argument("--clustering-enabled=false".to_owned()).start();
+    standalone.wait_until_ready().await;
+    let refused = upgrade_format(&standalone).await.unwrap_err();
+    assert!(refused.contains("node1") || refused.contains("node2"), "{refused}");
+    standalone.stop().await;
     let third = homes[2].start();
     all_connected(&[&first, &second, &third]).await;
     assert_eq!(upgrade_format(&first).await, Ok(NEWEST));
