@@ -58,7 +58,9 @@ impl Delete {
         }
         for key in &self.keys {
             let condition = match &self.if_match {
-                Some(version) => Condition::Matches(version.version(&client, key).await?),
+                Some(version) => {
+                    Condition::Matches(version.version(&client, &self.remote, key).await?)
+                }
                 None => Condition::Always,
             };
             if let Err(error) = client.delete_with(key, condition).await {

@@ -57,7 +57,8 @@ impl Diff {
         let (before, after) = if let Some(other) = &self.other {
             (DiffSide::new(key, &current)?, DiffSide::new(other, &client.get(other).await?)?)
         } else {
-            let version = version_or_previous(self.revision.as_ref(), &client, key).await?;
+            let version =
+                version_or_previous(self.revision.as_ref(), &client, &self.remote, key).await?;
             let old = client.get_revision(key, version).await?;
             (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
         };

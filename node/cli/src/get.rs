@@ -51,7 +51,8 @@ impl Get {
         let client = self.remote.client(environment)?;
         let stored = match (&self.revision, self.at) {
             (Some(version), _) => {
-                client.get_revision(&self.key, version.version(&client, &self.key).await?).await?
+                let version = version.version(&client, &self.remote, &self.key).await?;
+                client.get_revision(&self.key, version).await?
             }
             (None, Some(Time(at))) => {
                 client.at(at).get(&self.key).await.map_err(|error| match error.absence() {

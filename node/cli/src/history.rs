@@ -173,9 +173,12 @@ const fn superseded_by(superseded: Superseded) -> &'static str {
 impl Restore {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment)?;
-        let version = version_or_previous(self.version.as_ref(), &client, &self.key).await?;
+        let version =
+            version_or_previous(self.version.as_ref(), &client, &self.remote, &self.key).await?;
         let condition = match &self.if_match {
-            Some(current) => Condition::Matches(current.version(&client, &self.key).await?),
+            Some(current) => {
+                Condition::Matches(current.version(&client, &self.remote, &self.key).await?)
+            }
             None => Condition::Always,
         };
         let written = client.restore_with(&self.key, version, condition).await?;
@@ -210,10 +213,11 @@ pub(crate) async fn previous(client: &Client, key: &str) -> Result<Uuid, Failure
 pub(crate) async fn version_or_previous(
     version: Option<&IdPrefix>,
     client: &Client,
+    remote: &Remote,
     key: &str,
 ) -> Result<Uuid, Failure> {
     match version {
-        Some(version) => version.version(client, key).await,
+        Some(version) => version.version(client, remote, key).await,
         None => previous(client, key).await,
     }
 }

@@ -6,6 +6,8 @@ use futures_util::TryStreamExt as _;
 use kvs_client::{Client, Conflict, PageOptions};
 use uuid::Uuid;
 
+use crate::format::shell_word;
+use crate::remote::Remote;
 use crate::{Failure, history};
 
 const MIN_LENGTH: usize = 4;
@@ -47,7 +49,12 @@ impl IdPrefix {
     }
 
     /// The version of `key` with this id. A complete id is not looked up.
-    pub(crate) async fn version(&self, client: &Client, key: &str) -> Result<Uuid, Failure> {
+    pub(crate) async fn version(
+        &self,
+        client: &Client,
+        remote: &Remote,
+        key: &str,
+    ) -> Result<Uuid, Failure> {
         if let Some(uuid) = self.uuid() {
             return Ok(uuid);
         }
@@ -65,7 +72,8 @@ impl IdPrefix {
         ids.sort();
         ids.dedup();
         self.find(ids).map_err(|reason| {
-            Failure::new(format!("{reason}; see: kvs history {key}, and kvs conflicts {key}"))
+            let target = shell_word(key) + &remote.to_options();
+            Failure::new(format!("{reason}; see: kvs history {target}, and kvs conflicts {target}"))
         })
     }
 }

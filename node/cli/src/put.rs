@@ -72,7 +72,9 @@ impl Put {
         let value = self.value()?;
         let client = self.acks.apply(self.remote.client(environment)?);
         let condition = match (&self.if_match, self.if_absent) {
-            (Some(version), _) => Condition::Matches(version.version(&client, &self.key).await?),
+            (Some(version), _) => {
+                Condition::Matches(version.version(&client, &self.remote, &self.key).await?)
+            }
             (None, true) => Condition::Absent,
             (None, false) => Condition::Always,
         };
@@ -85,18 +87,19 @@ impl Put {
     /// Refuses values that the shell has split, and arguments in the wrong order.
     fn check_arguments(&self) -> CommandResult {
         let Self { key, value, .. } = self;
+        let options = self.remote.to_options();
         if !self.rest.is_empty() {
             let value = format!("{value} {}", self.rest.join(" "));
             let value = shell_word(&restore_quotes(&value).unwrap_or(value));
             return Err(Failure::usage(format!(
-                "a value of several words needs single quotes around it: kvs put {} {value}",
+                "a value of several words needs single quotes around it: kvs put {} {value}{options}",
                 shell_word(key)
             )));
         }
         if key.starts_with(['{', '[', '"']) && serde_json::from_str::<&RawValue>(key).is_ok() {
             let (key, value) = (shell_word(value), shell_word(key));
             return Err(Failure::usage(format!(
-                "the key comes before the value: kvs put {key} {value}"
+                "the key comes before the value: kvs put {key} {value}{options}"
             )));
         }
         Ok(())

@@ -115,6 +115,22 @@ fn the_error_for_a_deleted_key_has_the_time_and_the_command_to_restore_it() {
 }
 
 #[test]
+fn suggested_commands_go_to_the_same_store() {
+    let node = OneNode::new();
+    node.run(["put", "home/red lamp", "1"]);
+    for ([command, first, second, third], suggestion) in [
+        (["get", "home/red lamp", "--revision", "0000-"], "kvs history 'home/red lamp'"),
+        (["put", "home/lamp", "[1,", "2]"], "kvs put home/lamp '[1, 2]'"),
+        (["put", "[1]", "home/lamp", "--json"], "kvs put home/lamp '[1]'"),
+    ] {
+        let (output, _) = node.on_terminal([command, "--local", "node1", first, second, third], "");
+        assert!(output.contains(&format!("{suggestion} --local node1")), "{output}");
+    }
+    let (output, _) = node.on_terminal(["get", "home", "--local", "node1"], "");
+    assert!(output.contains("kvs ls home --local node1"), "{output}");
+}
+
+#[test]
 fn a_terminal_shows_short_ids_and_relative_times() {
     let node = OneNode::new();
     let id = node.json(["member", "list", "--json"])["id"].as_str().unwrap().to_owned();
