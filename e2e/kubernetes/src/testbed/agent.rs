@@ -209,7 +209,17 @@ impl Agent {
     }
 
     async fn begin(&self, order: Order) -> Result<(), Failure> {
-        self.order::<serde_json::Value>("start", &order).await.map(drop)
+        self.wait_until_reachable(&order.url).await?;
+        self.order::<Value>("start", &order).await.map(drop)
+    }
+
+    /// A new Service refuses connections until kube-proxy has heard of its pods, which can be after they are ready.
+    async fn wait_until_reachable(&self, url: &str) -> Result<(), Failure> {
+        let responds = async || {
+            let answer = self.ask("GET", &format!("{url}/livez"), None, None).await?;
+            expect(answer.status != 0, || answer.body.clone()).map(Some)
+        };
+        until("the agent reaches the cluster", Duration::from_secs(30), responds).await.map(drop)
     }
 
     /// Starts clients with sessions, and watchers.
@@ -219,6 +229,7 @@ impl Agent {
         token: Option<&str>,
     ) -> Result<(), Failure> {
         let url = format!("http://{cluster}.{}.svc:8080", self.namespace);
+        self.wait_until_reachable(&url).await?;
         let order = SessionOrder { url, agent: self.name.clone(), token: token.map(str::to_owned) };
         self.order::<Value>("sessions/start", &order).await.map(drop)
     }
