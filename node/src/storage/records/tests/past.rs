@@ -218,6 +218,24 @@ fn retained_versions_are_deleted_after_their_period_or_their_rule() {
 }
 
 #[test]
+fn an_interrupted_pruning_does_not_uncover_a_value_that_had_ended() {
+    let put = |key| Step::Put(key, None);
+    for end in [Step::Delete("a"), Step::Put("a", Some(1))] {
+        let mut steps = vec![Step::Retain("", Some(1))];
+        steps.extend(vec![put("a"); 6]);
+        steps.extend([end, put("z"), Step::Purge(0), put("a"), put("a"), put("z"), put("z")]);
+        let mut world = World::after(steps.into_iter().map(|step| (step, true)));
+        for _ in 0..8 {
+            world.take(&Step::Prune(1));
+            for time in world.model.keys() {
+                world.check(&world.nodes[0], *time);
+            }
+        }
+        assert_eq!(world.nodes[0].revision_count(), 1 + 2, "only recent values of a and z stay");
+    }
+}
+
+#[test]
 fn a_write_that_lost_a_conflict_elsewhere_is_a_part_of_the_past() {
     let mut world = World::after([(Step::Put("a", None), true)]);
     for writer in [1, 0] {

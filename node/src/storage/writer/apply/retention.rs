@@ -92,7 +92,7 @@ impl Applier {
             && let Some((row_key, _)) = revisions.next()?
         {
             (at.from, _) = rows::read_revision_key(row_key)?;
-            let deleted = match group.prune_record(&at.from, limit) {
+            let deleted = match group.prune_record(&at.from, self.purge_horizon, limit) {
                 Err(error) if error.is_damage() => 0,
                 deleted => deleted?,
             };
@@ -118,7 +118,12 @@ impl Applier {
 
 impl Group<'_> {
     /// Deletes up to `limit` outdated revisions of a record, and returns their number.
-    fn prune_record(&mut self, key: &[u8], limit: usize) -> Result<usize, StoreError> {
+    fn prune_record(
+        &mut self,
+        key: &[u8],
+        purge_horizon: Timestamp,
+        limit: usize,
+    ) -> Result<usize, StoreError> {
         let record = rows::record_of(key)?;
         let period = self.retentions.period(record.key.as_str()).unwrap_or_default();
         let cutoff = self.now.before(period);
@@ -136,14 +141,26 @@ impl Group<'_> {
                 current.as_ref().is_some_and(|row| row.local_fields.revisions.contains(&id)),
             )
         };
+        // A write after a purge does not name the purged version, so no gap would show that it is missing. That version
+        // stays until those before it are gone, or one of them would seem to have lasted until this write.
+        let mut purged = None;
         let mut deleted = 0;
         while deleted < limit
-            && let Some((row_key, _)) = revisions.next()?
+            && let Some((row_key, value)) = revisions.next()?
         {
-            if !is_listed(row_key)? {
+            if is_listed(row_key)? {
+                continue;
+            }
+            if purged.is_none() && ended_before(row_key, value, purge_horizon) {
+                purged = Some(row_key.to_vec());
+            } else {
                 self.batch.delete(Column::Revisions, row_key);
                 deleted += 1;
             }
+        }
+        if let Some(row_key) = purged.filter(|_| deleted < limit) {
+            self.batch.delete(Column::Revisions, &row_key);
+            deleted += 1;
         }
         // The newest of them may have lasted into the period. It goes last: without a tombstone, an older value would
         // seem to have lasted.
@@ -170,4 +187,10 @@ impl Group<'_> {
     fn has_revisions_before(&self, record: &RecordId, end: &[u8]) -> Result<bool, StoreError> {
         Ok(self.store.scan(Column::Revisions, &rows::revisions_of(record).0, end).next()?.is_some())
     }
+}
+
+/// Whether a revision is a delete from before that time, or a value that expired before it. A damaged one is neither.
+fn ended_before(row_key: &[u8], value: &[u8], time: Timestamp) -> bool {
+    rows::read_revision(row_key, value.to_vec())
+        .is_ok_and(|(_, version)| version.head().absent_from().is_some_and(|end| end < time))
 }
