@@ -120,7 +120,7 @@ fn suggested_commands_go_to_the_same_store() {
     node.run(["put", "home/red lamp", "1"]);
     for ([command, first, second, third], suggestion) in [
         (["get", "home/red lamp", "--revision", "0000-"], "kvs history 'home/red lamp'"),
-        (["put", "home/lamp", "[1,", "2]"], "kvs put home/lamp '[1, 2]'"),
+        (["put", "home/lamp", "[1,", "2]"], "kvs put home/lamp '[1,2]'"),
         (["put", "[1]", "home/lamp", "--json"], "kvs put home/lamp '[1]'"),
     ] {
         let (output, _) = node.on_terminal([command, "--local", "node1", first, second, third], "");
