@@ -51,6 +51,7 @@ pub(in crate::http) fn write(operation: OperationBuilder) -> OperationBuilder {
         )
         .request_body(Some(body.build()))
         .answers_with(200, response_with("Whether the value was written.", &[(JSON, anything())]))
+        .answers_with(422, response_with("The value violates a schema.", &[]))
 }
 
 pub(in crate::http) fn delete(operation: OperationBuilder) -> OperationBuilder {
