@@ -3,6 +3,8 @@
 use clap::{Args, value_parser};
 use kvs_client::Client;
 
+use crate::format::shell_options;
+
 #[derive(Debug, Args)]
 pub(crate) struct AckOptions {
     /// Succeed only once so many nodes have the change on disk: a number, majority or all
@@ -23,5 +25,11 @@ impl AckOptions {
             client = client.with_sites(sites);
         }
         client
+    }
+
+    /// The options for a suggested command, which must be as durable.
+    pub(crate) fn to_options(&self) -> String {
+        let sites = self.sites.map(|sites| sites.to_string());
+        shell_options([("acks", self.acks.clone()), ("sites", sites)])
     }
 }

@@ -119,6 +119,13 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
+/// The options that have a value, as they are appended to a command.
+pub(crate) fn shell_options<const N: usize>(options: [(&str, Option<String>); N]) -> String {
+    let given =
+        |(name, value): (&str, Option<String>)| Some(format!(" --{name} {}", shell_word(&value?)));
+    options.into_iter().filter_map(given).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -31,6 +31,10 @@ impl FromStr for IdPrefix {
 }
 
 impl IdPrefix {
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The id, if it is complete.
     pub(crate) fn uuid(&self) -> Option<Uuid> {
         self.0.parse().ok()

@@ -87,10 +87,11 @@ impl Put {
     /// Refuses values that the shell has split, and arguments in the wrong order.
     fn check_arguments(&self) -> CommandResult {
         let Self { key, value, .. } = self;
-        let options = self.remote.to_options();
+        let options = self.to_options();
         if !self.rest.is_empty() {
             let value = format!("{value} {}", self.rest.join(" "));
-            let value = shell_word(&restore_quotes(&value).unwrap_or(value));
+            let is_json = !self.text && self.content_type.is_none();
+            let value = shell_word(&restore_quotes(&value).filter(|_| is_json).unwrap_or(value));
             return Err(Failure::usage(format!(
                 "a value of several words needs single quotes around it: kvs put {} {value}{options}",
                 shell_word(key)
@@ -103,6 +104,18 @@ impl Put {
             )));
         }
         Ok(())
+    }
+
+    /// The options for a corrected command. Without its condition, it could overwrite a value.
+    fn to_options(&self) -> String {
+        let text = if self.text { " --text" } else { "" };
+        let absent = if self.if_absent { " --if-absent" } else { "" };
+        let others = format::shell_options([
+            ("ttl", self.ttl.clone()),
+            ("content-type", self.content_type.clone()),
+            ("if-match", self.if_match.as_ref().map(|version| version.as_str().to_owned())),
+        ]);
+        format!("{text}{absent}{others}{}{}", self.acks.to_options(), self.remote.to_options())
     }
 
     fn value(&self) -> Result<Value, Failure> {

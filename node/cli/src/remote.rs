@@ -120,17 +120,13 @@ impl Remote {
     /// The options for a suggested command, which must go to the same store. A token is left out, since it is a secret.
     pub(crate) fn to_options(&self) -> String {
         let text = |path: &Option<PathBuf>| Some(path.as_ref()?.display().to_string());
-        let options = [
+        crate::format::shell_options([
             ("server", self.server.clone()),
             ("local", text(&self.local)),
             ("ca", text(&self.ca)),
             ("cert", text(&self.cert)),
             ("token-file", text(&self.token_file)),
-        ];
-        let given = |(name, value): (&str, Option<String>)| {
-            Some(format!(" --{name} {}", crate::format::shell_word(&value?)))
-        };
-        options.into_iter().filter_map(given).collect()
+        ])
     }
 
     /// A client for data, of which every node has a copy. Of several nodes, it uses the fittest.

@@ -162,7 +162,7 @@ impl Rollback {
         let metadata = if self.with.metadata { " --metadata" } else { "" };
         let wider = if self.with.allow_wider_access { " --allow-wider-access" } else { "" };
         let (prefix, remote) = (shell_word(&self.prefix), self.remote.to_options());
-        format!("kvs rollback {prefix} {target}{metadata}{wider}{remote}")
+        format!("kvs rollback {prefix} {target}{metadata}{wider}{}{remote}", self.acks.to_options())
     }
 
     /// Goes through all keys once. A preview shows the first keys of each action, and the rollback those that it leaves

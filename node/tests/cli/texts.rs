@@ -131,6 +131,25 @@ fn suggested_commands_go_to_the_same_store() {
 }
 
 #[test]
+fn suggested_commands_keep_the_options_of_a_write() {
+    let node = OneNode::new();
+    let put = |arguments: &str| node.kvs(["put"]).args(arguments.split(' ')).assert().code(2);
+    for options in [
+        "--text --if-absent --ttl 1h",
+        "--content-type text/plain --if-match 1234 --acks all --sites 2",
+    ] {
+        // Only JSON gets its quotation marks back.
+        one_line(&put(&format!("a [b, c] {options}")), [&format!("kvs put a '[b, c]' {options}")]);
+        one_line(&put(&format!("[1] a {options}")), [&format!("kvs put a '[1]' {options}")]);
+    }
+    let backup = node.run(["backup", "create"]);
+    node.run(["put", "a", "1"]);
+    let backup = backup.split(':').next().unwrap();
+    let printed = node.run(["rollback", "a", "--from-backup", backup, "--acks", "all", "--yes"]);
+    assert_eq!(printed.matches(" --acks all").count(), 2, "{printed}");
+}
+
+#[test]
 fn a_terminal_shows_short_ids_and_relative_times() {
     let node = OneNode::new();
     let id = node.json(["member", "list", "--json"])["id"].as_str().unwrap().to_owned();
