@@ -112,8 +112,12 @@ fn keep(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     // For a store that gives way, the file would have every value again. A partial store has no writes of its own, and
     // may not know which values are private.
+    let shared_up_to = local::cluster::read(store)?.watermarks.shared_up_to();
     let rescued = match start_over.cause {
         _ if local::cluster::is_partial(store)? => None,
+        // The node may join a site that it has forgotten, or stay with its members. A file with all that the former lacks
+        // would bring back what the latter have deleted. A merge of the backup knows which of them it writes to.
+        Cause::NewIdentity if start_over.replicated_up_to < shared_up_to => None,
         Cause::Stale | Cause::Forgotten | Cause::NewIdentity => {
             rescue::write(store, settings, start_over.replicated_up_to, now)?
         }

@@ -154,3 +154,22 @@ async fn a_forgotten_site_keeps_its_data_until_it_is_asked_to_join() {
     assert_apart(&fra[0], &iad[0]).await;
     join_again(&fra, iad, &sites.iad[0]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_site_that_forgot_the_other_has_its_writes_in_the_backup_and_in_no_rescue_file() {
+    let sites = TwoSites::<1, 1>::new("");
+    let (fra, iad) = sites.start().await;
+    sites.proxy.cut();
+    for (site, own, other) in [(&fra, "fra", "iad"), (&iad, "iad", "fra")] {
+        until_apart(site).await;
+        site[0].client().forget_site(other).await.unwrap();
+        site[0].put(own, "1").await;
+    }
+    let now = iad[0].status().await.unwrap().now;
+    iad[0].wait_for_status("its watermark", |status| status.held > now).await;
+    iad[0].put("last", "1").await;
+    sites.proxy.repair();
+    join_again(&fra, iad, &sites.iad[0]).await;
+    fra[0].wait_for_value("last", "1").await;
+    assert_eq!(sites.iad[0].rescue_files().len(), 0);
+}
