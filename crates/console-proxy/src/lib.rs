@@ -23,6 +23,9 @@ use reqwest::Url;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::net::TcpListener;
 
+// Makes Cargo build this crate again for another clone: see `.cargo/config.toml`.
+const _: Option<&str> = option_env!("KVS_CLONE");
+
 /// The route that takes the form of the file.
 const SIGN_IN: &str = "/sign-in";
 /// Tells the console which address commands need.

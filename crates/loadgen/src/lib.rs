@@ -13,3 +13,6 @@ pub mod workload;
 
 pub use run::{Figures, Load, LoadError, fill, in_full, run, write_each};
 pub use target::{Connection, ErrorOf, Target};
+
+// Makes Cargo build this crate again for another clone: see `.cargo/config.toml`.
+const _: Option<&str> = option_env!("KVS_CLONE");

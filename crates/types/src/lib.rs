@@ -19,3 +19,6 @@ pub use key::{Key, KeyError, Kind, Prefix, RecordId};
 pub use metadata::{Meta, Mode};
 pub use scope::{Right, Scope, ScopeSet};
 pub use site::SiteName;
+
+// Makes Cargo build this crate again for another clone: see `.cargo/config.toml`.
+const _: Option<&str> = option_env!("KVS_CLONE");
