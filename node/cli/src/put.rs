@@ -91,9 +91,14 @@ impl Put {
         if !self.rest.is_empty() {
             let value = format!("{value} {}", self.rest.join(" "));
             let is_json = !self.text && self.content_type.is_none();
-            let value = shell_word(&restore_quotes(&value).filter(|_| is_json).unwrap_or(value));
+            let value = restore_quotes(&value).filter(|_| is_json).unwrap_or(value);
+            // The name of a file says nothing about its content.
+            let is_text =
+                !value.starts_with('@') && serde_json::from_str::<&RawValue>(&value).is_err();
+            let (value, text) =
+                (shell_word(&value), if is_json && is_text { " --text" } else { "" });
             return Err(Failure::usage(format!(
-                "a value of several words needs single quotes around it: kvs put {} {value}{options}",
+                "a value of several words needs single quotes around it: kvs put {} {value}{text}{options}",
                 shell_word(key)
             )));
         }
@@ -110,12 +115,17 @@ impl Put {
     fn to_options(&self) -> String {
         let text = if self.text { " --text" } else { "" };
         let absent = if self.if_absent { " --if-absent" } else { "" };
+        let json = if self.remote.json { " --json" } else { "" };
         let others = format::shell_options([
             ("ttl", self.ttl.clone()),
             ("content-type", self.content_type.clone()),
             ("if-match", self.if_match.as_ref().map(|version| version.as_str().to_owned())),
         ]);
-        format!("{text}{absent}{others}{}{}", self.acks.to_options(), self.remote.to_options())
+        format!(
+            "{text}{absent}{json}{others}{}{}",
+            self.acks.to_options(),
+            self.remote.to_options()
+        )
     }
 
     fn value(&self) -> Result<Value, Failure> {

@@ -29,7 +29,7 @@ fn json_without_its_quotation_marks_is_corrected_after_confirmation() {
     let refused = node.kvs(["put", "lamp", "{on:", "true}"]).assert().code(2);
     one_line(&refused, [r#"kvs put lamp '{"on":true}'"#]);
     let refused = node.kvs(["put", "lamp", "it's", "on"]).assert().code(2);
-    one_line(&refused, [r"kvs put lamp 'it'\''s on'"]);
+    one_line(&refused, [r"kvs put lamp 'it'\''s on' --text"]);
     let refused = node.kvs(["put", r#"{"on":true}"#, "home/lamp"]).assert().code(2);
     one_line(&refused, [r#"kvs put home/lamp '{"on":true}'"#]);
     assert_eq!(node.run(["ls"]), "socks\n");
@@ -121,7 +121,8 @@ fn suggested_commands_go_to_the_same_store() {
     for ([command, first, second, third], suggestion) in [
         (["get", "home/red lamp", "--revision", "0000-"], "kvs history 'home/red lamp'"),
         (["put", "home/lamp", "[1,", "2]"], "kvs put home/lamp '[1,2]'"),
-        (["put", "[1]", "home/lamp", "--json"], "kvs put home/lamp '[1]'"),
+        (["put", "[1]", "home/lamp", "--json"], "kvs put home/lamp '[1]' --json"),
+        (["put", "home/lamp", "@my", "lamp.json"], "kvs put home/lamp '@my lamp.json'"),
     ] {
         let (output, _) = node.on_terminal([command, "--local", "node1", first, second, third], "");
         assert!(output.contains(&format!("{suggestion} --local node1")), "{output}");
@@ -135,7 +136,7 @@ fn suggested_commands_keep_the_options_of_a_write() {
     let node = OneNode::new();
     let put = |arguments: &str| node.kvs(["put"]).args(arguments.split(' ')).assert().code(2);
     for options in [
-        "--text --if-absent --ttl 1h",
+        "--text --if-absent --json --ttl 1h",
         "--content-type text/plain --if-match 1234 --acks all --sites 2",
     ] {
         // Only JSON gets its quotation marks back.
