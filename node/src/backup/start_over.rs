@@ -117,7 +117,13 @@ fn keep(
         _ if local::cluster::is_partial(store)? => None,
         // The node may join a site that it has forgotten, or stay with its members. A file with all that the former lacks
         // would bring back what the latter have deleted. A merge of the backup knows which of them it writes to.
-        Cause::NewIdentity if start_over.replicated_up_to < shared_up_to => None,
+        Cause::NewIdentity if start_over.replicated_up_to < shared_up_to => {
+            tracing::warn!(
+                "no rescue file is written, because this node has forgotten members, and only a merge of its \
+                 backup can tell which writes its new cluster lacks"
+            );
+            None
+        }
         Cause::Stale | Cause::Forgotten | Cause::NewIdentity => {
             rescue::write(store, settings, start_over.replicated_up_to, now)?
         }
