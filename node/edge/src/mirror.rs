@@ -27,7 +27,7 @@ use self::copy::Corrections;
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 use self::report::Reported;
 use crate::message::{Changes, Request, Response};
-use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
+use crate::status::{CopyState, Direction, REPORT_INTERVAL, RefusedKey};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
@@ -79,7 +79,10 @@ impl Backoff {
 }
 
 impl<H: Host> Mirror<H> {
-    pub fn new(host: H, state: State) -> Self {
+    pub fn new(host: H, mut state: State) -> Self {
+        if state.status.in_direction(Direction::Push).any(|at| at.state != CopyState::Copied) {
+            state.mark_all_pending();
+        }
         Self {
             started: host.now(),
             host,
@@ -116,6 +119,9 @@ impl<H: Host> Mirror<H> {
         }
         if let Some(lost @ Fault::WritesLost) = &fault {
             self.state.status.note(self.host.now(), lost.to_string());
+        }
+        if matches!(fault, Some(Fault::OtherStore | Fault::WritesLost)) {
+            self.state.mark_all_pending();
         }
         if matches!(fault, Some(Fault::Reset | Fault::WritesLost)) {
             self.hub_cursor = None;
@@ -275,7 +281,7 @@ impl<H: Host> Mirror<H> {
             .or_else(|| self.reported.as_ref()?.problem())
     }
 
-    async fn save(&mut self) -> Result<(), Fault> {
+    pub async fn save(&mut self) -> Result<(), Fault> {
         self.host.write(&self.state, Vec::new()).await
     }
 }

@@ -41,6 +41,13 @@ fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
         &machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().code(1),
         ["cannot connect", "nothing was changed"],
     );
+
+    // The hub may have lost its data, although nothing is pending.
+    wait::block_until("the edge misses its hub", || {
+        !machine.kvs(["edge", "status", "--local", "shop"]).output().unwrap().status.success()
+    });
+    let left = machine.kvs(["edge", "leave", "--local", "shop", "--yes"]).assert().success();
+    assert!(stderr(&left).contains("the hub may lack"), "{}", stderr(&left));
 }
 
 #[test]

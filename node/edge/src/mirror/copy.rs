@@ -210,6 +210,7 @@ impl<H: Host> Mirror<H> {
 
     fn yield_to_second_writer(&mut self, at: usize) {
         self.suspend(at, SECOND_WRITER.to_owned());
+        self.state.mark_all_pending();
         self.phases[at].next.due = self.host.uptime() + CORRECTION_PERIOD;
         let prefix = &self.state.status.prefixes[at].prefix;
         let text =

@@ -67,6 +67,13 @@ pub struct State {
     pub confirmed_up_to: Timestamp,
 }
 
+impl State {
+    /// The hub may lack old writes too. All keys of the pushed prefixes count as pending until those are compared.
+    pub(super) const fn mark_all_pending(&mut self) {
+        self.pushed_up_to = Timestamp::MIN;
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Fault {
     /// Nothing can be mirrored now. The request may still be executed, at any time.

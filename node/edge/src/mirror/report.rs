@@ -41,8 +41,15 @@ impl<H: Host> Mirror<H> {
         }
         let (contact, events) = (self.state.contact, self.state.status.events.clone());
         let report = Report { contact, error, events, ..self.host.report(&self.state).await? };
-        let response = self.host.call(Request::Report(report.clone())).await?;
-        let Response::Report(hub) = response else { return Err(unexpected()) };
+        let response = self.host.call(Request::Report(report.clone())).await;
+        if let Err(Fault::Refused(_)) = response {
+            // This is how a hub responds that has lost its data, but kept its cluster file.
+            self.state.mark_all_pending();
+        }
+        let Response::Report(hub) = response? else { return Err(unexpected()) };
+        if hub.is_restored || hub.is_replaced {
+            self.state.mark_all_pending();
+        }
         let (now, status) = (self.host.now(), &mut self.state.status);
         if hub.is_restored {
             status.note(now, "the hub was restored from a backup: pulled prefixes follow it, and pushed ones are sent again");

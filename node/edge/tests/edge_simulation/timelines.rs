@@ -1,6 +1,7 @@
 //! Timelines that break simpler mirrors. Those about permissions and expiry are in `node/tests/cluster/edges`.
 
 use kvs_edge::message::Content;
+use kvs_types::Timestamp;
 
 use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
 
@@ -124,8 +125,12 @@ fn a_clone_is_reported_and_neither_copy_loses_its_value() {
         simulation.settle();
         simulation.mirrors.remove(&(2, 0));
         let mut world = simulation.world();
-        let mut events = world.edges.iter().flat_map(|edge| &edge.saved.0.status.events);
-        assert!(events.any(|event| event.text.contains("a second writer")));
+        let paused = world.edges.iter().map(|edge| &edge.saved.0).find(|state| {
+            state.status.error.as_ref().is_some_and(|error| error.contains("a second writer"))
+        });
+        let paused = paused.unwrap();
+        assert!(paused.status.events.iter().any(|event| event.text.contains("a second writer")));
+        assert_eq!(paused.pushed_up_to, Timestamp::MIN, "all its keys count as pending");
         assert_eq!(world.edges.pop().unwrap().store.nodes[0].entry(STOCK).content, other);
     });
 }

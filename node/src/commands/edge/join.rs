@@ -12,7 +12,7 @@ use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Request, Response};
-use kvs_edge::status::{CopyState, Edge, EdgeStatus};
+use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock, monotonic};
@@ -193,12 +193,10 @@ pub(super) struct Leave {
 impl Leave {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
         let client = self.remote.node_client(&environment)?;
-        let pending = status::of(&client).await?.pending_writes;
-        let question = format!(
-            "This store stops mirroring, with {} that the hub lacks. Continue?",
-            format::counted(pending, "write")
-        );
-        terminal::confirm(self.yes, &question)?;
+        let warning = missing_at_hub(&status::of(&client).await?);
+        let although =
+            warning.as_ref().map(|text| format!(", although {text}")).unwrap_or_default();
+        terminal::confirm(self.yes, &format!("This store stops mirroring{although}. Continue?"))?;
         let leave = async || client.call_route::<EdgeStatus>(Method::DELETE, "api/edge", &()).await;
         if let Err(refusal) = leave().await {
             if refusal.status() != Some(409) || !self.remote.urls(&environment)?.is_empty() {
@@ -216,11 +214,24 @@ impl Leave {
             })
             .await?;
         }
-        if pending > 0 {
-            output::notice(format_args!("the hub lacks {}", format::counted(pending, "write")));
+        if let Some(warning) = warning {
+            output::notice(warning);
         }
         output::line(
             "this node has left its hub, and keeps all keys; other nodes of this store mirror until they leave too",
         )
     }
+}
+
+/// `None` if the hub has all pushed keys. An edge with an error cannot know that, since the hub may have lost its data.
+fn missing_at_hub(status: &EdgeStatus) -> Option<String> {
+    if status.pending_writes > 0 {
+        return Some(format!(
+            "the hub may lack {}",
+            format::counted(status.pending_writes, "write")
+        ));
+    }
+    let pushes = status.in_direction(Direction::Push).next().is_some();
+    (pushes && status.error.is_some())
+        .then(|| "the hub may lack pushed keys, since this edge is not in sync with it".to_owned())
 }

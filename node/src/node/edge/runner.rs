@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::mirror::{Fault, Host as _, Mirror};
+use kvs_edge::mirror::{Fault, Mirror};
 use tokio::time::sleep;
 
 use super::host::MirrorHost;
@@ -195,9 +195,9 @@ async fn take_over(
             "this edge was restored from a backup: later values of pushed keys return from the hub";
         status.note(node.database.now(), text);
     }
-    let mut host = MirrorHost::new(node.clone(), invitation, &own)?;
+    let mut mirror = Mirror::new(MirrorHost::new(node.clone(), invitation, &own)?, own.state);
     // This also waits for the last writes of an earlier mirror on this node.
-    host.write(&own.state, Vec::new()).await?;
+    mirror.save().await?;
     node.database.edges().write().obstacle = None;
-    Ok(Mirror::new(host, own.state))
+    Ok(mirror)
 }

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Hub, SHOP, administrator, start_edge, until_error, until_value};
+use super::{
+    Hub, SHOP, administrator, start_edge, until_error, until_mirrored, until_status, until_value,
+};
 use crate::cluster::backups;
 use crate::support::Home;
 
@@ -43,6 +45,7 @@ async fn a_restored_hub_gets_pushed_keys_again_and_an_empty_one_changes_nothing(
     until_value(&hub.root, "state/b", Some("2")).await;
     until_value(&hub.root, "state/a", None).await;
     until_event(&hub, "the hub was restored").await;
+    hub.until_listed(|edge| edge.state == "ok" && edge.pending_writes == 0).await;
 
     // The cluster file stays.
     hub.process.kill();
@@ -50,7 +53,7 @@ async fn a_restored_hub_gets_pushed_keys_again_and_an_empty_one_changes_nothing(
     hub.process = hub.home.start_ready().await;
     hub.process.wait_until_ready().await;
     hub.invite(SHOP);
-    until_error(&edge, "another store").await;
+    assert_eq!(until_error(&edge, "another store").await.pending_writes, 2);
     assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
 }
 
@@ -103,8 +106,25 @@ async fn a_replaced_edge_that_starts_again_only_pulls() {
     until_value(&hub.root, "state/a", Some("2")).await;
     new.stop().await;
     let old = home.start_ready().await;
-    until_error(&old, "another store has joined").await;
+    assert_eq!(until_error(&old, "another store has joined").await.pending_writes, 1);
     hub.put("catalog/a", "2").await;
     old.wait_for_value("catalog/a", "2").await;
     assert_eq!(hub.root.get("state/a").await.unwrap().value.as_bytes(), b"2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_keys_of_a_new_pushed_prefix_are_pending_until_the_hub_has_them() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite(SHOP));
+    let edge = start_edge(&home).await;
+    edge.put("orders/a", "1").await;
+    edge.put("state/a", "1").await;
+    until_mirrored(&edge.client()).await;
+    hub.proxy.cut();
+    hub.invite("shop --push orders");
+    let status = until_status(&edge.client(), |status| status.prefixes[0].prefix == "orders").await;
+    assert_eq!(status.pending_writes, 1);
+    hub.proxy.repair();
+    until_mirrored(&edge.client()).await;
+    assert_eq!(hub.root.get("orders/a").await.unwrap().value.as_bytes(), b"1");
 }
