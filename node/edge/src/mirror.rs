@@ -80,7 +80,11 @@ impl Backoff {
 
 impl<H: Host> Mirror<H> {
     pub fn new(host: H, mut state: State) -> Self {
-        if state.status.in_direction(Direction::Push).any(|at| at.state != CopyState::Copied) {
+        let has_new_prefix =
+            state.status.in_direction(Direction::Push).any(|at| at.state != CopyState::Copied);
+        // The state does not name all refused keys, so only a comparison finds them again.
+        let had_refusals = std::mem::take(&mut state.status.pending_writes) > 0;
+        if has_new_prefix || had_refusals {
             state.mark_all_pending();
         }
         Self {

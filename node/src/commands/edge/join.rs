@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
-use kvs_client::Client;
+use kvs_client::{Client, Convergence};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
@@ -193,10 +193,11 @@ pub(super) struct Leave {
 impl Leave {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
         let client = self.remote.node_client(&environment)?;
-        let warning = missing_at_hub(&status::of(&client).await?);
-        let although =
-            warning.as_ref().map(|text| format!(", although {text}")).unwrap_or_default();
-        terminal::confirm(self.yes, &format!("This store stops mirroring{although}. Continue?"))?;
+        let (status, health) = (status::of(&client).await?, client.health().await?);
+        if let Some(warning) = missing_at_hub(&status, health.convergence) {
+            output::notice(warning);
+        }
+        terminal::confirm(self.yes, "This store stops mirroring. Continue?")?;
         let leave = async || client.call_route::<EdgeStatus>(Method::DELETE, "api/edge", &()).await;
         if let Err(refusal) = leave().await {
             if refusal.status() != Some(409) || !self.remote.urls(&environment)?.is_empty() {
@@ -214,9 +215,6 @@ impl Leave {
             })
             .await?;
         }
-        if let Some(warning) = warning {
-            output::notice(warning);
-        }
         output::line(
             "this node has left its hub, and keeps all keys; other nodes of this store mirror until they leave too",
         )
@@ -224,14 +222,16 @@ impl Leave {
 }
 
 /// `None` if the hub has all pushed keys. An edge with an error cannot know that, since the hub may have lost its data.
-fn missing_at_hub(status: &EdgeStatus) -> Option<String> {
-    if status.pending_writes > 0 {
-        return Some(format!(
-            "the hub may lack {}",
-            format::counted(status.pending_writes, "write")
-        ));
-    }
-    let pushes = status.in_direction(Direction::Push).next().is_some();
-    (pushes && status.error.is_some())
-        .then(|| "the hub may lack pushed keys, since this edge is not in sync with it".to_owned())
+fn missing_at_hub(status: &EdgeStatus, nodes: Option<Convergence>) -> Option<String> {
+    status.in_direction(Direction::Push).next()?;
+    let missing = if status.pending_writes > 0 {
+        format::counted(status.pending_writes, "write")
+    } else if status.error.is_some() {
+        "pushed keys, since this edge is not in sync with it".to_owned()
+    } else if nodes == Some(Convergence::Converging) {
+        "writes of other nodes of this edge, which are not in sync with this one".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!("the hub may lack {missing}"))
 }

@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kvs_client::Convergence;
+
 use super::{
     Hub, SHOP, administrator, start_edge, until_error, until_mirrored, until_status, until_value,
 };
 use crate::cluster::backups;
-use crate::support::Home;
+use crate::support::{Home, Site, all_connected, all_converged, wait};
 
 /// Moves a new backup and the cluster file out of the data directory.
 fn back_up(home: &Home) -> PathBuf {
@@ -127,4 +129,36 @@ async fn old_keys_of_a_new_pushed_prefix_are_pending_until_the_hub_has_them() {
     hub.proxy.repair();
     until_mirrored(&edge.client()).await;
     assert_eq!(hub.root.get("orders/a").await.unwrap().value.as_bytes(), b"1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_key_stays_pending_after_a_restart_without_the_hub() {
+    let hub = Hub::start("limits: { value_size: 1KiB }\n").await;
+    let (home, edge) = hub.shop("").await;
+    edge.put("state/a", &"1".repeat(2_000)).await;
+    until_status(&edge.client(), |status| !status.refused.is_empty() && status.pending_writes == 1)
+        .await;
+    edge.stop().await;
+    hub.proxy.cut();
+    let edge = home.start_ready().await;
+    assert_eq!(until_error(&edge, "/api/mirror").await.pending_writes, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaving_warns_of_the_writes_of_a_node_that_is_away() {
+    let (hub, shop) = (Hub::start("").await, Site::new());
+    let homes = shop.cluster::<2>(&hub.invite(SHOP));
+    let [edge, lost] = homes.each_ref().map(Home::start);
+    all_connected(&[&edge, &lost]).await;
+    all_converged(&[&edge, &lost]).await;
+    lost.kill();
+    edge.put("state/a", "1").await;
+    until_mirrored(&edge.client()).await;
+    let convergence = async || edge.client().health().await.unwrap().convergence;
+    wait::until("the node is missed", async || {
+        convergence().await == Some(Convergence::Converging)
+    })
+    .await;
+    let asked = homes[0].attempt(["edge", "leave"]);
+    assert!(String::from_utf8_lossy(&asked.stderr).contains("writes of other nodes"), "{asked:?}");
 }
