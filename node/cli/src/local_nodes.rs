@@ -30,6 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct LocalNode {
     /// The argument of `--local` that selects it.
     pub(crate) name: String,
+    config: PathBuf,
     pub(crate) url: String,
     pub(crate) data_dir: PathBuf,
 }
@@ -121,6 +122,14 @@ pub(crate) fn running(environment: &Environment) -> Vec<LocalNode> {
     running_except(environment, None)
 }
 
+/// The configuration file of the node that this user started with this name or, without a name, of the only one.
+pub fn running_config(name: Option<&Path>, environment: &Environment) -> Option<PathBuf> {
+    let mut nodes = running(environment);
+    nodes.retain(|node| name.is_none_or(|name| name == Path::new(&node.name)));
+    let [only] = <[LocalNode; 1]>::try_from(nodes).ok()?;
+    Some(only.config)
+}
+
 /// `own` is the pid file of this process, which would lose its lock by opening the file.
 fn running_except(environment: &Environment, own: Option<&Path>) -> Vec<LocalNode> {
     let Some(home) = &environment.home else { return Vec::new() };
@@ -130,7 +139,12 @@ fn running_except(environment: &Environment, own: Option<&Path>) -> Vec<LocalNod
         *name = record.config.to_string_lossy().into_owned();
     }
     let nodes = background.into_iter().chain(foreground);
-    let node = |(name, InstanceRecord { url, data_dir, .. })| LocalNode { name, url, data_dir };
+    let node = |(name, InstanceRecord { config, url, data_dir, .. })| LocalNode {
+        name,
+        config,
+        url,
+        data_dir,
+    };
     nodes.map(node).collect()
 }
 
@@ -162,7 +176,7 @@ fn opens(mut connect: impl FnMut() -> bool, is_starting: impl Fn() -> bool) -> b
 fn with_config(file: &Path, environment: Environment) -> Option<LocalNode> {
     let file = config::existing(file)?;
     let name = file.to_string_lossy().into_owned();
-    let sources = Sources { file: Some(file), environment, ..Sources::default() };
+    let sources = Sources { file: Some(file.clone()), environment, ..Sources::default() };
     let settings = sources.load().ok()?.settings;
     let socket = settings.data_dir.join(SOCKET);
     let connect = || UnixStream::connect(&socket).is_ok();
@@ -171,7 +185,7 @@ fn with_config(file: &Path, environment: Environment) -> Option<LocalNode> {
     }
     let scheme = if settings.tls.cert_file.is_some() { "https" } else { "http" };
     let url = local_url(scheme, SocketAddr::new(settings.bind_address, settings.port));
-    Some(LocalNode { name, url, data_dir: settings.data_dir })
+    Some(LocalNode { name, config: file, url, data_dir: settings.data_dir })
 }
 
 /// Whether this process runs in a pod of the operator.

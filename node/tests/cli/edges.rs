@@ -71,3 +71,19 @@ fn an_invitation_takes_no_prefix_or_user_away() {
         );
     }
 }
+
+#[test]
+fn an_edge_leaves_from_any_folder() {
+    let (hub, shop) = (Machine::new(), Machine::new());
+    start(&hub, "hub", "");
+    start(&shop, "shop", "");
+    shop.file("shop.edge", &hub.run(["edge", "invite", "shop", "--push", "state"]));
+    let elsewhere = shop.path("home");
+    for options in [&[][..], &["--local", "shop"]] {
+        shop.run(["edge", "join", "shop.edge", "shop"]);
+        let mut leave = shop.kvs(["edge", "leave", "--yes"]);
+        leave.args(options).current_dir(&elsewhere).assert().success();
+        one_line(&shop.kvs(["edge", "status"]).assert().code(1), ["no edge"]);
+        assert!(!elsewhere.join("config.yaml").exists());
+    }
+}

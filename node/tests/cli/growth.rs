@@ -203,3 +203,17 @@ fn each_machine_of_a_new_site_joins_with_one_command() {
     machine.put(&urls[1], "b", "2");
     machine.wait_for(&first, "b", "2");
 }
+
+#[test]
+fn an_invitation_is_of_the_only_running_node_and_creates_no_other() {
+    let machine = Machine::new();
+    let invite = || machine.kvs(["cluster", "invite", "--address", "127.0.0.1"]).assert();
+    let refused = invite().code(1);
+    assert!(!machine.path("config.yaml").exists());
+    one_line(&refused, ["name its configuration file"]);
+
+    start(&machine, "one", "");
+    invite().success();
+    start(&machine, "two", "");
+    one_line(&invite().code(1), ["name its configuration file"]);
+}

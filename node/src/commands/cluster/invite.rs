@@ -10,7 +10,7 @@ use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Settings};
 use kvs_core::SiteName;
-use kvs_system::config::{Environment, cluster_file};
+use kvs_system::config::{Environment, LoadError, cluster_file};
 use serde_json::json;
 
 use super::new_site::NewSite;
@@ -35,7 +35,7 @@ Examples:
   sudo kvs cluster invite | ssh db2 sudo kvs cluster join -
   sudo kvs cluster invite --site iad --link kvs.fra.example.org:9081 > iad.invite")]
 pub(super) struct Invite {
-    /// Configuration file of the node [default: config.yaml, or that of the package]
+    /// Configuration file of the node [default: config.yaml, that of the package, or that of the only running node]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
 
@@ -53,7 +53,15 @@ pub(super) struct Invite {
 
 impl Invite {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
-        let node = OwnNode::find(self.config.as_deref(), environment, Vec::new())?;
+        let node =
+            OwnNode::find(self.config.as_deref(), environment)?.ok_or_else(|| {
+                match &self.config {
+                    Some(named) => LoadError::Absent(named.clone()).into(),
+                    None => {
+                        Failure::new("cannot tell which node invites; name its configuration file")
+                    }
+                }
+            })?;
         let client = node.client()?.ok_or_else(|| {
             Failure::new(format!(
                 "the node of {} does not run: start it first",

@@ -77,7 +77,11 @@ impl Join {
         // `--links` is only valid with a site.
         let site = invitation.site.as_ref().filter(|_| !has(&flags, "site"));
         let site = site.map(|site| ("site".to_owned(), site.to_string()));
-        let node = OwnNode::find(config, environment, flags.iter().cloned().chain(site).collect())?;
+        let node = OwnNode::find_or_create(
+            config,
+            environment,
+            flags.iter().cloned().chain(site).collect(),
+        )?;
         let invitation = with_options(invitation, &node.settings, &flags)?;
         let client = node.client()?;
         let links = invitation.links.iter().map(|link| format!("peer://{link}").parse::<Seed>());

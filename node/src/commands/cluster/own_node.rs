@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kvs_cli::config::{edit, sources};
 use kvs_cli::render::output::replace;
-use kvs_cli::{CommandResult, Failure, remote, terminal};
+use kvs_cli::{CommandResult, Failure, local_nodes, remote, terminal};
 use kvs_client::{Client, ClusterFile};
 use kvs_config::Settings;
 use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE};
@@ -27,17 +27,26 @@ pub(crate) type Changes = Vec<(&'static str, Value)>;
 
 impl OwnNode {
     /// Without a name: the node of `config.yaml` in this folder, else the service of the package, else a new one here.
-    pub(crate) fn find(
+    pub(crate) fn find_or_create(
         named: Option<&Path>,
         environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
-        let usual = [DEFAULT_FILE, PACKAGED_FILE]
-            .into_iter()
-            .find_map(|file| config::existing(Path::new(file)));
-        let config = config::find(named.or(usual.as_deref()))?.path;
+        let config = config::find(named.or(usual_file().as_deref()))?.path;
         let settings = sources(Some(&config), environment, flags)?.load()?.settings;
         Ok(Self { config, settings })
+    }
+
+    /// As [`Self::find_or_create`], but where there is no such file, it looks among the nodes that this user started.
+    pub(crate) fn find(
+        named: Option<&Path>,
+        environment: Environment,
+    ) -> Result<Option<Self>, Failure> {
+        named
+            .map_or_else(usual_file, config::existing)
+            .or_else(|| local_nodes::running_config(named, &environment))
+            .map(|file| Self::find_or_create(Some(&file), environment, Vec::new()))
+            .transpose()
     }
 
     /// A client for its admin socket, if the node runs.
@@ -94,4 +103,8 @@ impl OwnNode {
         }
         Ok(())
     }
+}
+
+fn usual_file() -> Option<PathBuf> {
+    [DEFAULT_FILE, PACKAGED_FILE].into_iter().find_map(|file| config::existing(Path::new(file)))
 }

@@ -61,7 +61,7 @@ impl Join {
             load_invitation(&self.file)
         };
         let invitation = invitation.map_err(Failure::new)?;
-        let node = OwnNode::find(self.config.as_deref(), environment, Vec::new())?;
+        let node = OwnNode::find_or_create(self.config.as_deref(), environment, Vec::new())?;
         let client = node.client()?;
         // A stopped node may be prepared far from its hub.
         if let Some(client) = &client {
@@ -203,7 +203,9 @@ impl Leave {
             if refusal.status() != Some(409) || !self.remote.urls(&environment)?.is_empty() {
                 return Err(refusal.into());
             }
-            let node = OwnNode::find(self.remote.local.as_deref(), environment, Vec::new())?;
+            let Some(node) = OwnNode::find(self.remote.local.as_deref(), environment)? else {
+                return Err(refusal.into());
+            };
             let Some(own) = node.client()? else { return Err(refusal.into()) };
             if own.health().await?.node_id != client.health().await?.node_id {
                 return Err(refusal.into());
