@@ -37,6 +37,16 @@ struct Shop {
 }
 
 impl Shop {
+    /// Pods are ready before every machine has learnt of it.
+    async fn wait_for_service(&self) -> Result<(), Failure> {
+        let health = format!("https://db.{}.svc:8080/readyz", self.cluster.namespace);
+        until("the Service leads to a pod", SOON, async || {
+            Ok((self.agent.ask("GET", &health, None, None).await?.status == 200).then_some(()))
+        })
+        .await
+        .map(drop)
+    }
+
     async fn ask(&self, method: &str, key: &str, value: Option<&str>) -> Result<String, Failure> {
         let url = format!("https://db.{}.svc:8080/kv/{key}", self.cluster.namespace);
         let answer = self.agent.ask(method, &url, value, Some(&self.token)).await?;
@@ -119,13 +129,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::with_authority(testbed, namespace, "authority").await?;
     cluster.wait_until_settled(2, Duration::from_secs(90)).await?;
     let token = cluster.root_token().await?;
-    // Pods are ready before every machine has learnt of it.
-    let health = format!("https://db.{namespace}.svc:8080/readyz");
-    until("the Service leads to a pod", SOON, async || {
-        Ok((agent.ask("GET", &health, None, None).await?.status == 200).then_some(()))
-    })
-    .await?;
     let shop = Shop { cluster, agent, token };
+    shop.wait_for_service().await?;
     let follows = object_follows_keys(&shop).await?;
     let back = object_comes_back(&shop).await?;
     refusals_are_reported(&shop).await?;
@@ -254,6 +259,7 @@ async fn content_stays_without_cluster(shop: &Shop) -> Result<(), Failure> {
     shop.has("web", &[("theme", "light"), ("a.b", "1")], Duration::ZERO).await?;
     shop.cluster.change_spec(json!({ "mode": "Running" })).await?;
     shop.cluster.wait_until_settled(2, Duration::from_mins(1)).await?;
+    shop.wait_for_service().await?;
     shop.put("shop/config/theme", r#""dark""#).await?;
     for name in ["web", "foreign"] {
         shop.has(name, &[("theme", "dark"), ("a.b", "1")], SOON).await?;
