@@ -122,12 +122,40 @@ pub(crate) fn running(environment: &Environment) -> Vec<LocalNode> {
     running_except(environment, None)
 }
 
-/// The configuration file of the node that this user started with this name or, without a name, of the only one.
-pub fn running_config(name: Option<&Path>, environment: &Environment) -> Option<PathBuf> {
+/// The configuration file that a command such as `kvs cluster join` changes.
+///
+/// `named` is a file, or the name of a running node. The default is `config.yaml` in this folder, else the file of the
+/// package, else that of the only running node. Files come first, because a stopped node can be prepared too.
+pub fn find_config(
+    named: Option<&Path>,
+    environment: &Environment,
+) -> Result<Option<PathBuf>, Failure> {
     let mut nodes = running(environment);
-    nodes.retain(|node| name.is_none_or(|name| name == Path::new(&node.name)));
-    let [only] = <[LocalNode; 1]>::try_from(nodes).ok()?;
-    Some(only.config)
+    if let Some(named) = named {
+        let node = nodes.into_iter().find(|node| named == Path::new(&node.name));
+        return Ok(config::existing(named).or(node.map(|node| node.config)));
+    }
+    let file = [DEFAULT_FILE, PACKAGED_FILE].map(Path::new).into_iter().find_map(config::existing);
+    if file.is_none() && nodes.len() > 1 {
+        let names =
+            nodes.iter().map(|node| shell_word(&node.name)).collect::<Vec<_>>().join(" or ");
+        return Err(Failure::new(format!("several nodes run here; name one: {names}")));
+    }
+    Ok(file.or_else(|| Some(nodes.pop()?.config)))
+}
+
+/// The configuration file of the node with this admin socket. `named` is a further file that may be the one.
+pub(crate) fn config_of_socket(
+    socket: &Path,
+    named: Option<&Path>,
+    environment: &Environment,
+) -> Option<PathBuf> {
+    let socket = socket.canonicalize().ok()?;
+    let of_file = with_config(named.unwrap_or(Path::new(DEFAULT_FILE)), environment.clone());
+    let mut nodes = running(environment).into_iter().chain(of_file).chain(service());
+    nodes
+        .find(|node| node.data_dir.join(SOCKET).canonicalize().is_ok_and(|own| own == socket))
+        .map(|node| node.config)
 }
 
 /// `own` is the pid file of this process, which would lose its lock by opening the file.

@@ -66,7 +66,7 @@ pub struct Remote {
     token_file: Option<PathBuf>,
 
     #[arg(long, value_name = "CONFIG", help = LOCAL_HELP, conflicts_with_all = ["server", "token", "token_file", "cert"])]
-    pub local: Option<PathBuf>,
+    pub(crate) local: Option<PathBuf>,
 
     /// Print JSON, one object a line
     #[arg(long)]
@@ -153,6 +153,13 @@ impl Remote {
             .filter_map(Address::url)
             .map(str::to_owned)
             .collect())
+    }
+
+    /// The configuration file of the node, if commands reach it by its admin socket.
+    pub fn local_config(&self, environment: &Environment) -> Result<Option<PathBuf>, Failure> {
+        let addresses = self.addresses(environment)?;
+        let [Address::Socket(socket)] = addresses.as_slice() else { return Ok(None) };
+        Ok(local_nodes::config_of_socket(socket, self.local.as_deref(), environment))
     }
 
     /// The file with the CA certificates for the nodes.

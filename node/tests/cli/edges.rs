@@ -73,17 +73,21 @@ fn an_invitation_takes_no_prefix_or_user_away() {
 }
 
 #[test]
-fn an_edge_leaves_from_any_folder() {
+fn an_edge_joins_and_leaves_from_any_folder() {
     let (hub, shop) = (Machine::new(), Machine::new());
     start(&hub, "hub", "");
     start(&shop, "shop", "");
-    shop.file("shop.edge", &hub.run(["edge", "invite", "shop", "--push", "state"]));
-    let elsewhere = shop.path("home");
-    for options in [&[][..], &["--local", "shop"]] {
-        shop.run(["edge", "join", "shop.edge", "shop"]);
+    shop.file("home/shop.edge", &hub.run(["edge", "invite", "shop", "--push", "state"]));
+    let (elsewhere, unrelated) = (shop.path("home"), shop.path("home/config.yaml"));
+    for (name, options) in [(None, &[][..]), (Some("shop"), &["--local", "shop"])] {
+        let mut join = shop.kvs(["edge", "join", "shop.edge"]);
+        join.args(name).current_dir(&elsewhere).assert().success();
+        shop.run(["edge", "status"]);
+
+        shop.file("home/config.yaml", "edge_file: other.json\n");
         let mut leave = shop.kvs(["edge", "leave", "--yes"]);
         leave.args(options).current_dir(&elsewhere).assert().success();
         one_line(&shop.kvs(["edge", "status"]).assert().code(1), ["no edge"]);
-        assert!(!elsewhere.join("config.yaml").exists());
+        assert_eq!(std::fs::read_to_string(&unrelated).unwrap(), "edge_file: other.json\n");
     }
 }

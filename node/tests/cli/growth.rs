@@ -215,5 +215,25 @@ fn an_invitation_is_of_the_only_running_node_and_creates_no_other() {
     start(&machine, "one", "");
     invite().success();
     start(&machine, "two", "");
-    one_line(&invite().code(1), ["name its configuration file"]);
+    one_line(&invite().code(1), ["several nodes", "one", "two"]);
+}
+
+#[test]
+fn the_only_running_node_joins_and_a_new_one_only_if_none_runs() {
+    let (first, second, empty) = (Machine::new(), Machine::new(), Machine::new());
+    start(&first, "one", "");
+    let invitation = invite(&first, "one");
+    let join = |machine: &Machine| {
+        machine.kvs(["cluster", "join", "-"]).write_stdin(&*invitation).assert()
+    };
+
+    start(&second, "two", "");
+    let joined = stdout(&join(&second).success());
+    assert!(joined.ends_with("which has 2 members\n"), "{joined}");
+    start(&second, "three", "");
+    one_line(&join(&second).code(1), ["several nodes", "two", "three"]);
+    assert!(!second.path("config.yaml").exists());
+
+    join(&empty).success();
+    assert!(empty.path("config.yaml").exists());
 }

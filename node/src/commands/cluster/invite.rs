@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::cluster::file::protect_redirected_output;
-use kvs_cli::{CommandResult, Failure, output};
+use kvs_cli::{CommandResult, Failure, local_nodes, output};
 use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Settings};
 use kvs_core::SiteName;
-use kvs_system::config::{Environment, LoadError, cluster_file};
+use kvs_system::config::{Environment, cluster_file};
 use serde_json::json;
 
 use super::new_site::NewSite;
@@ -35,7 +35,7 @@ Examples:
   sudo kvs cluster invite | ssh db2 sudo kvs cluster join -
   sudo kvs cluster invite --site iad --link kvs.fra.example.org:9081 > iad.invite")]
 pub(super) struct Invite {
-    /// Configuration file of the node [default: config.yaml, that of the package, or that of the only running node]
+    /// Name or configuration file of the node [default: config.yaml, the service of the package, or the only running node]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
 
@@ -53,15 +53,11 @@ pub(super) struct Invite {
 
 impl Invite {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
-        let node =
-            OwnNode::find(self.config.as_deref(), environment)?.ok_or_else(|| {
-                match &self.config {
-                    Some(named) => LoadError::Absent(named.clone()).into(),
-                    None => {
-                        Failure::new("cannot tell which node invites; name its configuration file")
-                    }
-                }
+        let config =
+            local_nodes::find_config(self.config.as_deref(), &environment)?.ok_or_else(|| {
+                Failure::new("found no node: start it, or name its configuration file")
             })?;
+        let node = OwnNode::load(config, environment, Vec::new())?;
         let client = node.client()?.ok_or_else(|| {
             Failure::new(format!(
                 "the node of {} does not run: start it first",

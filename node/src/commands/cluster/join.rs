@@ -53,7 +53,7 @@ pub(super) struct Join {
     file: PathBuf,
 
     /// Configuration file of the node, with or without .yaml [default: config.yaml; for an invitation also that of the
-    /// package]
+    /// package, or of the only running node]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
 

@@ -11,7 +11,7 @@ use kvs_cli::render::output::replace;
 use kvs_cli::{CommandResult, Failure, local_nodes, remote, terminal};
 use kvs_client::{Client, ClusterFile};
 use kvs_config::Settings;
-use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE};
+use kvs_system::config::{self, Environment};
 use kvs_system::data_dir::SOCKET;
 use serde_json::{Value, json};
 
@@ -26,27 +26,23 @@ pub(crate) struct OwnNode {
 pub(crate) type Changes = Vec<(&'static str, Value)>;
 
 impl OwnNode {
-    /// Without a name: the node of `config.yaml` in this folder, else the service of the package, else a new one here.
+    /// The node of [`local_nodes::find_config`], or else a new one in this folder.
     pub(crate) fn find_or_create(
         named: Option<&Path>,
         environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
-        let config = config::find(named.or(usual_file().as_deref()))?.path;
-        let settings = sources(Some(&config), environment, flags)?.load()?.settings;
-        Ok(Self { config, settings })
+        let found = local_nodes::find_config(named, &environment)?;
+        Self::load(config::find(found.as_deref().or(named))?.path, environment, flags)
     }
 
-    /// As [`Self::find_or_create`], but where there is no such file, it looks among the nodes that this user started.
-    pub(crate) fn find(
-        named: Option<&Path>,
+    pub(crate) fn load(
+        config: PathBuf,
         environment: Environment,
-    ) -> Result<Option<Self>, Failure> {
-        named
-            .map_or_else(usual_file, config::existing)
-            .or_else(|| local_nodes::running_config(named, &environment))
-            .map(|file| Self::find_or_create(Some(&file), environment, Vec::new()))
-            .transpose()
+        flags: Vec<(String, String)>,
+    ) -> Result<Self, Failure> {
+        let settings = sources(Some(&config), environment, flags)?.load()?.settings;
+        Ok(Self { config, settings })
     }
 
     /// A client for its admin socket, if the node runs.
@@ -103,8 +99,4 @@ impl OwnNode {
         }
         Ok(())
     }
-}
-
-fn usual_file() -> Option<PathBuf> {
-    [DEFAULT_FILE, PACKAGED_FILE].into_iter().find_map(|file| config::existing(Path::new(file)))
 }

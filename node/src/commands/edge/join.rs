@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::{Client, Convergence};
@@ -43,7 +44,7 @@ pub(super) struct Join {
     /// Invitation, or - for standard input
     file: PathBuf,
 
-    /// Configuration file of the node [default: config.yaml, or that of the package]
+    /// Name or configuration file of the node [default: config.yaml, the service of the package, or the only running node]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
 
@@ -200,17 +201,12 @@ impl Leave {
         terminal::confirm(self.yes, "This store stops mirroring. Continue?")?;
         let leave = async || client.call_route::<EdgeStatus>(Method::DELETE, "api/edge", &()).await;
         if let Err(refusal) = leave().await {
-            if refusal.status() != Some(409) || !self.remote.urls(&environment)?.is_empty() {
-                return Err(refusal.into());
-            }
-            let Some(node) = OwnNode::find(self.remote.local.as_deref(), environment)? else {
+            let (Some(409), Some(config)) =
+                (refusal.status(), self.remote.local_config(&environment)?)
+            else {
                 return Err(refusal.into());
             };
-            let Some(own) = node.client()? else { return Err(refusal.into()) };
-            if own.health().await?.node_id != client.health().await?.node_id {
-                return Err(refusal.into());
-            }
-            node.set(&vec![("edge_file", Value::Null)])?;
+            edit::set(&config, &[("edge_file", Value::Null)])?;
             client.restart().await?;
             until_restarted(async || {
                 leave().await.err().is_none_or(|error| error.status() == Some(404))
