@@ -101,14 +101,14 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: operator
-          image: kvs-operator:0.2.0
+          image: kvs-operator:0.3.0
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: KVS_OPERATOR_NODE_IMAGE
-              value: kvs:0.2.0
+              value: kvs:0.3.0
           ports:
             - { name: health, containerPort: 8081 }
           livenessProbe: { httpGet: { path: /livez, port: health } }
