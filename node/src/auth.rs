@@ -6,7 +6,7 @@
 
 mod external;
 pub mod identities;
-mod jwt;
+pub(crate) mod jwt;
 mod keys;
 pub mod rate_limiter;
 #[cfg(test)]

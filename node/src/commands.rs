@@ -6,6 +6,7 @@ mod audit;
 mod backup;
 mod cluster;
 mod edge;
+mod file_check;
 mod help;
 mod man;
 mod offline;
@@ -199,7 +200,7 @@ impl Command {
             Self::Clock(clock) => clock.run(environment),
             Self::ResetIdentity(reset) => reset.run(environment),
             Self::Conflict(conflict) => conflict.run(),
-            Self::Config(config) => config.run(environment),
+            Self::Config(config) => config.run(environment, file_check::problems),
             Self::Systemd(systemd) => systemd.run(&environment),
             Self::Completions(completions) => completions.run(),
             Self::Man(man) => man.run(),

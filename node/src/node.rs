@@ -4,6 +4,9 @@
 pub mod accounts;
 mod changes;
 pub mod edge;
+pub mod expiry;
+pub mod loaded;
+pub mod problems;
 pub mod running;
 pub mod sessions;
 
@@ -62,6 +65,8 @@ pub struct Node {
     pub(crate) backups: Arc<Backups>,
     pub(crate) identities: Identities,
     pub(crate) rate_limiter: RateLimiter,
+    pub(crate) loaded: loaded::LoadedFiles,
+    probes: problems::Probes,
 }
 
 impl Node {

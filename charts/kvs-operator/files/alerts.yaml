@@ -2,6 +2,13 @@
 groups:
 - name: kvs
   rules:
+  - alert: KvsProblem
+    expr: max by (namespace, pod, instance, code, severity) (kvs_problems{severity!="note"}) > 0
+    for: 5m
+    labels: {severity: "{{ $labels.severity }}"}
+    annotations:
+      summary: A KVS node reports a problem.
+      description: "{{ or $labels.pod $labels.instance }} reports {{ $labels.code }}. `kvs cluster status` there shows the cause and the next step."
   - alert: KvsNodeDown
     expr: max by (namespace, peer, name) (kvs_peer_reachable) == 0
     for: 5m

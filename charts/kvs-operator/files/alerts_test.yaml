@@ -322,3 +322,19 @@ tests:
       exp_annotations:
         summary: An edge is not in sync with its hub.
         description: "Affected nodes of config: 1. They may serve old values. `kvs edge status` shows the reason."
+- interval: 1m
+  input_series:
+  - series: kvs_problems{instance="db1:8080", code="certificate-expired", severity="critical"}
+    values: 1x10 stale
+  - series: kvs_problems{instance="db1:8080", code="read-only", severity="note"}
+    values: 1x20
+  alert_rule_test:
+  - {eval_time: 4m, alertname: KvsProblem}
+  - eval_time: 6m
+    alertname: KvsProblem
+    exp_alerts:
+    - exp_labels: {severity: critical, instance: "db1:8080", code: certificate-expired}
+      exp_annotations:
+        summary: A KVS node reports a problem.
+        description: "db1:8080 reports certificate-expired. `kvs cluster status` there shows the cause and the next step."
+  - {eval_time: 12m, alertname: KvsProblem}

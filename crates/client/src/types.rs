@@ -12,6 +12,7 @@ mod cluster;
 mod conflict;
 mod list;
 mod metadata;
+mod node_problem;
 mod operator;
 mod past;
 mod problem;
@@ -64,6 +65,7 @@ pub use self::{
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
+    pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
     pub use super::site::{ForgetSiteRequest, LinkStatus, SiteDeparture, SiteStatus};
 }

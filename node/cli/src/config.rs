@@ -5,11 +5,15 @@ pub mod edit;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use kvs_config::{Effective, POD_FILE, POD_LIVE_FILE, effective_listing};
+use kvs_client::full::NodeProblem;
+use kvs_config::{Effective, POD_FILE, POD_LIVE_FILE, Settings, effective_listing};
 use kvs_system::config::{DEFAULT_FILE, Environment, LoadError, PACKAGED_FILE, Sources, existing};
 use serde_json::Value;
 
-use crate::{CommandResult, output};
+use crate::{CommandResult, Failure, output, problems};
+
+/// Returns the problems that a node would have with the files that the settings name.
+pub type FileCheck = fn(&Settings) -> Vec<NodeProblem>;
 
 /// Show the effective settings and their sources.
 ///
@@ -47,6 +51,8 @@ enum Action {
     /// Print a configuration file with all settings, their descriptions and defaults
     Default,
     /// Check a configuration file without starting a node
+    ///
+    /// Also reports certificates that cannot be loaded or expire soon. The exit code is 1 if one of the node has expired.
     Check {
         /// Configuration file, with or without .yaml
         file: PathBuf,
@@ -54,11 +60,11 @@ enum Action {
 }
 
 impl Config {
-    pub fn run(self, environment: Environment) -> CommandResult {
+    pub fn run(self, environment: Environment, check_files: FileCheck) -> CommandResult {
         match &self.action {
             Some(Action::Schema) => output::json(&kvs_config::schema()),
             Some(Action::Default) => output::bytes(kvs_config::default_file().as_bytes()),
-            Some(Action::Check { file }) => check(file, environment),
+            Some(Action::Check { file }) => check(file, environment, check_files),
             None => self.show(environment),
         }
     }
@@ -82,11 +88,22 @@ fn or_installed(sources: Sources, root: &Path) -> Sources {
     Sources { file, live_file, ..sources }
 }
 
-fn check(file: &Path, environment: Environment) -> CommandResult {
+fn check(file: &Path, environment: Environment, check_files: FileCheck) -> CommandResult {
     let file = named_file(file)?;
     let sources = Sources { file: Some(file.clone()), environment, ..Sources::default() };
-    print_warnings(&sources.load()?);
-    output::line(format_args!("{} is valid", file.display()))
+    let effective = sources.load()?;
+    print_warnings(&effective);
+    let found = check_files(&effective.settings);
+    if found.is_empty() {
+        return output::line(format_args!("{} is valid", file.display()));
+    }
+    problems::print(None, &found.iter().map(ToString::to_string).collect::<Vec<_>>())?;
+    let result = format!("{} is valid, but files that it names have problems", file.display());
+    // Files that cannot be read are no failure, since the configuration may be for another machine or user.
+    if found.iter().any(|problem| problem.severity == "critical") {
+        return Err(Failure::new(result));
+    }
+    output::line(result)
 }
 
 fn print_warnings(effective: &Effective) {

@@ -9,6 +9,7 @@ mod id_prefix;
 pub mod local_nodes;
 pub mod output;
 mod past;
+mod problems;
 pub mod remote;
 pub mod session;
 pub mod terminal;

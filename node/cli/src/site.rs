@@ -1,6 +1,6 @@
 //! `kvs site`.
 
-pub(crate) mod report;
+pub mod report;
 
 use clap::{Args, Subcommand};
 use kvs_client::full::ClusterStatus;

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use kvs_client::Client;
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{ClusterStatus, NodeProblem};
 use kvs_system::config::Environment;
 use kvs_system::daemon::{InstanceName, InstanceRecord, Registry, State};
 use kvs_system::data_dir::SOCKET;
-use kvs_system::text::escaped_lines;
 use serde::Serialize;
 
 use crate::background::{Target, registry, uptime};
@@ -18,15 +17,15 @@ use crate::failure::NOT_RUNNING;
 use crate::output::{self, Table};
 use crate::remote::{self, Certificates};
 use crate::site::report;
-use crate::{CommandResult, Failure, format, local_nodes};
+use crate::{CommandResult, Failure, format, local_nodes, problems};
 
 /// How long to wait for the response of each node.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Show the nodes in the background of this machine.
 ///
-/// Lists all nodes that run or crashed. With a name or configuration file, shows only that node; the exit code is 3 if
-/// it does not run. Works from any folder.
+/// Lists all nodes that run or crashed, and their current problems. With a name or configuration file, shows only that
+/// node; the exit code is 3 if it does not run. Works from any folder.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -52,7 +51,7 @@ struct Instance {
     log: PathBuf,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Process {
     pid: i32,
     uptime_seconds: Option<u64>,
@@ -60,6 +59,10 @@ struct Process {
     /// Why the node does not serve yet, or reaches no other member.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problems: Option<Vec<NodeProblem>>,
+    #[serde(skip)]
+    problem_texts: Vec<String>,
     #[serde(flatten)]
     cluster: ClusterSummary,
 }
@@ -156,17 +159,19 @@ impl Process {
     /// A node without a record is not ready yet.
     async fn query(pid: i32, record: Option<&InstanceRecord>) -> Result<Self, Failure> {
         let Some(record) = record else {
-            let (mode, cluster) = ("starting".to_owned(), ClusterSummary::default());
-            return Ok(Self { pid, uptime_seconds: None, mode, reason: None, cluster });
+            return Ok(Self { pid, mode: "starting".to_owned(), ..Self::default() });
         };
         let client = client(record)?;
-        let (mode, reason) = match client.full().health().await {
-            Ok(health) => (health.mode, health.reason),
-            Err(_error) => ("no answer".to_owned(), None),
+        let health = client.full().health().await.ok();
+        let status = client.full().cluster().await.ok();
+        let problem_texts = problems::texts(health.as_ref(), status.as_ref());
+        let (mode, reason, problems) = match health {
+            Some(health) => (health.mode, health.reason, health.problems),
+            None => ("no answer".to_owned(), None, None),
         };
-        let cluster = client.full().cluster().await;
-        let cluster = cluster.map(|status| ClusterSummary::new(&status)).unwrap_or_default();
-        Ok(Self { pid, uptime_seconds: Some(uptime(record)), mode, reason, cluster })
+        let cluster = status.as_ref().map(ClusterSummary::new).unwrap_or_default();
+        let uptime_seconds = Some(uptime(record));
+        Ok(Self { pid, uptime_seconds, mode, reason, problems, problem_texts, cluster })
     }
 }
 
@@ -198,7 +203,7 @@ async fn print_nodes_elsewhere(environment: &Environment) -> CommandResult {
     for node in local_nodes::choices(environment) {
         let Some(socket) = node.open_socket() else { continue };
         let health = remote::connect_socket(&socket, TIMEOUT)?.full().health().await;
-        print_reason(&node.name, health.ok().and_then(|health| health.reason).as_deref())?;
+        problems::print(Some(&node.name), &problems::texts(health.ok().as_ref(), None))?;
     }
     Ok(())
 }
@@ -227,12 +232,10 @@ fn print(instances: &[Instance]) -> CommandResult {
         table.row(instance.cells());
     }
     table.print()?;
-    instances.iter().try_for_each(|instance| {
-        let reason = instance.process.as_ref().and_then(|process| process.reason.as_deref());
-        print_reason(&instance.name, reason)
-    })
-}
-
-fn print_reason(name: &str, reason: Option<&str>) -> CommandResult {
-    reason.map_or(Ok(()), |reason| output::line(escaped_lines(&format!("! {name}: {reason}"))))
+    for Instance { name, process, .. } in instances {
+        if let Some(process) = process {
+            problems::print(Some(name), &process.problem_texts)?;
+        }
+    }
+    Ok(())
 }

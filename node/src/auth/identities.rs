@@ -87,6 +87,11 @@ impl Identities {
         Self { issuers, sign_ins: sign_ins.collect(), drift: settings.max_clock_drift.into() }
     }
 
+    /// The names of the issuers whose keys could not be fetched lately.
+    pub fn failing(&self) -> impl Iterator<Item = &str> {
+        self.issuers.iter().filter(|issuer| issuer.is_failing()).map(|issuer| issuer.name.as_str())
+    }
+
     /// The issuers where people can sign in now.
     pub async fn sign_ins(&self) -> Vec<SignInIssuer> {
         let offers = futures_util::future::join_all(self.sign_ins.iter().map(SignIn::offer)).await;

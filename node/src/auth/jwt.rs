@@ -2,7 +2,7 @@
 //!
 //! `jsonwebtoken::decode` wants the key first, but header and issuer choose it. It also accepts some
 //! `crit` headers, and its errors do not name an algorithm that it does not know. So a token is parsed
-//! here, and of `jsonwebtoken` comes what verifies it. Only header and issuer can be read before that.
+//! here, and of `jsonwebtoken` comes what verifies it. Only header, issuer and lifetime can be read before that.
 //! Header parameters that lead to keys other than by `kid` (`jku`, `jwk`, `x5u` …) are ignored.
 
 use std::fmt;
@@ -11,8 +11,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::KeyAlgorithm;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, crypto};
+use kvs_core::UnixMillis;
 use kvs_core::account::KeyId;
-use kvs_core::token::{Claims, TokenError};
+use kvs_core::token::{Claims, TokenError, UnixSeconds};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -50,6 +51,12 @@ struct Issuer {
     iss: String,
 }
 
+#[derive(Deserialize)]
+struct Lifetime {
+    iat: UnixSeconds,
+    exp: UnixSeconds,
+}
+
 /// A token whose signature was not verified.
 pub(crate) struct Unverified<'a> {
     /// Header and claims as they were sent.
@@ -81,6 +88,11 @@ impl<'a> Unverified<'a> {
     /// The issuer that the token names.
     pub(crate) fn issuer(&self) -> Result<String, TokenError> {
         read(&self.claims).map(|Issuer { iss }| iss)
+    }
+
+    /// When the token was issued and when it expires. Only for warnings about a token that this node sends itself.
+    pub(crate) fn lifetime(&self) -> Option<(UnixMillis, UnixMillis)> {
+        read(&self.claims).ok().map(|Lifetime { iat, exp }| (iat.millis(), exp.millis()))
     }
 
     /// The ID of the key that the token names.

@@ -46,7 +46,7 @@ impl Cluster {
         Ok(status.map(|status| self.describe(database, &status, dead_waiting, kept_stores)))
     }
 
-    fn describe(
+    pub(crate) fn describe(
         &self,
         database: &Database,
         status: &ReplicationStatus,
@@ -94,6 +94,7 @@ impl Cluster {
             cut_off: status.is_cut_off,
             audit_fills_disk: database.audit().metrics().is_some_and(|log| log.archives.fills_disk),
             kept_stores,
+            problems: None,
             site: status.site.as_ref().map(ToString::to_string),
             sites: status.sites.iter().map(sites::site).collect(),
             links: status.links.iter().map(sites::link).collect(),

@@ -24,7 +24,8 @@ use crate::node::Node;
 /// `GET /cluster`: replication lag and state of this node and its peers.
 pub(super) async fn status(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
-    json(&status_of(&call.node).await?)
+    let status = status_of(&call.node).await?;
+    json(&ClusterStatus { problems: Some(call.node.problems().await.to_api()), ..status })
 }
 
 pub(super) fn describe_status(operation: OperationBuilder) -> OperationBuilder {

@@ -6,7 +6,6 @@ use http::HeaderValue;
 use kvs_client::BUILD_PROFILE_HEADER;
 use kvs_client::full::Health;
 use kvs_core::Right;
-use kvs_core::engine::ReplicationStatus;
 use utoipa::openapi::path::OperationBuilder;
 
 use super::openapi::describe::Describe as _;
@@ -14,6 +13,7 @@ use super::response::json;
 use super::{Call, HandlerResult, Problem};
 use crate::cluster::{self, Cluster};
 use crate::database::admin::Departure;
+use crate::node::problems::Stops;
 use crate::node::{Node, Unwritable};
 
 /// How long to wait for the state of replication. Without it, the response leaves it out.
@@ -93,52 +93,26 @@ pub(super) async fn state(call: Call) -> HandlerResult {
         return json(&public);
     }
     let node_id = Some(node.database().identity().node.uuid());
-    let view = match node.cluster() {
-        Some(cluster) => {
-            let view = tokio::time::timeout(REPLICATION_TIMEOUT, cluster.engine.status());
-            view.await.ok().flatten()
-        }
-        None => None,
+    let view = async {
+        tokio::time::timeout(REPLICATION_TIMEOUT, node.cluster()?.engine.status()).await.ok()?
     };
+    let (view, problems) = tokio::join!(view, node.problems());
     let view = view.as_ref();
     json(&Health {
         node_id,
         members: view.map(|view| view.members.joined().count() as u64),
         convergence: view.map(|view| cluster::convergence(node.database(), view)),
         filled: view.and_then(|view| view.bootstrap_share),
-        reason: reason(node, view),
+        reason: problems.causes(&[Stops::Serving, Stops::Writes, Stops::Replication]),
+        problems: Some(problems.to_api()),
         ..public
     })
 }
 
 pub(super) fn describe_state(operation: OperationBuilder) -> OperationBuilder {
     operation
-        .summary(Some("Returns the status, mode and version of the node"))
+        .summary(Some("Returns the status, mode, version and current problems of the node"))
         .answers::<Health>(200, "The state of the node.")
-}
-
-fn reason(node: &Node, status: Option<&ReplicationStatus>) -> Option<String> {
-    if let Some(what) = node.waits_for(status) {
-        return Some(format!("it waits for {what}"));
-    }
-    let cluster = node.cluster().filter(|_| status.is_some_and(|status| status.is_cut_off));
-    let cut_off = cluster.map(|cluster| cluster.why_cut_off(node.database().settings()));
-    let refusal = unwritable(node).map(|why| format!("it refuses writes: {why}"));
-    let mirror = node.mirror_state().and_then(|state| state.status.error);
-    let mirror = mirror.map(|why| format!("it is not in sync with its hub: {why}"));
-    refusal
-        .into_iter()
-        .chain(cut_off)
-        .chain(mirror)
-        .reduce(|first, second| format!("{first}; {second}"))
-}
-
-/// Why the node refuses writes although nobody has asked for that.
-pub(super) fn unwritable(node: &Node) -> Option<String> {
-    if node.database().is_disk_full() {
-        return Some(Problem::DiskFull.to_string());
-    }
-    node.check_writable().err().map(|why| why.to_string())
 }
 
 fn status(node: &Node) -> &'static str {
@@ -160,5 +134,6 @@ fn health(node: &Node) -> Health {
         convergence: None,
         filled: None,
         reason: None,
+        problems: None,
     }
 }

@@ -4,17 +4,21 @@
 mod cluster;
 mod edges;
 mod encoder;
+mod problems;
 mod requests;
 mod scrape;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::StatusCode;
+use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use utoipa::openapi::path::OperationBuilder;
 
+use self::problems::ProblemCounts;
 use self::requests::RequestMetrics;
 use self::scrape::Scrape;
 use super::denial::DenialKind;
@@ -22,7 +26,10 @@ use super::openapi::describe::{Describe as _, response_with, text};
 use super::response::with_type;
 use super::{Call, HandlerResult, Problem, ROUTES, Route};
 use crate::database::ReadError;
+use crate::node::problems::Problems;
 
+/// After this time, the response has only the problems, which explain the delay. Prometheus waits for 10 seconds.
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The media type of the OpenMetrics text format.
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -35,12 +42,19 @@ pub struct Metrics {
     unrouted: RequestMetrics,
     /// Denials for credentials, and for permissions.
     denials: [AtomicU64; 2],
+    /// Held while metrics are collected, so that a disk that hangs does not block another thread with each request.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
         let operations = ROUTES.iter().map(|_route| RequestMetrics::default()).collect();
-        Self { operations, unrouted: RequestMetrics::default(), denials: Default::default() }
+        Self {
+            operations,
+            unrouted: RequestMetrics::default(),
+            denials: Default::default(),
+            turn: Arc::default(),
+        }
     }
 }
 
@@ -79,12 +93,26 @@ impl Metrics {
 /// `GET /metrics`.
 pub(super) async fn serve(call: Call) -> HandlerResult {
     call.query.finish(&[])?;
-    let cluster = super::cluster::status_of(&call.node).await.ok();
-    let edge = call.node.edge_status().await;
-    let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
-    // On a blocking thread, since the store takes locks to compute its sizes.
-    let text = tokio::task::spawn_blocking(move || write(scrape)).await.map_err(ReadError::from)?;
-    Ok(with_type(CONTENT_TYPE, text.map_err(|error| Problem::Internal(error.to_string()))?))
+    let problems = call.node.problems().await;
+    let all = tokio::time::timeout(TIMEOUT, write_all(call, problems.clone())).await;
+    let text = all.unwrap_or_else(|_late| write([Box::new(ProblemCounts(problems))]))?;
+    Ok(with_type(CONTENT_TYPE, text))
+}
+
+async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
+    let turn = call.shared.metrics.turn.clone().lock_owned().await;
+    let database = call.node.database().clone();
+    // A task of its own, which keeps the turn after its request has given up.
+    let collecting = database.spawn(async move {
+        let _turn = turn;
+        let cluster = super::cluster::status_of(&call.node).await.ok();
+        let edge = call.node.edge_status().await;
+        let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
+        // On a blocking thread, since the store takes locks to compute its sizes.
+        let writing = move || write([Box::new(ProblemCounts(problems)), Box::new(scrape)]);
+        tokio::task::spawn_blocking(writing).await
+    });
+    collecting.await.flatten().map_err(ReadError::from)?
 }
 
 pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
@@ -95,10 +123,12 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[404])
 }
 
-fn write(scrape: Scrape) -> Result<String, std::fmt::Error> {
+fn write<const N: usize>(collectors: [Box<dyn Collector>; N]) -> Result<String, Problem> {
     let mut registry = Registry::with_prefix("kvs");
-    registry.register_collector(Box::new(scrape));
+    for collector in collectors {
+        registry.register_collector(collector);
+    }
     let mut text = String::new();
-    encode(&mut text, &registry)?;
+    encode(&mut text, &registry).map_err(|error| Problem::Internal(error.to_string()))?;
     Ok(text)
 }

@@ -26,6 +26,7 @@ use super::cluster::admin;
 use super::problem::NotForgotten;
 use super::{App, Problem, health, respond};
 use crate::node::Node;
+use crate::node::problems::Stops;
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::local::kept;
 
@@ -113,6 +114,7 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         }
         done?;
     }
+    let problems = node.problems().await;
     Ok(Duties {
         node: me,
         supports_join: true,
@@ -122,7 +124,8 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         rescue: !kept::list(&node.database().settings().data_dir).is_empty(),
         secrets: node.cluster().map(|cluster| cluster.secrets(node.database())).unwrap_or_default(),
         not_ready: not_ready(node),
-        unwritable: health::unwritable(node),
+        unwritable: problems.causes(&[Stops::Writes]),
+        problems: Some(problems.to_api()),
     })
 }
 

@@ -91,7 +91,7 @@ impl Server {
         async move {
             let drain_timeout = node.database().settings().drain_timeout.into();
             if let Some(tls) = &self.tls {
-                node.database().spawn(tls.clone().watch_files(shutdown.clone()));
+                node.database().spawn(tls.clone().watch_files(node.clone(), shutdown.clone()));
             }
             let app = App::new(node.clone()).at(self.address);
             node.set_operator_api(Arc::new(OperatorApi::new(&app)));

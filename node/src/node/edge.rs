@@ -15,6 +15,7 @@ use kvs_edge::invitation::{Invitation, MAX_BYTES};
 use kvs_system::text;
 
 pub use self::connection::HubConnection;
+pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
 use crate::node::Node;
 

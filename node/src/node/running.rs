@@ -23,7 +23,8 @@ use crate::cluster::replication::stored_members;
 use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::Node;
-use crate::node::{accounts, edge};
+use crate::node::loaded::LoadedFiles;
+use crate::node::{accounts, edge, problems};
 use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::storage::writer::WriterThread;
 
@@ -128,6 +129,8 @@ impl Running {
             is_clustered: plan.is_some(),
             cluster: slot.clone(),
             database: database.clone(),
+            loaded: LoadedFiles::default(),
+            probes: problems::Probes::default(),
         });
         let auth = database.settings().auth_enabled;
         if auth && plan.is_none() {
@@ -149,6 +152,7 @@ impl Running {
             database.spawn(purge_without_cluster(database.clone()));
         }
         edge::runner::start(&node, invitation);
+        database.spawn(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })
     }
 

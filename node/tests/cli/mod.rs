@@ -4,6 +4,7 @@ mod accounts;
 mod audit;
 mod backup;
 mod backup_s3;
+mod certificates;
 mod client;
 mod cluster;
 mod daemon;

@@ -228,6 +228,20 @@ async fn mirroring_goes_on_while_nodes_of_both_stores_fail_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_offline_edge_announces_the_expiry_of_its_token() {
+    let hub = Hub::start("").await;
+    let clock = TestClock::new(hub.site.home(2, &hub.invite(SHOP)));
+    clock.set(0);
+    let edge = start_edge(&clock.home).await;
+    edge.wait_for_no_problems().await;
+    hub.proxy.cut();
+    for (days, code) in [(336, "edge-token-expiring"), (366, "edge-token-expired")] {
+        clock.set(days * DAY);
+        edge.wait_for_problem(code).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_disabled_edge_is_locked_out_and_keeps_what_it_has() {
     let hub = Hub::start("").await;
     let (_, edge) = hub.shop("").await;

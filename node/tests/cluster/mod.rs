@@ -21,6 +21,7 @@ mod many_members;
 mod operator;
 mod outsiders;
 mod partitions;
+mod problems;
 mod reachability;
 mod releases;
 mod replication;

@@ -1,6 +1,6 @@
 //! Requests to running nodes, and waits for their state.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{ClusterStatus, NodeProblem};
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Problem, Stored, Value};
 use serde_json::value::RawValue;
 
@@ -46,6 +46,24 @@ impl Process {
     ) -> ClusterStatus {
         let what = format!("the status of {} shows {what}", self.address());
         wait::until(&what, async || self.status().await.filter(&condition)).await
+    }
+
+    /// Nothing while it does not answer.
+    pub(crate) async fn problems(&self) -> Option<Vec<NodeProblem>> {
+        self.client().full().health().await.ok()?.problems
+    }
+
+    pub(crate) async fn wait_for_problem(&self, code: &str) -> NodeProblem {
+        let find = async || self.problems().await?.into_iter().find(|one| one.code == code);
+        wait::until(&format!("{} has the problem {code}", self.address()), find).await
+    }
+
+    pub(crate) async fn wait_for_no_problems(&self) {
+        let none = async || match self.problems().await {
+            Some(problems) if problems.is_empty() => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+        wait::until(&format!("{} has no problems", self.address()), none).await;
     }
 
     /// Waits until its readiness probe succeeds.

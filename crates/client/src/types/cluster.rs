@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::node_problem::NodeProblem;
 use super::site::{LinkStatus, SiteStatus};
 
 /// The response header of `GET /livez` that names the build of a node, such as `debug`. Release builds do not send it.
@@ -35,10 +36,13 @@ pub struct Health {
     /// During the initial sync: the share of the data that has been copied, from 0 to 1. For callers that can read the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filled: Option<f64>,
-    /// Why the node does not serve yet, refuses writes, or reaches no other member, with the last error of each seed. For
-    /// callers that can read the cluster.
+    /// The causes of the node's own problems that keep it from serving, accepting writes or replicating. For callers that
+    /// can read the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// All current problems, worst first. Only in `GET /health`, since 0.3, for callers that can read the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<NodeProblem>>,
 }
 
 /// Whether all members have the same data, as far as this node knows.
@@ -158,6 +162,9 @@ pub struct ClusterStatus {
     /// If this node has a site: the fingerprints of the secrets in its cluster file, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
+    /// All current problems, worst first. Only in `GET /cluster`, since 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<NodeProblem>>,
     /// All other nodes: members, former members, and reachable nodes that are not members.
     pub peers: Vec<PeerStatus>,
 }

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
+use super::node_problem::NodeProblem;
+
 /// A request for the state of a node, with an optional order. The response is [`Duties`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -73,6 +75,9 @@ pub struct Duties {
     /// Why the node refuses writes although no administrator has asked for that, such as a full disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritable: Option<String>,
+    /// All current problems, worst first. Nodes before 0.3 have no such list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<NodeProblem>>,
 }
 
 /// An API request that the operator makes with all rights.

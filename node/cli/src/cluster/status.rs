@@ -1,5 +1,7 @@
 //! `kvs cluster status`.
 
+use std::time::Duration;
+
 use clap::Args;
 use kvs_client::full::{ClusterStatus, PeerStatus};
 use kvs_system::config::Environment;
@@ -8,14 +10,16 @@ use crate::format::counted;
 use crate::output::{self, Table};
 use crate::remote::Remote;
 use crate::site::report;
-use crate::{CommandResult, format};
+use crate::{CommandResult, Failure, format, problems};
 
 /// Nodes count no more tombstones than this.
 const MAX_TOMBSTONE_COUNT: u64 = 10_000;
-/// The clock difference that is reported, in milliseconds.
-const MAX_CLOCK_DIFFERENCE: i64 = 1_000;
+/// How long a node that has answered `/health` may take for its status.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Show the nodes of the cluster and their replication lag, as seen by one node.
+///
+/// Lines that begin with ! are the current problems of that node, each with its code and the next step.
 ///
 /// STATE: whether the node is reachable. PHASE: uninitialized, bootstrapping (copying all data), syncing or serving. LAG:
 /// writes of the node that have not been replicated here. SYNCED: when both nodes last had the same data. CLOCK: how far
@@ -33,11 +37,22 @@ pub struct Status {
 
 impl Status {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let status = self.remote.member_client(environment).await?.full().cluster().await?;
+        let client = self.remote.member_client(environment).await?;
+        // A node without a cluster, or whose replication hangs, has no status, but still reports its problems.
+        let health = match client.full().health().await {
+            Err(error) if error.status().is_none() => return Err(error.into()),
+            health => health.ok(),
+        };
+        let status = match tokio::time::timeout(TIMEOUT, client.full().cluster()).await {
+            Ok(status) => status.map_err(Failure::from),
+            Err(_late) => Err(Failure::new("the node does not return the status of its cluster")),
+        };
         if self.remote.json {
-            return output::json(&status);
+            return output::json(&status?);
         }
-        summary(&status).into_iter().try_for_each(output::line)?;
+        status.iter().flat_map(summary).try_for_each(output::line)?;
+        problems::print(None, &problems::texts(health.as_ref(), status.as_ref().ok()))?;
+        let status = status?;
         output::line("")?;
         if status.site.is_some() {
             report::print_tables(&status)?;
@@ -76,45 +91,8 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             status.format, status.newest_format
         ));
     }
-    lines.extend(report::summary(status));
-    if let Some(waiting) = &status.waiting {
-        lines.push(format!("! {name} waits for {waiting}"));
-    }
-    if status.cut_off {
-        lines.push(format!(
-            "! {name} is cut off: it reaches no other member, so its data may be out of date"
-        ));
-    }
-    if status.clock_ahead > MAX_CLOCK_DIFFERENCE {
-        lines.push(format!("! the clock of {name} is {} ms ahead", status.clock_ahead));
-    }
-    if let Some(twin) = &status.twin {
-        lines.push(format!(
-            "! {twin} has the same node id as {name}: stop one of the two, and run \
-             `kvs reset-identity` for it"
-        ));
-    }
-    if let Some(others) = founded_apart(status) {
-        lines.push(format!(
-            "! the store of {others} was founded apart from this one: both keep their data, and do not \
-             replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
-             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
-        ));
-    }
-    if !status.kept_stores.is_empty() {
-        lines.push(format!(
-            "! {name} has started over, and keeps its earlier store, which may have writes that the \
-             cluster lacks: see `kvs cluster kept`"
-        ));
-    }
-    if status.audit_fills_disk {
-        lines.push(format!(
-            "! archives of the audit log are filling the disk of {name}, and a full disk stops writes: set \
-             `audit_max_size` to a size that fits, which deletes the oldest ones, or move them elsewhere"
-        ));
-    }
-    if status.departure.as_deref() == Some("left") {
-        lines.push(format!("! {name} serves no data until `kvs cluster rejoin`"));
+    if status.departure.as_deref() != Some("left") {
+        lines.extend(report::secrets(status));
     }
     lines
 }
@@ -268,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_shows_what_is_wrong_with_the_node() {
+    fn a_node_in_its_initial_sync_is_not_shown_as_synced() {
         let summary_with = |fields: &str| {
             let id = Uuid::nil();
             let status = format!(
@@ -280,11 +258,6 @@ mod tests {
         };
         let stalled = summary_with(r#""life":"filling","filled":0.5,"waiting":"a member""#);
         assert!(stalled.contains("one has not synced with all other members yet"), "{stalled}");
-        assert!(stalled.contains("! one waits for a member"), "{stalled}");
-        let cut_off = summary_with(r#""life":"serving","cut_off":true"#);
-        assert!(cut_off.contains("! one is cut off"), "{cut_off}");
-        let filling = summary_with(r#""life":"serving","audit_fills_disk":true"#);
-        assert!(filling.contains("are filling the disk of one"), "{filling}");
     }
 
     #[test]

@@ -54,42 +54,12 @@ fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
 }
 
-/// The lines for the summary of the cluster.
-pub(crate) fn summary(status: &ClusterStatus) -> Vec<String> {
-    if status.departure.as_deref() == Some("left") {
-        return Vec::new();
-    }
-    secrets(status)
-        .into_iter()
-        .chain(status.sites.iter().filter_map(|site| warning(site, status)))
-        .collect()
-}
-
-fn warning(site: &SiteStatus, status: &ClusterStatus) -> Option<String> {
-    let name = &site.name;
-    if !site.is_connected() {
-        // A site that refuses this one is not lost, and this one may be the one that has to give way.
-        let mut errors = status.links.iter().filter_map(|link| link.error.as_ref());
-        if errors.any(|error| error.contains("join again")) {
-            return Some(format!(
-                "! the site {name} is not connected: see the errors of the links"
-            ));
-        }
-        return Some(format!(
-            "! the site {name} is not connected, directly or through one other site: writes are exchanged once \
-             a link works. If it is lost for good, run `kvs site forget {name}`"
-        ));
-    }
-    let lag = unusual_lag(site)?;
-    Some(format!("! writes of the site {name} from the last {lag} may be missing here"))
-}
-
-pub(crate) fn unusual_lag(site: &SiteStatus) -> Option<String> {
+pub fn unusual_lag(site: &SiteStatus) -> Option<String> {
     site.lag.filter(|lag| *lag > MAX_LAG).map(|lag| format::duration(lag / 1_000))
 }
 
 /// During a rotation: which members have which secrets.
-fn secrets(status: &ClusterStatus) -> Vec<String> {
+pub(crate) fn secrets(status: &ClusterStatus) -> Vec<String> {
     let peers =
         status.peers.iter().filter(|peer| is_joined(peer)).map(|peer| (peer.id, &peer.secrets));
     let mut holders = BTreeMap::<_, Vec<String>>::new();
@@ -106,8 +76,7 @@ fn secrets(status: &ClusterStatus) -> Vec<String> {
             if secrets.is_empty() { "not reported yet".to_owned() } else { secrets.join(", ") };
         format!("Secrets of {names}: {secrets}")
     };
-    let warning = "! the members have different secrets: take the next step of a rotation only once all have the same";
-    holders.into_iter().map(line).chain((!is_uniform).then(|| warning.to_owned())).collect()
+    holders.into_iter().map(line).collect()
 }
 
 #[cfg(test)]
@@ -117,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    fn summary_with(own: &[&str], remote: &[&str], lag: u64) -> Vec<String> {
+    fn status(own: &[&str], remote: &[&str], lag: u64) -> ClusterStatus {
         let status = json!({
             "cluster": Uuid::nil(), "node": Uuid::nil(), "name": "one", "life": "serving", "now": 9, "held": 8,
             "held_age": 1, "horizon": 0, "dead_waiting": 0, "clock_ahead": 0, "secrets": own,
@@ -127,21 +96,20 @@ mod tests {
                 "versions_behind": 0, "secrets": remote,
             }],
         });
-        summary(&serde_json::from_value(status).unwrap())
+        serde_json::from_value(status).unwrap()
     }
 
     #[test]
     fn secrets_are_shown_only_during_a_rotation() {
-        assert!(summary_with(&["a"], &["a"], 0).is_empty());
-        assert_eq!(summary_with(&["a", "b"], &["a", "b"], 0), ["Secrets of all members: a, b"]);
-        let halfway = summary_with(&["a", "b"], &["a"], 0);
-        assert_eq!(halfway[..2], ["Secrets of two: a", "Secrets of one: a, b"]);
-        assert!(halfway[2].starts_with("! the members have different secrets"));
+        assert!(secrets(&status(&["a"], &["a"], 0)).is_empty());
+        assert_eq!(secrets(&status(&["a", "b"], &["a", "b"], 0)), ["Secrets of all members: a, b"]);
+        let halfway = secrets(&status(&["a", "b"], &["a"], 0));
+        assert_eq!(halfway, ["Secrets of two: a", "Secrets of one: a, b"]);
     }
 
     #[test]
     fn a_lag_of_more_than_a_minute_is_reported() {
-        assert!(summary_with(&[], &[], MAX_LAG).is_empty());
-        assert!(summary_with(&[], &[], MAX_LAG + 1)[0].starts_with("! writes of the site iad"));
+        let is_reported = |lag| unusual_lag(&status(&[], &[], lag).sites[0]).is_some();
+        assert_eq!([MAX_LAG, MAX_LAG + 1].map(is_reported), [false, true]);
     }
 }

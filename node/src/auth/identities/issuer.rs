@@ -77,6 +77,14 @@ impl Issuer {
         Some(Self { name: of.issuer.clone(), audience, method })
     }
 
+    pub(super) fn is_failing(&self) -> bool {
+        match &self.method {
+            Method::Claims(keys, _) | Method::Accounts(keys) => keys.is_failing(),
+            // It keeps no keys, so callers see each failure at once.
+            Method::Review(_) => false,
+        }
+    }
+
     /// Returns the user of a token that names this issuer.
     pub(super) async fn authenticate(
         &self,

@@ -26,6 +26,8 @@ const STALE: Duration = Duration::from_hours(24);
 const PAUSE: Duration = Duration::from_secs(30);
 /// Minimum time after a failed request.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
+/// How long a failed request is reported. Only tokens cause requests, so the issuer may have recovered since.
+const REPORT_FAILURE_FOR: Duration = Duration::from_mins(15);
 
 /// Where an issuer's keys are.
 #[derive(Clone, Debug)]
@@ -116,6 +118,11 @@ impl KeyCache {
             url: url.clone(),
             reason: "the last request failed a moment ago, and the next one must wait".to_owned(),
         })
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        let is_recent = |at| self.clock.monotonic().saturating_sub(at) < REPORT_FAILURE_FOR;
+        self.cached().tried.is_some_and(|Attempt { at, failed }| failed && is_recent(at))
     }
 
     async fn refresh(&self) -> Result<(), FetchError> {

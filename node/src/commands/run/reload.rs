@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use kvs_cli::failure::with_cause;
 use kvs_config::{Effective, PeerTls, Settings};
-use kvs_system::config::{self, LoadError, Sources};
+use kvs_system::config::{self, Sources};
 use kvs_system::logging::Logging;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Interval;
 
 use crate::http::server::Tls;
-use crate::node::Node;
+use crate::node::loaded::{FileSet, Loaded};
+use crate::node::{Node, expiry};
 use crate::storage::mount_check::MountCheck;
 
 /// How often the files are checked for changes.
@@ -46,6 +47,7 @@ impl Signals {
     pub(super) async fn handle(&mut self, reload: &mut Reload, node: &Node) -> &'static str {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         loop {
+            reload.report(node);
             match self.next(&mut checks).await {
                 Event::Stop(signal) => return signal,
                 Event::Reload => {
@@ -110,6 +112,8 @@ pub(super) struct Reload {
     peer_credentials: Vec<FileState>,
     /// The TLS files of the client port. `server/tls.rs` watches them for changes.
     tls: Option<Tls>,
+    configuration_report: Loaded,
+    peer_report: Loaded,
 }
 
 impl Reload {
@@ -117,6 +121,8 @@ impl Reload {
         let checked = configuration_states(&sources);
         let peer_credentials = peer_credential_states(&effective.settings);
         Self {
+            configuration_report: Loaded::default(),
+            peer_report: peer_report(&effective.settings),
             sources,
             effective,
             logging,
@@ -149,13 +155,21 @@ impl Reload {
 
     fn has_changed(&self) -> bool {
         configuration_states(&self.sources) != self.checked
+            || self.configuration_report.has_failed()
+    }
+
+    fn report(&self, node: &Node) {
+        node.loaded.report(FileSet::Configuration, self.configuration_report.clone());
+        node.loaded.report(FileSet::PeerCredentials, self.peer_report.clone());
     }
 
     async fn reload_if_changed(&mut self, node: &Node) {
         if self.has_changed() {
             self.reload(node).await;
         }
-        if peer_credential_states(self.settings()) != self.peer_credentials {
+        if peer_credential_states(self.settings()) != self.peer_credentials
+            || self.peer_report.has_failed()
+        {
             self.reload_peer_credentials(node).await;
         }
     }
@@ -163,18 +177,24 @@ impl Reload {
     async fn reload_peer_credentials(&mut self, node: &Node) {
         // The states are first: a change while the files are read is then found by the next check.
         self.peer_credentials = peer_credential_states(self.settings());
-        let Some(cluster) = node.cluster() else { return };
-        match cluster.reload_credentials(node.database()).await {
-            Ok(true) => {
-                tracing::info!("reloaded the cluster file and the certificates between nodes");
+        let reloaded = match node.cluster() {
+            Some(cluster) => cluster.reload_credentials(node.database()).await,
+            None => Ok(false),
+        };
+        match reloaded.map_err(|error| with_cause(&error)) {
+            Ok(has_changed) => {
+                self.peer_report = peer_report(self.settings());
+                if has_changed {
+                    tracing::info!("reloaded the cluster file and the certificates between nodes");
+                }
             }
-            Ok(false) => {}
-            Err(error) => {
-                let reason = with_cause(&error);
-                tracing::error!(
-                    reason,
-                    "cannot reload the cluster file or the certificates between nodes; the old ones stay in use"
-                );
+            Err(reason) => {
+                if self.peer_report.fail(&reason) {
+                    tracing::error!(
+                        reason,
+                        "cannot reload the cluster file or the certificates between nodes; the old ones stay in use"
+                    );
+                }
             }
         }
     }
@@ -194,6 +214,7 @@ impl Reload {
         if let Some(effective) = self.load() {
             self.logging.set_level(effective.settings.log_level);
             self.peer_credentials = peer_credential_states(&effective.settings);
+            self.peer_report = peer_report(&effective.settings);
             self.effective = effective;
         }
     }
@@ -206,15 +227,20 @@ impl Reload {
         let is_removed =
             |(_, (old, new)): &(_, (&FileState, &FileState))| old.is_some() && new.is_none();
         if let Some((path, _)) = paths.zip(states).find(is_removed) {
-            let path = path.display();
-            tracing::warn!(%path, "a configuration file is missing; the settings stay in use");
+            let path = path.display().to_string();
+            if self.configuration_report.fail(&path) {
+                tracing::warn!(%path, "a configuration file is missing; the settings stay in use");
+            }
             return None;
         }
-        let report = |error: &LoadError| {
-            let reason = with_cause(error);
+        let loaded = self.sources.load().map_err(|error| with_cause(&error));
+        if let Err(reason) = &loaded
+            && self.configuration_report.fail(reason)
+        {
             tracing::error!(reason, "the configuration is invalid; the old settings stay in use");
-        };
-        let effective = self.sources.load().inspect_err(report).ok()?;
+        }
+        let effective = loaded.ok()?;
+        self.configuration_report = Loaded::default();
         self.loaded.clone_from(&self.checked);
         Some(effective)
     }
@@ -222,13 +248,24 @@ impl Reload {
     /// Applies the settings that a running node can change. The others stay as they are, and are reported again with the
     /// next change.
     fn apply(&mut self, effective: &Effective, node: &Node) {
-        let changes = kvs_config::diff(self.settings(), &effective.settings);
+        let mut changes = kvs_config::diff(self.settings(), &effective.settings);
+        // TLS can only be turned on or off by a restart.
+        let switches_tls =
+            self.settings().tls.cert_file.is_some() != effective.settings.tls.cert_file.is_some();
+        if switches_tls {
+            changes
+                .need_restart
+                .extend(changes.reloaded.extract_if(.., |name| name.starts_with("tls.")));
+        }
         self.logging.set_level(effective.settings.log_level);
         tracing::info!(changed = changes.reloaded.join(", "), "reloaded the configuration");
         if !changes.need_restart.is_empty() {
             let settings = changes.need_restart.join(", ");
             tracing::warn!(settings, "these settings change only after a restart");
         }
+        // A fence is meant for the next start, and is no reason for one.
+        changes.need_restart.retain(|name| *name != "fenced");
+        self.configuration_report.need_restart = changes.need_restart;
         let (old, new) = (&mut self.effective.settings, &effective.settings);
         old.log_level = new.log_level;
         old.backup_schedule.clone_from(&new.backup_schedule);
@@ -245,11 +282,14 @@ impl Reload {
         if let Some(tls) = self.tls.as_ref().filter(|_| old.tls != new.tls) {
             tls.update(&new.tls);
         }
-        // TLS can only be turned on or off by a restart.
-        if old.tls.cert_file.is_some() == new.tls.cert_file.is_some() {
+        if !switches_tls {
             old.tls.clone_from(&new.tls);
         }
     }
+}
+
+fn peer_report(settings: &Settings) -> Loaded {
+    Loaded::with(expiry::of_peer_tls(&settings.peer_tls))
 }
 
 fn configuration_states(sources: &Sources) -> Vec<FileState> {

@@ -3,7 +3,7 @@
 mod client;
 mod files;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustls::ServerConfig;
@@ -13,6 +13,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub use self::files::TlsError;
+use crate::node::loaded::{FileSet, Loaded};
+use crate::node::{Node, expiry};
 use crate::storage::caller::Certificate;
 
 /// How often to check whether the files have changed.
@@ -23,15 +25,20 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Tls {
     files: Arc<Mutex<kvs_config::Tls>>,
     current: Arc<watch::Sender<Arc<ServerConfig>>>,
+    loaded: Arc<Mutex<Loaded>>,
+    /// The files as they were before the first load. They may change while the store is being opened.
+    first_state: Arc<files::FileState>,
 }
 
 impl Tls {
     /// Reads the files of the settings; `None` if TLS is off.
     pub fn load(settings: &kvs_config::Tls) -> Result<Option<Self>, TlsError> {
+        let first_state = Arc::new(files::state(settings));
         let Some(config) = files::read(settings)? else { return Ok(None) };
         let current = Arc::new(watch::Sender::new(Arc::new(config)));
         let files = Arc::new(Mutex::new(settings.clone()));
-        Ok(Some(Self { files, current }))
+        let loaded = Arc::new(Mutex::new(Loaded::with(expiry::of_tls(settings))));
+        Ok(Some(Self { files, current, loaded, first_state }))
     }
 
     /// The acceptor for new connections.
@@ -49,16 +56,17 @@ impl Tls {
         client::map(certificate, self.files().client_name)
     }
 
-    /// Reloads the files whenever they change, until `end`.
-    pub(super) async fn watch_files(self, end: CancellationToken) {
+    /// Reloads the files whenever they change, and reports their state to the node, until `end`.
+    pub(super) async fn watch_files(self, node: Arc<Node>, end: CancellationToken) {
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
-        let mut state = files::state(&self.files());
+        let mut state = *self.first_state;
         while end.run_until_cancelled(ticks.tick()).await.is_some() {
             let current = files::state(&self.files());
-            if current != state {
+            if current != state || self.loaded().has_failed() {
                 state = current;
                 self.reload();
             }
+            node.loaded.report(FileSet::Tls, self.loaded().clone());
         }
     }
 
@@ -67,11 +75,14 @@ impl Tls {
         match files::read(&self.files()) {
             Ok(Some(config)) => {
                 self.current.send_replace(Arc::new(config));
+                *self.loaded() = Loaded::with(expiry::of_tls(&self.files()));
                 tracing::info!("reloaded the TLS certificates");
             }
             Ok(None) => tracing::warn!("TLS can only be disabled by a restart"),
             Err(error) => {
-                tracing::error!(%error, "cannot reload the TLS certificates; the current ones stay in use");
+                if self.loaded().fail(&error.to_string()) {
+                    tracing::error!(%error, "cannot reload the TLS certificates; the current ones stay in use");
+                }
             }
         }
     }
@@ -82,6 +93,10 @@ impl Tls {
             self.files.lock().unwrap_or_else(PoisonError::into_inner).clone_from(settings);
         }
         self.reload();
+    }
+
+    fn loaded(&self) -> MutexGuard<'_, Loaded> {
+        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn files(&self) -> kvs_config::Tls {

@@ -50,9 +50,7 @@ impl HubConnection {
         let session = Client::with_http(&invitation.hub[address], None, http.clone())
             .map_err(|error| fault(&error))?;
         session.join_session(saved.session.as_deref().unwrap_or_default());
-        // A new invitation cannot decrypt it, and begins with its own token.
-        let renewed_token =
-            saved.token.as_ref().and_then(|token| token_key(invitation)?.decrypt(token));
+        let renewed_token = renewed_token(invitation, saved);
         Ok(Self {
             invitation: invitation.clone(),
             http,
@@ -193,6 +191,11 @@ fn http(invitation: &Invitation, read_timeout: Duration) -> Result<reqwest::Clie
     };
     kvs_client::http_client(&invitation.hub[0], builder)
         .map_err(|error| Fault::Unavailable(with_cause(&error)))
+}
+
+/// A new invitation cannot decrypt the saved token, and begins with its own.
+pub(in crate::node) fn renewed_token(invitation: &Invitation, saved: &OwnMirror) -> Option<String> {
+    token_key(invitation)?.decrypt(saved.token.as_ref()?)
 }
 
 fn token_key(invitation: &Invitation) -> Option<CursorKey> {

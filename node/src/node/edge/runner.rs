@@ -18,7 +18,7 @@ use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const STARTING: &str = "the mirror is starting";
+pub(in crate::node) const STARTING: &str = "the mirror is starting";
 
 /// `invitation` is the content of `edge_file`.
 pub(in crate::node) fn start(node: &Arc<Node>, invitation: Option<Invitation>) {
@@ -162,19 +162,9 @@ async fn mirror(node: &Arc<Node>, invitation: &Invitation, own: Box<OwnMirror>) 
         Ok(mirror) => mirror,
         Err(fault) => return fault,
     };
-    let mut has_failed = None;
     loop {
         let pause = mirror.step().await;
         node.database.edges().write().running = Some(mirror.state().clone());
-        let fails = mirror.state().status.error.is_some();
-        match (has_failed.replace(fails) == Some(fails), fails) {
-            (true, _) => {}
-            // The reason may name keys, which the log never has.
-            (false, true) => {
-                tracing::warn!("this edge is not in sync with its hub: see `kvs edge status`");
-            }
-            (false, false) => tracing::info!("this edge mirrors its hub"),
-        }
         sleep(pause).await;
     }
 }

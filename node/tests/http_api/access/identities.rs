@@ -177,11 +177,14 @@ async fn an_unreachable_issuer_returns_503_until_its_keys_are_cached() {
     whoami(&node, &token).await.assert_kind(503, "issuer-unreachable");
     node.advance(Duration::from_secs(5));
     whoami(&node, &token).await.expect(200);
+    let problems = async || node.by_socket("GET /health", "").await.json()["problems"].to_string();
+    assert!(!problems().await.contains("issuer-unreachable"));
 
     // Cached keys are valid for a day.
     issuer.fails(DESCRIPTION, 500);
     node.advance(Duration::from_hours(9));
     whoami(&node, &another).await.expect(200);
+    assert!(problems().await.contains("issuer-unreachable"));
     whoami(&node, &token).await.expect(200);
     let long = with(claims(&issuer), &json!({ "exp": NOW + 1_000_000 }));
     node.advance(Duration::from_hours(15) - Duration::from_secs(1));

@@ -229,3 +229,16 @@ async fn next_key(events: &mut Watch) -> Option<String> {
         other => panic!("{other:?}"),
     }
 }
+
+#[tokio::test]
+async fn only_tokens_that_can_read_the_cluster_see_the_problems() {
+    let node = SecuredNode::start().await;
+    let (user, monitor) =
+        (node.user("ann", &["read"]).await, node.user("bob", &["admin:cluster:read"]).await);
+    node.running.node.database().set_read_only(true).await.unwrap();
+    for (token, code) in [("", None), (&*user, None), (&*monitor, Some("read-only"))] {
+        let health = node.call(token, "GET /health", "").await.expect(200).json();
+        assert_eq!(health["problems"][0]["code"].as_str(), code);
+    }
+    node.stop().await;
+}

@@ -1,0 +1,117 @@
+//! The kinds of problems. `docs/troubleshooting.md` explains each of them.
+
+macro_rules! codes {
+    ($($code:ident = $name:literal, $severity:ident, $stops:ident;)*) => {
+        /// Problems of the same severity are listed in this order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code {
+            $($code,)*
+        }
+
+        impl Code {
+            pub const ALL: &[Self] = &[$(Self::$code,)*];
+
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$code => $name,)* }
+            }
+
+            pub const fn severity(self) -> Severity {
+                match self { $(Self::$code => Severity::$severity,)* }
+            }
+
+            pub const fn stops(self) -> Stops {
+                match self { $(Self::$code => Stops::$stops,)* }
+            }
+        }
+    };
+}
+
+// Each line has the name in the API, which never changes, the severity, and what the problem stops.
+codes! {
+    Twin = "twin", Critical, Writes;
+    Left = "left", Warning, Serving;
+    Waiting = "waiting", Warning, Serving;
+    Syncing = "syncing", Note, Serving;
+    Draining = "draining", Note, Nothing;
+    ReadOnly = "read-only", Note, Nothing;
+    Unresponsive = "unresponsive", Critical, Nothing;
+
+    DiskFull = "disk-full", Critical, Writes;
+    DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
+    StoreKept = "store-kept", Warning, Nothing;
+    BackupFailed = "backup-failed", Warning, Nothing;
+
+    CutOff = "cut-off", Critical, Replication;
+    FoundedApart = "founded-apart", Critical, Replication;
+    PeerRefused = "peer-refused", Critical, Replication;
+    PeerUnreachable = "peer-unreachable", Warning, Replication;
+    PeerImpaired = "peer-impaired", Warning, Replication;
+    PeerOutOfSync = "peer-out-of-sync", Warning, Replication;
+    PeerSyncing = "peer-syncing", Note, Nothing;
+
+    SiteUnreachable = "site-unreachable", Critical, Replication;
+    SiteLagging = "site-lagging", Warning, Nothing;
+    LinkDown = "link-down", Warning, Nothing;
+    SecretsDiffer = "secrets-differ", Note, Nothing;
+    MirrorFailing = "mirror-failing", Warning, Replication;
+    MirrorStarting = "mirror-starting", Note, Replication;
+
+    CertificateExpired = "certificate-expired", Critical, Nothing;
+    CertificateExpiring = "certificate-expiring", Warning, Nothing;
+    CertificateNotYetValid = "certificate-not-yet-valid", Warning, Nothing;
+    AuthorityExpired = "authority-expired", Warning, Nothing;
+    AuthorityExpiring = "authority-expiring", Warning, Nothing;
+    RevocationListExpired = "revocation-list-expired", Warning, Nothing;
+    EdgeTokenExpired = "edge-token-expired", Critical, Nothing;
+    EdgeTokenExpiring = "edge-token-expiring", Warning, Nothing;
+    IssuerUnreachable = "issuer-unreachable", Warning, Nothing;
+    LoadFailed = "load-failed", Warning, Nothing;
+    RestartNeeded = "restart-needed", Note, Nothing;
+
+    AuditTampered = "audit-tampered", Critical, Nothing;
+    AuditRewritten = "audit-rewritten", Critical, Nothing;
+    AuditSilent = "audit-silent", Warning, Nothing;
+    AuditFillsDisk = "audit-fills-disk", Warning, Nothing;
+    AuditIncomplete = "audit-incomplete", Note, Nothing;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Requires action now.
+    Critical,
+    /// Can wait until working hours.
+    Warning,
+    /// Part of normal operation. It fires no alert, and does not degrade a `KvsCluster`.
+    Note,
+}
+
+impl Severity {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Note => "note",
+        }
+    }
+}
+
+/// What does not work because of a problem, although no administrator has turned it off. This only describes the problem:
+/// the list itself stops nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stops {
+    Serving,
+    Writes,
+    Replication,
+    Nothing,
+}
+
+impl Stops {
+    pub const fn name(self) -> Option<&'static str> {
+        match self {
+            Self::Serving => Some("serving"),
+            Self::Writes => Some("writes"),
+            Self::Replication => Some("replication"),
+            Self::Nothing => None,
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Problems with the space on the disk, and stores that were set aside.
+
+use super::{Code, Facts, Problem};
+use crate::storage::store::DiskSpace;
+
+pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
+    let kept = facts.disk.has_kept_store.then(|| {
+        Problem::new(
+            Code::StoreKept,
+            "this node has started over, and keeps its earlier store: that may have writes that the cluster lacks",
+            "merge or delete it with `kvs cluster kept` on this node's machine",
+        )
+    });
+    facts.disk.space.and_then(lack_of_space).into_iter().chain(kept).collect()
+}
+
+fn lack_of_space(space: DiskSpace) -> Option<Problem> {
+    let (code, state) = if !space.allows_writes() {
+        (Code::DiskFull, "full, so it refuses writes")
+    } else if space.free - space.reserve < space.reserve / 2 {
+        (Code::DiskNearlyFull, "almost full")
+    } else {
+        return None;
+    };
+    let (free, reserve) = (space.free >> 20, space.reserve >> 20);
+    Some(Problem::new(
+        code,
+        format!(
+            "this node's disk is {state}: {free} MiB are free, and `disk_reserve` is {reserve} MiB"
+        ),
+        "delete keys that are not needed, or enlarge the disk; no restart is needed",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_nearly_full_below_one_and_a_half_reserves() {
+        let code = |free| Some(lack_of_space(DiskSpace { free, reserve: 100 })?.code);
+        let nearly = Some(Code::DiskNearlyFull);
+        assert_eq!([99, 100, 149, 150].map(code), [Some(Code::DiskFull), nearly, nearly, None]);
+    }
+}

@@ -1,0 +1,58 @@
+//! Logs when a problem begins and when it ends.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Code, Problem, Severity, Stops, Subject};
+use crate::node::Node;
+
+/// The first check waits as well, so that a normal start logs no problem.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Causes do not identify a problem, since they have measurements.
+type Current = BTreeMap<(Code, Subject), Vec<Problem>>;
+
+pub(in crate::node) async fn log_changes(node: Arc<Node>) {
+    let checks = async {
+        let mut before = Current::new();
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let mut now = Current::new();
+            for problem in node.problems().await.0 {
+                now.entry((problem.code, problem.subject.clone())).or_default().push(problem);
+            }
+            only_in(&before, &now).for_each(log_end);
+            only_in(&now, &before).for_each(log_beginning);
+            before = now;
+        }
+    };
+    node.database.ending_tasks().run_until_cancelled(checks).await;
+}
+
+/// Among several problems with the same code and subject, such as two certificates, only the cause shows which is new.
+fn only_in<'a>(these: &'a Current, others: &'a Current) -> impl Iterator<Item = &'a Problem> {
+    these.iter().flat_map(move |(key, these)| {
+        let others = others.get(key).map_or(&[][..], Vec::as_slice);
+        these.iter().filter(move |one| these.len() > others.len() && !others.contains(one))
+    })
+}
+
+fn log_beginning(problem: &Problem) {
+    let Problem { cause, next_step, .. } = problem;
+    let code = problem.code.name();
+    match problem.code.severity() {
+        // Replication also stops because of other machines, which is no error of this node.
+        Severity::Critical if problem.code.stops() != Stops::Replication => {
+            tracing::error!(code, cause, next_step, "a problem began");
+        }
+        Severity::Critical | Severity::Warning => {
+            tracing::warn!(code, cause, next_step, "a problem began")
+        }
+        Severity::Note => tracing::info!(code, cause, next_step, "a problem began"),
+    }
+}
+
+fn log_end(problem: &Problem) {
+    tracing::info!(code = problem.code.name(), cause = problem.cause, "a problem ended");
+}

@@ -1,0 +1,127 @@
+//! Problems between this node and others.
+
+use std::time::Duration;
+
+use kvs_cli::cluster::status::is_joined;
+use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_core::NodeId;
+use kvs_core::engine::ROUND_INTERVALS;
+
+use super::{Code, Facts, Problem};
+
+/// How much longer than usual two nodes may be without a sync.
+const MAX_SYNC_DELAY: Duration = Duration::from_mins(5);
+
+pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
+    let Some(status) = facts.served_cluster() else { return Vec::new() };
+    let settings = facts.node.database.settings();
+    let cut_off = facts.node.cluster().filter(|_| status.cut_off).map(|cluster| {
+        Problem::new(
+            Code::CutOff,
+            format!("this node is cut off: {}", cluster.why_cut_off(settings)),
+            "check its network, and whether the other members run; its data may be out of date meanwhile",
+        )
+    });
+    let max_age = Duration::from(settings.sync_interval) * ROUND_INTERVALS + MAX_SYNC_DELAY;
+    let peers = status.peers.iter().filter_map(|peer| of_peer(status, peer, max_age));
+    cut_off.into_iter().chain(peers).collect()
+}
+
+/// Only the worst problem, since the others follow from it.
+fn of_peer(status: &ClusterStatus, peer: &PeerStatus, max_age: Duration) -> Option<Problem> {
+    let name = status.called(peer.id);
+    let mut lost_sites = status.sites.iter().filter(|site| !site.is_connected());
+    let is_at_lost_site = lost_sites.any(|site| Some(&site.name) == peer.site.as_ref());
+    let is_newcomer = peer.standing.is_none() && peer.reachable;
+    let problem = if peer.founded_apart {
+        founded_apart(&name)
+    } else if is_at_lost_site || !(is_joined(peer) || is_newcomer) {
+        return None;
+    } else if peer.reachable {
+        of_reachable(&name, peer, max_age)?
+    } else {
+        unreachable(&name, peer)
+    };
+    Some(problem.about(NodeId::new(peer.id)))
+}
+
+fn founded_apart(name: &str) -> Problem {
+    Problem::new(
+        Code::FoundedApart,
+        format!(
+            "the store of {name} was founded apart from this one: both keep their data, and do not replicate"
+        ),
+        "to make them one, run `kvs cluster rejoin` on each node of one store, and then `kvs cluster kept --merge` \
+         there; to keep them separate, correct `seed_nodes`",
+    )
+}
+
+fn unreachable(name: &str, peer: &PeerStatus) -> Problem {
+    let detail = peer.note.as_ref().map(|note| format!(": {note}")).unwrap_or_default();
+    Problem::new(
+        Code::PeerUnreachable,
+        format!("{name} is unreachable{detail}"),
+        "start it, or check the network; reads and writes go on without it. Only if it is lost for good, remove it from the cluster",
+    )
+}
+
+fn of_reachable(name: &str, peer: &PeerStatus, max_age: Duration) -> Option<Problem> {
+    let is_syncing = peer.life.as_deref().is_some_and(|life| life != "serving");
+    // The delay of remote members is that of their site.
+    let is_late = !peer.remote && peer.agreed_age.map(Duration::from_millis) > Some(max_age);
+    let look_there =
+        format!("run `kvs cluster status` on {name}, and correct what both nodes report");
+    Some(if let Some(why) = peer.refusal.as_ref().filter(|_| !is_syncing) {
+        let cause = format!("this node and {name} do not replicate: {why}");
+        Problem::new(Code::PeerRefused, cause, look_there)
+    } else if let Some(note) = &peer.note {
+        let cause = format!("replication with {name} is impaired: {note}");
+        Problem::new(Code::PeerImpaired, cause, look_there)
+    } else if is_syncing {
+        let cause = format!("{name} is not up to date yet");
+        Problem::new(Code::PeerSyncing, cause, "use the other nodes meanwhile")
+    } else if is_late {
+        let cause = format!("this node and {name} have not been in sync for minutes");
+        Problem::new(
+            Code::PeerOutOfSync,
+            cause,
+            "run `kvs cluster sync`, and read the logs of both",
+        )
+    } else {
+        return None;
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_peer_has_its_worst_problem_and_a_former_member_has_none() {
+        let sites = json!([{ "name": "iad", "connection": "none", "members": 1, "reachable": 0 }]);
+        let sites = serde_json::from_value(sites).unwrap();
+        let status = ClusterStatus { sites, ..ClusterStatus::default() };
+        for (changes, expected) in [
+            (json!({ "agreed_age": 300_000 }), None),
+            (json!({ "agreed_age": 300_001 }), Some(Code::PeerOutOfSync)),
+            (json!({ "reachable": false, "note": "x" }), Some(Code::PeerUnreachable)),
+            (json!({ "reachable": false, "site": "iad" }), None),
+            (json!({ "reachable": false, "standing": null }), None),
+            (json!({ "refusal": "x", "standing": "left" }), None),
+            (json!({ "refusal": "x", "note": "x" }), Some(Code::PeerRefused)),
+            (json!({ "refusal": "x", "life": "unborn" }), Some(Code::PeerSyncing)),
+            (json!({ "refusal": "x", "founded_apart": true }), Some(Code::FoundedApart)),
+            (json!({ "note": "x" }), Some(Code::PeerImpaired)),
+        ] {
+            let mut peer = json!({
+                "id": Uuid::max(), "standing": "joined", "reachable": true, "stream": "open", "versions_behind": 0,
+            });
+            peer.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            let found = of_peer(&status, &serde_json::from_value(peer).unwrap(), MAX_SYNC_DELAY);
+            assert_eq!(found.map(|problem| problem.code), expected, "{changes}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Problems with other sites, and with the links to them.
+
+use std::collections::BTreeMap;
+
+use kvs_cli::cluster::status::is_joined;
+use kvs_cli::site::report::unusual_lag;
+use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
+
+use super::{Code, Facts, Problem};
+
+pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
+    let Some(status) = facts.served_cluster() else { return Vec::new() };
+    let sites = status.sites.iter().filter_map(|site| of_site(site, &status.links));
+    sites.chain(of_links(&status.links)).chain(different_secrets(status)).collect()
+}
+
+fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
+    let name = &site.name;
+    let problem = if site.is_connected() {
+        let lag = unusual_lag(site)?;
+        Problem::new(
+            Code::SiteLagging,
+            format!(
+                "the writes of the site {name} arrive late: those of the last {lag} may be missing here"
+            ),
+            "unless it is catching up after a partition, check its nodes and the bandwidth of the link",
+        )
+    } else {
+        let cause = format!("the site {name} is not connected");
+        Problem::new(Code::SiteUnreachable, cause, how_to_connect(name, links))
+    };
+    Some(problem.about_site(name))
+}
+
+fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
+    // A site that refuses this one is not lost, and this one may be the one that has to give way.
+    let mut errors = links.iter().filter_map(|link| link.error.as_ref());
+    if errors.any(|error| error.contains("join again")) {
+        return "follow the errors of the links in `kvs site list`".to_owned();
+    }
+    format!(
+        "repair a link to it, directly or through one other site; only if it is lost for good, run \
+         `kvs site forget {site}`"
+    )
+}
+
+/// Each node of the site reports its own attempts, so an address can occur several times.
+fn of_links(links: &[LinkStatus]) -> impl Iterator<Item = Problem> {
+    let is_replaced = |link: &LinkStatus| {
+        links.iter().any(|by| by.up && (by.site == link.site || by.address == link.address))
+    };
+    let down = links.iter().filter(|link| !is_replaced(link)).filter_map(|link| {
+        let address = link.address.as_ref()?;
+        let problem = Problem::new(
+            Code::LinkDown,
+            format!("the link to {address} is down: {}", link.error.as_ref()?),
+            "check that the address leads to the `link_port` of a running site with the same cluster file",
+        );
+        Some((address, problem.about_site(link.site.as_ref().unwrap_or(address))))
+    });
+    down.collect::<BTreeMap<_, _>>().into_values()
+}
+
+/// Only members with a site report their secrets.
+fn different_secrets(status: &ClusterStatus) -> Option<Problem> {
+    let mut members = status.peers.iter().filter(|peer| is_joined(peer));
+    let own = &status.secrets;
+    members.any(|peer| peer.secrets != *own && peer.secrets.len() + own.len() > 1).then(|| {
+        Problem::new(
+            Code::SecretsDiffer,
+            "the members have different secrets",
+            "take the next step of a rotation only once all have the same",
+        )
+    })
+}
