@@ -4,8 +4,7 @@ use futures_util::future::join_all;
 use kvs_client::{Client, ClientError};
 
 use crate::faults::inspect;
-use crate::faults::simulated_power::Power;
-use crate::support::{Home, Ledger, SMALL_FILES, Seed, json, wait};
+use crate::support::{Disk, Home, Ledger, SMALL_FILES, Seed, json, wait};
 
 /// Keys that are overwritten all the time.
 const KEYS: u32 = 40;
@@ -32,12 +31,12 @@ async fn write_until(what: &str, client: &Client, ledger: &Ledger, holds: impl F
 /// Fails one write to a file with this extension, and waits until the node has recovered.
 async fn recovers_from_one_error(files: &str) {
     let (home, ledger) = (Home::new(SMALL_FILES), Ledger::new(Seed::choose()));
-    let power = Power::of(&home);
-    let node = power.connect(&home).start_ready().await;
+    let disk = Disk::of(&home);
+    let node = disk.connect(&home).start_ready().await;
     let client = node.client();
     put(&client, &ledger, 0).await.unwrap();
-    power.fail_once(files);
-    write_until("a write to a file fails", &client, &ledger, || power.has_failed()).await;
+    disk.fail_once(files);
+    write_until("a write to a file fails", &client, &ledger, || disk.has_failed()).await;
     // Without further writes, the node must notice the error by itself.
     node.logs([REOPENED]).await;
     wait::until("a write succeeds", async || put(&client, &ledger, 0).await).await;
@@ -60,16 +59,16 @@ async fn a_node_recovers_from_an_error_in_the_write_ahead_log() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_exits_if_its_disk_keeps_failing() {
     let (home, ledger) = (Home::new(SMALL_FILES), Ledger::new(Seed::choose()));
-    let power = Power::of(&home);
-    let mut node = power.connect(&home).start_ready().await;
+    let disk = Disk::of(&home);
+    let mut node = disk.connect(&home).start_ready().await;
     let client = node.client();
-    power.fail(".sst");
+    disk.fail(".sst");
     let has_noticed = || node.log().contains(REOPENED);
     write_until("the node notices the errors", &client, &ledger, has_noticed).await;
     assert_eq!(node.wait_for_exit().await.code(), Some(1));
 
-    power.repair();
-    let node = power.connect(&home).start_ready().await;
+    disk.repair();
+    let node = disk.connect(&home).start_ready().await;
     inspect::check(&node.client(), &ledger).await;
     node.stop().await;
 }

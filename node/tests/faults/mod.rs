@@ -4,7 +4,6 @@
 
 mod clients;
 mod inspect;
-mod simulated_power;
 mod small_disk;
 mod trial;
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::faults::simulated_power::Power;
 use crate::faults::trial::Trial;
-use crate::support::{Home, SMALL_FILES, json, seed};
+use crate::support::{Disk, Home, SMALL_FILES, json, seed};
 
 /// The node syncs after half of this time, which leaves the other half for a busy disk.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
@@ -12,8 +11,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_write_is_lost_by_power_loss() {
     let home = Home::new(SMALL_FILES);
-    let power = Power::of(&home);
-    let trial = Trial::new(home, Some(power), Duration::ZERO);
+    let disk = Disk::of(&home);
+    let trial = Trial::new(home, Some(disk), Duration::ZERO);
     trial.run(seed::rounds(3)).await.print("sync");
 }
 
@@ -24,19 +23,19 @@ async fn async_loses_nothing_older_than_flush_interval() {
     let interval = FLUSH_INTERVAL.as_millis();
     // Without small files, since RocksDB syncs the old log whenever it begins a new one.
     let home = Home::new(&format!("durability: async\nflush_interval: {interval}ms\n"));
-    let power = Power::of(&home);
-    let trial = Trial::new(home, Some(power), FLUSH_INTERVAL);
+    let disk = Disk::of(&home);
+    let trial = Trial::new(home, Some(disk), FLUSH_INTERVAL);
     trial.run(seed::rounds(3)).await.print("async");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_with_acks_is_on_disk_with_async_too() {
     let home = Home::new("durability: async\nflush_interval: 10s\n");
-    let power = Power::of(&home);
-    let process = power.connect(&home).start_ready().await;
+    let disk = Disk::of(&home);
+    let process = disk.connect(&home).start_ready().await;
     let written = process.client().with_acks("1").put("a", json("1")).await.unwrap();
     process.kill();
-    power.cut(None);
+    disk.cut(None);
     let process = home.start_ready().await;
     assert_eq!(process.client().get("a").await.unwrap().uuid, written.uuid);
 }

@@ -12,8 +12,7 @@ use tokio::time::timeout;
 
 use crate::faults::clients::{Follower, Load};
 use crate::faults::inspect;
-use crate::faults::simulated_power::Power;
-use crate::support::{Allowance, DEADLINE, Home, Ledger, Lost, Process, Seed, wait};
+use crate::support::{Allowance, DEADLINE, Disk, Home, Ledger, Lost, Process, Seed, wait};
 
 /// Limit for the acknowledged writes of a round.
 const MAX_WRITES: u64 = 1_500;
@@ -30,7 +29,7 @@ const HISTORIES: usize = 5;
 #[derive(Debug)]
 pub(crate) struct Trial {
     home: Home,
-    power: Option<Power>,
+    disk: Option<Disk>,
     /// How long before the crash an acknowledged write may be lost.
     window: Duration,
     seed: Seed,
@@ -64,11 +63,11 @@ impl Report {
 
 impl Trial {
     /// Writes acknowledged less than `window` before a crash may be lost. With zero, none may.
-    pub(crate) fn new(home: Home, power: Option<Power>, window: Duration) -> Self {
+    pub(crate) fn new(home: Home, disk: Option<Disk>, window: Duration) -> Self {
         let seed = Seed::choose();
         Self {
-            home: power.as_ref().map(|power| power.connect(&home)).unwrap_or(home),
-            power,
+            home: disk.as_ref().map(|disk| disk.connect(&home)).unwrap_or(home),
+            disk,
             window,
             seed,
             ledger: Arc::new(Ledger::new(seed)),
@@ -103,7 +102,7 @@ impl Trial {
     /// afterwards.
     async fn stop_and_check(&self, process: Process) {
         process.stop().await;
-        self.power.iter().for_each(|power| power.cut(None));
+        self.disk.iter().for_each(|disk| disk.cut(None));
         inspect::check_store(&self.home.data());
     }
 
@@ -167,9 +166,9 @@ impl Trial {
 
     fn crash(&self, process: Process, random: &mut StdRng) {
         process.kill();
-        if let Some(power) = &self.power {
+        if let Some(disk) = &self.disk {
             // In half of the cases a part of the unsynced data survives, as on a real disk.
-            power.cut(random.random::<bool>().then(|| random.random_range(1..u64::MAX)));
+            disk.cut(random.random::<bool>().then(|| random.random_range(1..u64::MAX)));
         }
     }
 }

@@ -32,6 +32,15 @@
  *
  *   ln -s .sst state/fails                          no table can be written
  *
+ * Faults of the whole disk: while the state folder has a link called "fault", what it holds applies to
+ * every call that changes the watched folder. Reads go on, as if from the page cache.
+ *
+ *   full        statfs reports 12 MiB of free space
+ *   exhausted   statfs reports none, and writing fails with ENOSPC
+ *   read-only   every change fails with EROFS
+ *   slow        every sync takes 300 ms longer
+ *   hung        every change blocks until the fault ends
+ *
  * Not simulated: overwriting bytes within the synced length (durable at once; what is replaced by
  * rename is simulated, and a log that only grows); reordering of unsynced pages; writes through
  * mmap beyond what a later fsync covers; mkstemp; programs that call the kernel without libc
@@ -43,15 +52,22 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -78,6 +94,8 @@ static void fail(const char *what) {
   _exit(99);
 }
 
+static void trap_statfs(void);
+
 __attribute__((constructor)) static void start(void) {
   const char *watched = getenv("KVS_POWER_DIR"), *kept = getenv("KVS_POWER_STATE");
   if (!watched || !kept) return;
@@ -93,6 +111,7 @@ __attribute__((constructor)) static void start(void) {
   snprintf(path, sizeof path, "%s/ops", state);
   ops = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (ops < 0) fail(path);
+  trap_statfs();
   if (!realpath(watched, dir)) fail(watched); /* last: from here on calls are watched */
 }
 
@@ -224,16 +243,88 @@ static bool is_failing(const char *name, const char *path) {
   return strcmp(name, "fails-once") || !unlink(link);
 }
 
-/* Whether writing to a descriptor or syncing it is to fail; errno then says why. */
-static bool fails(int fd) {
-  if (!*dir) return false;
-  char link[32], path[PATH_MAX] = "";
+static bool has_fault(const char *fault) {
+  char link[PATH_MAX + 16], held[16] = "";
   int saved = errno;
+  snprintf(link, sizeof link, "%s/fault", state);
+  bool has = readlink(link, held, sizeof held - 1) > 0 && !strcmp(held, fault);
+  errno = saved;
+  return has;
+}
+
+enum change { NAME, WRITE, SYNC };
+
+/* Delays a change as the fault of the disk requires. If the change is to fail, errno says why. */
+static bool is_refused(enum change change) {
+  while (has_fault("hung")) usleep(20 * 1000);
+  if (change == SYNC && has_fault("slow")) usleep(300 * 1000);
+  if (change == WRITE && has_fault("exhausted")) return errno = ENOSPC, true;
+  if (has_fault("read-only")) return errno = EROFS, true;
+  return false;
+}
+
+/* Whether a descriptor is the watched folder or is in it. `path` must be zeroed. */
+static bool watched_descriptor(int fd, char path[PATH_MAX]) {
+  char link[32];
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-  bool failing = readlink(link, path, sizeof path - 1) > 0 && is_below(path) &&
-                 (is_failing("fails", path) || is_failing("fails-once", path));
+  return *dir && readlink(link, path, PATH_MAX - 1) > 0 && (is_below(path) || !strcmp(path, dir));
+}
+
+/* Whether writing to a descriptor or syncing it is to fail; errno then says why. */
+static bool fails(int fd, enum change change) {
+  char path[PATH_MAX] = "";
+  int saved = errno;
+  bool watched = watched_descriptor(fd, path);
+  bool failing = watched && (is_failing("fails", path) || is_failing("fails-once", path));
   errno = failing ? EIO : saved;
-  return failing;
+  return failing || (watched && is_refused(change));
+}
+
+/* --- free space --------------------------------------------------------------------------------- */
+
+/* The system call statfs, which returns an error as a negative number. */
+static long simulated_statfs(const char *name, struct statfs *disk) {
+  char path[PATH_MAX] = "";
+  int fd = syscall(SYS_openat, AT_FDCWD, name, O_PATH | O_CLOEXEC);
+  if (fd < 0) return -errno;
+  long result = fstatfs(fd, disk) ? -errno : 0;
+  if (!result && watched_descriptor(fd, path)) {
+    if (has_fault("full")) disk->f_bfree = disk->f_bavail = (12 << 20) / disk->f_frsize;
+    if (has_fault("exhausted")) disk->f_bfree = disk->f_bavail = 0;
+  }
+  close(fd);
+  return result;
+}
+
+static void answer_statfs(int signal, siginfo_t *info, void *context) {
+  (void)signal, (void)info;
+  int saved = errno;
+  mcontext_t *cpu = &((ucontext_t *)context)->uc_mcontext;
+#if defined __x86_64__
+  cpu->gregs[REG_RAX] = simulated_statfs((void *)cpu->gregs[REG_RDI], (void *)cpu->gregs[REG_RSI]);
+#elif defined __aarch64__
+  cpu->regs[0] = simulated_statfs((void *)cpu->regs[0], (void *)cpu->regs[1]);
+#else
+#error "the registers of system calls are known only for x86-64 and AArch64"
+#endif
+  errno = saved;
+}
+
+/* The rustix crate calls statfs without libc, so the kernel has to hand that call over. Children inherit the filter, and
+ * some call statfs before this library has started. So it is set only if KVS_POWER_SPACE asks for it. */
+static void trap_statfs(void) {
+  if (!getenv("KVS_POWER_SPACE")) return;
+  struct sock_filter steps[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_statfs, 0, 1),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+  };
+  struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
+  struct sigaction action = {.sa_sigaction = answer_statfs, .sa_flags = SA_SIGINFO};
+  if (sigaction(SIGSYS, &action, NULL) || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) ||
+      prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter))
+    fail("cannot intercept statfs");
 }
 
 /* --- what programs call: syncing and writing ---------------------------------------------------- */
@@ -268,13 +359,13 @@ static int synced(int fd, int (*sync)(int)) {
 
 int fsync(int fd) {
   REAL(fsync);
-  if (fails(fd)) return -1;
+  if (fails(fd, SYNC)) return -1;
   return synced(fd, real);
 }
 
 int fdatasync(int fd) {
   REAL(fdatasync);
-  if (fails(fd)) return -1;
+  if (fails(fd, SYNC)) return -1;
   return synced(fd, real);
 }
 
@@ -293,20 +384,20 @@ static bool through(int fd) { return fd >= 0 && fd < DESCRIPTORS && writes_throu
 
 ssize_t write(int fd, const void *bytes, size_t count) {
   REAL(write);
-  if (fails(fd)) return -1;
+  if (fails(fd, WRITE)) return -1;
   return wrote(fd, through(fd), real(fd, bytes, count));
 }
 
 ssize_t writev(int fd, const struct iovec *parts, int count) {
   REAL(writev);
-  if (fails(fd)) return -1;
+  if (fails(fd, WRITE)) return -1;
   return wrote(fd, through(fd), real(fd, parts, count));
 }
 
 #define POSITIONED(name, offset_type)                                                              \
   ssize_t name(int fd, const void *bytes, size_t count, offset_type at) {                          \
     REAL(name);                                                                                    \
-    if (fails(fd)) return -1;                                                                      \
+    if (fails(fd, WRITE)) return -1;                                                               \
     return wrote(fd, through(fd), real(fd, bytes, count, at));                                     \
   }
 POSITIONED(pwrite, off_t)
@@ -315,7 +406,7 @@ POSITIONED(pwrite64, off64_t)
 #define POSITIONED_PARTS(name, offset_type)                                                        \
   ssize_t name(int fd, const struct iovec *parts, int count, offset_type at) {                     \
     REAL(name);                                                                                    \
-    if (fails(fd)) return -1;                                                                      \
+    if (fails(fd, WRITE)) return -1;                                                               \
     return wrote(fd, through(fd), real(fd, parts, count, at));                                     \
   }
 POSITIONED_PARTS(pwritev, off_t)
@@ -324,7 +415,7 @@ POSITIONED_PARTS(pwritev64, off64_t)
 #define POSITIONED_FLAGS(name, offset_type)                                                        \
   ssize_t name(int fd, const struct iovec *parts, int count, offset_type at, int flags) {          \
     REAL(name);                                                                                    \
-    if (fails(fd)) return -1;                                                                      \
+    if (fails(fd, WRITE)) return -1;                                                               \
     bool syncs = through(fd) || (flags & (RWF_SYNC | RWF_DSYNC));                                  \
     return wrote(fd, syncs, real(fd, parts, count, at, flags));                                    \
   }
@@ -354,6 +445,7 @@ static void opened(int fd, int flags, bool created) {
   char whole[PATH_MAX];                                                                            \
   bool writes = (flags & O_ACCMODE) != O_RDONLY || (flags & (O_CREAT | O_TRUNC));                  \
   if (!*dir || !writes || !watched_path(at, path, whole)) return CALL;                             \
+  if (is_refused(NAME)) return -1;                                                                 \
   pthread_mutex_lock(&lock);                                                                       \
   struct stat before;                                                                              \
   bool creates = (flags & O_CREAT) && !exists(whole, &before);                                     \
@@ -438,6 +530,7 @@ TRUNCATE(truncate64, off64_t)
 #define NAMED(AT, PATH, TELL, CALL)                                                                \
   char whole[PATH_MAX];                                                                            \
   if (!watched_path(AT, PATH, whole)) return CALL;                                                 \
+  if (is_refused(NAME)) return -1;                                                                 \
   pthread_mutex_lock(&lock);                                                                       \
   TELL(whole);                                                                                     \
   int result = CALL, saved = errno;                                                                \
@@ -447,6 +540,7 @@ TRUNCATE(truncate64, off64_t)
 
 int mkdir(const char *path, mode_t mode) {
   REAL(mkdir);
+  if (!access(path, F_OK)) return errno = EEXIST, -1; /* also on a read-only disk */
   NAMED(AT_FDCWD, path, tell_created, real(path, mode));
 }
 int mkdirat(int at, const char *path, mode_t mode) {
@@ -492,6 +586,7 @@ int remove(const char *path) {
   char from[PATH_MAX], to[PATH_MAX];                                                               \
   bool is_from = watched_path(OLD_AT, old, from), is_to = watched_path(NEW_AT, new, to);           \
   if (!is_from && !is_to) return CALL;                                                             \
+  if (is_refused(NAME)) return -1;                                                                 \
   if (!is_from || !is_to) errno = EXDEV, fail("a rename into or out of the watched folder");       \
   pthread_mutex_lock(&lock);                                                                       \
   tell_renamed(from, to);                                                                          \

@@ -3,6 +3,7 @@
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
 //! runs commands as a user does, including `kvs start`. [`TwoSites`] has the homes of a cluster with a link.
 
+mod disk;
 mod home;
 mod ledger;
 mod machine;
@@ -15,6 +16,7 @@ mod site;
 mod sites;
 pub(crate) mod wait;
 
+pub(crate) use disk::{Disk, DiskFault};
 pub(crate) use home::{Home, SMALL_FILES, TestClock};
 pub(crate) use ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};
 pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, text};

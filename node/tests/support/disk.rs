@@ -1,21 +1,36 @@
-//! A disk that can fail and whose power can be cut, see `node/tests/power/` in the repository.
+//! The disk of one node, which can fail and whose power can be cut. A library in the node's process simulates it
+//! (`node/tests/power/`), so it needs no root and affects no other process.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::Home;
+use super::Home;
+
+/// A fault of a whole disk. Reads succeed during each of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DiskFault {
+    /// Three quarters of the `disk_reserve` of a [`Home`] are free, so a node accepts only deletes.
+    Full,
+    /// No byte is free, and writes fail.
+    Exhausted,
+    ReadOnly,
+    /// Each sync takes 300 ms longer. A node still makes progress.
+    Slow,
+    /// Writes and syncs block until the fault ends.
+    Hung,
+}
 
 #[derive(Debug)]
-pub(crate) struct Power {
+pub(crate) struct Disk {
     /// A library that is loaded into the node.
     shim: PathBuf,
     data: PathBuf,
     state: PathBuf,
 }
 
-impl Power {
+impl Disk {
     /// Controls the data directory of `home`. The library is built on first use.
     pub(crate) fn of(home: &Home) -> Self {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/power/build");
@@ -34,7 +49,24 @@ impl Power {
             ("LD_PRELOAD", self.shim.clone()),
             ("KVS_POWER_DIR", self.data.clone()),
             ("KVS_POWER_STATE", self.state.clone()),
+            ("KVS_POWER_SPACE", "simulated".into()),
         ])
+    }
+
+    /// Begins a fault, which lasts until [`Self::heal`], also across restarts of the node.
+    pub(crate) fn inject(&self, fault: DiskFault) {
+        let name = match fault {
+            DiskFault::Full => "full",
+            DiskFault::Exhausted => "exhausted",
+            DiskFault::ReadOnly => "read-only",
+            DiskFault::Slow => "slow",
+            DiskFault::Hung => "hung",
+        };
+        symlink(name, self.state.join("fault")).unwrap();
+    }
+
+    pub(crate) fn heal(&self) {
+        fs::remove_file(self.state.join("fault")).unwrap();
     }
 
     /// Writes to files with this extension fail with an I/O error from now on.
