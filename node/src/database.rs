@@ -3,6 +3,7 @@
 
 pub mod admin;
 mod attempts;
+mod disk_monitor;
 pub mod edges;
 mod open;
 mod read;
@@ -19,7 +20,7 @@ use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_system::time::Clock;
 use thiserror::Error;
 use tokio::runtime::Handle;
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -37,6 +38,7 @@ use crate::storage::store::{Flush, Store};
 use crate::storage::writer::{RecentWrites, SubmitError, Write, WriteResult, Writer};
 
 pub use self::attempts::{Attempts, Contended};
+pub use self::disk_monitor::DiskState;
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
@@ -83,6 +85,7 @@ pub struct Database {
     ending_streams: CancellationToken,
     finishing_requests: CancellationToken,
     ending_tasks: CancellationToken,
+    disk: watch::Sender<DiskState>,
     /// The fatal error after which the node stops.
     failure: SetOnce<String>,
     tasks: TaskTracker,

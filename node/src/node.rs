@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::Timestamp;
-use kvs_core::engine::{ClockAhead, Now, Phase, ReplicationStatus};
+use kvs_core::engine::{ClockAhead, DiskFault, LastContact, Now, Phase, ReplicationStatus};
 use kvs_network::peer::PeerHandler;
 use thiserror::Error;
 
@@ -143,9 +143,21 @@ impl Node {
         self.phase().is_some_and(|phase| !phase.has_data())
     }
 
-    /// The time since the last contact with another member, if the node reaches none. Its data may be that old.
+    /// The fault of the disk because of which clients and edges should use other nodes. A full disk counts only if there
+    /// is a better node, since reads and deletes still work.
+    pub fn disabling_fault(&self) -> Option<DiskFault> {
+        let has_substitute = |cluster: &Cluster| cluster.engine.latest().coverage.has_substitute;
+        let fault = self.database.disk().fault?;
+        (fault.withdraws() || self.cluster().is_some_and(has_substitute)).then_some(fault)
+    }
+
+    /// For how long no writes of other members have arrived, if the node reaches none or cannot store them. Its data may
+    /// be that old.
     pub fn cut_off_for(&self) -> Option<Duration> {
-        let last_contact = self.cluster.get()?.engine.latest().cut_off?;
+        let (disk, latest) = (self.database.disk(), self.cluster.get()?.engine.latest());
+        let misses_writes = disk.fault.is_some() && !latest.coverage.others_with_data.is_empty();
+        let last_contact =
+            latest.cut_off.or(misses_writes.then_some(LastContact::At(disk.since)))?;
         Some(last_contact.age(Now { wall: self.database.now(), uptime: self.database.uptime() }))
     }
 

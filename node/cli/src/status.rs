@@ -12,7 +12,7 @@ use kvs_system::data_dir::SOCKET;
 use serde::Serialize;
 
 use crate::background::{Target, registry, uptime};
-use crate::cluster::status::{is_joined, lag};
+use crate::cluster::status::{is_joined, is_lag_known, lag};
 use crate::failure::NOT_RUNNING;
 use crate::output::{self, Table};
 use crate::remote::{self, Certificates};
@@ -192,7 +192,9 @@ impl ClusterSummary {
         let late_site = status.sites.iter().find_map(report::unusual_lag);
         Self {
             members: Some(joined().count() + 1),
-            versions_behind: Some(joined().map(|peer| peer.versions_behind).sum()),
+            versions_behind: joined()
+                .map(|peer| is_lag_known(peer).then_some(peer.versions_behind))
+                .sum(),
             lag: Some(late_site.or(furthest_behind.map(lag)).unwrap_or_else(|| "none".to_owned())),
         }
     }

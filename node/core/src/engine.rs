@@ -20,6 +20,7 @@
 //! - [`founding`]: whether an empty node joins a cluster or founds one.
 //! - [`bootstrap`]: admission, and copying the data of the cluster.
 //! - [`readiness`]: when a node that has data begins to serve.
+//! - [`disk_faults`]: a node whose disk is full, fails or hangs.
 //! - [`failures`]: what fails between this node and a peer.
 //! - [`slow_links`]: why no sync begins during a slow transfer.
 //! - [`start_over`]: when a node gives up its store.
@@ -35,6 +36,7 @@ mod bootstrap_progress;
 mod clock_monitor;
 mod contact;
 mod coverage;
+mod disk_faults;
 mod failures;
 mod follow_logs;
 mod forwarding;
@@ -50,6 +52,7 @@ mod received;
 mod responder;
 mod rounds;
 mod sessions;
+mod site_backlog;
 mod site_status;
 mod sites;
 mod slow_links;
@@ -71,6 +74,7 @@ pub use bootstrap_progress::BootstrapProgress;
 pub use clock_monitor::{ClockAhead, ClockMonitor};
 pub use contact::LastContact;
 pub use coverage::Coverage;
+pub use disk_faults::DiskFault;
 pub use failures::Stall;
 pub use founding::{WaitReason, Waiting};
 pub use interface::{
@@ -154,6 +158,7 @@ pub struct Engine {
     /// this node cannot connect to still starts syncs.
     last_contact_at: Option<Duration>,
     leaving: Option<LeaveState>,
+    disk_fault: Option<DiskFault>,
     last_failure: Option<(String, Duration)>,
     next_request_id: u64,
     last_step_at: Duration,
@@ -225,6 +230,7 @@ impl Engine {
             clock_monitor,
             last_contact_at: None,
             leaving: left.then(LeaveState::of_earlier_run),
+            disk_fault: None,
             last_failure: None,
             next_request_id: 0,
             last_step_at: Duration::ZERO,
@@ -314,6 +320,7 @@ impl Engine {
             Input::Forwarded { peer, message } => {
                 self.handle_forwarded(peer, message, now, host)?;
             }
+            Input::Disk(fault) => self.set_disk_fault(fault, now),
             Input::Secrets(secrets) => self.sites.secrets = Some(secrets),
             Input::Searched { found } => self.found_at_start = Some(found),
             Input::Response { request_id, response } => {
@@ -363,7 +370,7 @@ impl Engine {
         random: u64,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        if self.stopped {
+        if self.stopped || self.is_withdrawn() {
             return Ok(());
         }
         self.compare_clock_with_peers(now);

@@ -285,12 +285,17 @@ pub struct HelloHeader {
     pub is_leaving: bool,
     /// The node has a link to another site.
     pub is_gateway: bool,
+    /// The node has no space for new values.
+    pub is_full: bool,
+    /// How near the starting node is to a link whose writes it lacks, from 0 (it lacks none) to 3. See
+    /// `engine/site_backlog.rs`.
+    pub backlog: u8,
 }
 
 impl From<u16> for HelloHeader {
     fn from(bits: u16) -> Self {
-        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway] =
-            [8, 9, 10, 11, 12].map(|at| (bits >> at) & 1 == 1);
+        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway, is_full] =
+            [8, 9, 10, 11, 12, 13].map(|at| (bits >> at) & 1 == 1);
         Self {
             newest_protocol: bits & 0xff,
             is_unused,
@@ -298,6 +303,8 @@ impl From<u16> for HelloHeader {
             knows_cluster,
             is_leaving,
             is_gateway,
+            is_full,
+            backlog: (bits >> 14) as u8,
         }
     }
 }
@@ -311,6 +318,8 @@ impl From<HelloHeader> for u16 {
             knows_cluster,
             is_leaving,
             is_gateway,
+            is_full,
+            backlog,
         } = header;
         let flags = [
             (is_unused, 8),
@@ -318,10 +327,10 @@ impl From<HelloHeader> for u16 {
             (knows_cluster, 10),
             (is_leaving, 11),
             (is_gateway, 12),
+            (is_full, 13),
         ];
-        flags
-            .into_iter()
-            .fold(newest_protocol, |bits, (is_set, at)| bits | (Self::from(is_set) << at))
+        let numbers = newest_protocol | (Self::from(backlog) << 14);
+        flags.into_iter().fold(numbers, |bits, (is_set, at)| bits | (Self::from(is_set) << at))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kvs_core::engine::{Input, LinkEvent};
+use kvs_core::engine::{DiskFault, Input, LinkEvent};
 use kvs_network::peer::link::{Link, LinkAcceptor, LinkEndpoint, LinkPort};
 use tokio::sync::mpsc;
 
@@ -46,8 +46,20 @@ impl Links {
     /// The engine learns of a link before its first request. It would otherwise take the peer for a node of this site.
     async fn serve(self, link: Link, address: Option<String>) {
         let (engine, connection) = (&self.api.engine, link.connection.clone());
-        engine.link_opened(connection.clone(), link.site.clone(), address).await;
-        let error = link.serve(self.api.clone()).await;
+        let serving = async {
+            engine.link_opened(connection.clone(), link.site.clone(), address).await;
+            link.serve(self.api.clone()).await
+        };
+        // The engine cannot close the link while it waits for the disk.
+        let closing = async {
+            self.api.database.until_withdrawn().await;
+            connection.close();
+            std::future::pending().await
+        };
+        let error = tokio::select! {
+            error = serving => error,
+            never = closing => never,
+        };
         if !self.api.database.ending_tasks().is_cancelled() {
             engine.link_closed(connection, error).await;
         }
@@ -61,7 +73,8 @@ impl Links {
 
 impl LinkAcceptor for Links {
     fn refusal(&self) -> Option<String> {
-        self.api.engine.latest().link_refusal.map(str::to_owned)
+        let withdrawal = self.api.database.disk().withdrawal().map(DiskFault::reason);
+        withdrawal.or(self.api.engine.latest().link_refusal).map(str::to_owned)
     }
 
     fn accept(&self, link: Link) {

@@ -74,7 +74,21 @@ impl PeerApi {
     async fn replicate(&self, peer: NodeId, route: PeerRoute, body: &[u8]) -> Reply {
         let request = PeerRequest::decode(route, body)
             .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))?;
-        let response = if needs_engine(&request) {
+        let response = tokio::select! {
+            biased;
+            () = self.database.until_withdrawn() => Some(PeerResponse::Refused(Refusal::StoreFailed)),
+            response = self.respond(peer, request) => response,
+        };
+        let failure = || match self.database.disk().fault {
+            Some(fault) => ErrorReply::new(503, "disk", fault.reason()),
+            None => stopping(),
+        };
+        Ok(PeerReply::Message(response.ok_or_else(failure)?.encode().into()))
+    }
+
+    /// Nothing if the store failed or the node is stopping.
+    async fn respond(&self, peer: NodeId, request: PeerRequest) -> Option<PeerResponse> {
+        if needs_engine(&request) {
             self.engine.respond(peer, request).await
         } else {
             let (database, engine) = (self.database.clone(), self.engine.clone());
@@ -87,8 +101,7 @@ impl PeerApi {
                 self.is_link,
             ));
             serving.await.ok().flatten()
-        };
-        Ok(PeerReply::Message(response.ok_or_else(stopping)?.encode().into()))
+        }
     }
 
     async fn confirm_writes(&self, peer: NodeId, body: Bytes) -> Reply {

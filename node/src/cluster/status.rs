@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, PeerStatus};
 use kvs_client::{Convergence, KeptStore};
-use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
+use kvs_core::engine::{
+    DiskFault, LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus,
+};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::watermarks;
 use kvs_core::{NodeId, Timestamp};
@@ -56,8 +58,12 @@ impl Cluster {
         let me = database.identity().node;
         let running = database.uptime();
         let view = self.failure_detector.view();
+        let is_due_to_disk = |peer: &PeerReplication| {
+            peer.reachable && database.disk().fault.or(peer.disk_fault).is_some()
+        };
         let met = status.peers.iter().map(|peer| PeerStatus {
-            note: format_note(peer, database).or_else(|| self.note(peer, &view.nodes)),
+            note: format_note(peer, database)
+                .or_else(|| self.note(peer, &view.nodes).filter(|_| !is_due_to_disk(peer))),
             ..met_peer(peer, &self.replication, running)
         });
         let met_ids: BTreeSet<NodeId> = status.peers.iter().map(|peer| peer.node).collect();
@@ -152,7 +158,14 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
     };
     let mut others = status.members.joined().filter(|member| member.node != me);
     let is_split = status.peers.iter().any(|peer| peer.is_founded_apart);
-    if status.phase == Phase::Serving && !is_split && others.all(|member| is_in_sync(member.node)) {
+    let mut faults =
+        status.peers.iter().filter_map(|peer| peer.disk_fault).chain(database.disk().fault);
+    let is_any_withdrawn = faults.any(DiskFault::withdraws);
+    if status.phase == Phase::Serving
+        && !is_split
+        && !is_any_withdrawn
+        && others.all(|member| is_in_sync(member.node))
+    {
         Convergence::Converged
     } else {
         Convergence::Converging

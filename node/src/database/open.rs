@@ -9,13 +9,13 @@ use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
 use kvs_core::{Format, UnixMillis};
 use kvs_system::time::{Clock, monotonic};
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::edges::Edges;
 use super::schemas::Schemas;
-use super::{Database, tasks};
+use super::{Database, disk_monitor, tasks};
 use crate::audit::Audit;
 use crate::auth::Authenticator;
 use crate::database::admin::AdminState;
@@ -121,12 +121,13 @@ impl Opened {
             ending_streams: finishing_requests.child_token(),
             finishing_requests,
             ending_tasks,
+            disk: watch::Sender::default(),
             failure: SetOnce::new(),
             tasks: TaskTracker::new(),
         });
         database.spawn(tasks::prune(database.clone()));
         database.spawn(tasks::scrub(database.clone()));
-        database.spawn(tasks::reopen_failed_store(database.clone()));
+        database.spawn(disk_monitor::run(database.clone()));
         database.spawn(tasks::reclaim_space(database.clone()));
         database.spawn(database.audit.clone().run(database.ending_tasks.clone()));
         Ok((database, thread))

@@ -17,31 +17,11 @@ const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration:
 /// A pause is this many times as long as the scrub before it, which takes milliseconds in a large store. A million keys
 /// take some hours.
 const SCRUB_PAUSE_FACTOR: u32 = 200;
-/// Interval between checks of the store. After an error in the background, writes fail until the next check while
-/// `/readyz` still answers 200.
-const CHECK_STORE_EVERY: Duration = Duration::from_millis(250);
 /// Interval between attempts to free space on a nearly full disk.
 const RECLAIM_EVERY: Duration = Duration::from_secs(5);
 const PURGE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a pass over all retained versions is this many times as long as the pass.
 const PRUNE_PAUSE_FACTOR: u32 = 100;
-
-/// Restarts the node within its process when its store refuses writes. Reopening the store helps if the cause has
-/// passed.
-pub(crate) async fn reopen_failed_store(database: Arc<Database>) {
-    let mut ticks = tokio::time::interval(CHECK_STORE_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while database.ending_tasks.run_until_cancelled(ticks.tick()).await.is_some() {
-        let store = database.store.clone();
-        // A panic was logged, and is no sign of a broken store.
-        let _ = tokio::task::spawn_blocking(move || store.check_health()).await;
-        if database.store.has_failed() {
-            tracing::error!("the store accepts no more writes after an error: it is reopened");
-            database.request_restart();
-            return;
-        }
-    }
-}
 
 /// Keeps compactions within the free space, and frees the space of deleted data while the disk is full.
 pub(crate) async fn reclaim_space(database: Arc<Database>) {

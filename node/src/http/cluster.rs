@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Member, Members};
-use kvs_core::engine::ReplicationStatus;
+use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;
 use utoipa::openapi::path::OperationBuilder;
@@ -122,7 +122,7 @@ fn other_node(known: &KnownNode, status: Option<&ReplicationStatus>) -> Member {
         last_seen: known.last_seen.0,
         zone: info.zone.clone(),
         version: info.release.clone(),
-        versions_behind: peer.map(|peer| peer.positions_behind),
+        versions_behind: peer.and_then(PeerReplication::known_lag),
     }
 }
 

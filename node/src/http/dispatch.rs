@@ -139,6 +139,9 @@ pub(super) fn check_writable(node: &Node) -> Result<(), Problem> {
     if node.database().is_read_only() {
         return Err(Problem::ReadOnly);
     }
+    if let Some(fault) = node.database().disk().withdrawal() {
+        return Err(Problem::NotReady(fault.reason()));
+    }
     // Before the node has the data of its cluster, a write could overwrite newer data that the node has not received
     // yet.
     if node.is_empty() {

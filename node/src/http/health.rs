@@ -50,6 +50,7 @@ pub(super) fn check_ready(node: &Node) -> Result<(), Problem> {
     if node.database().writer().has_ended() {
         return Err(Problem::NotReady("its writer has ended"));
     }
+    check_disk(node)?;
     if node.database().store().has_failed() {
         return Err(Problem::NotReady("its store failed and is being reopened"));
     }
@@ -74,6 +75,10 @@ pub(super) fn check_ready(node: &Node) -> Result<(), Problem> {
         return Err(Problem::Unwritable(Unwritable::DuplicateNode));
     }
     Ok(())
+}
+
+pub(super) fn check_disk(node: &Node) -> Result<(), Problem> {
+    node.disabling_fault().map_or(Ok(()), |fault| Err(Problem::NotReady(fault.reason())))
 }
 
 pub(super) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {

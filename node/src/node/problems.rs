@@ -14,6 +14,7 @@ mod facts;
 mod lifecycle;
 mod log;
 mod peers;
+mod progress;
 mod sites;
 
 use kvs_client::full::NodeProblem;
@@ -36,6 +37,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     facts::problems,
     lifecycle::problems,
     peers::problems,
+    progress::problems,
     sites::problems,
 ];
 
@@ -132,6 +134,7 @@ impl Node {
     pub async fn problems(&self) -> Problems {
         let facts = Facts::gather(self).await;
         let mut all: Vec<Problem> = AREAS.iter().flat_map(|area| area(&facts)).collect();
+        all.retain(|problem| !progress::is_symptom(&facts, problem));
         all.sort_by_key(|problem| (problem.code.severity(), problem.code));
         Problems(all)
     }

@@ -108,6 +108,16 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
     /// Detects errors of background work before a write fails because of them. Blocks.
     fn check_health(&self) {}
 
+    /// Whether writes fail for lack of space, whatever [`Self::disk_space`] reports: a quota or the inodes may be used up.
+    fn is_out_of_space(&self) -> bool {
+        false
+    }
+
+    /// Writes and syncs a file beside those of the store, to find out whether the disk works. Blocks.
+    fn probe_disk(&self) -> std::io::Result<()> {
+        Ok(())
+    }
+
     fn snapshot(&self) -> Box<dyn Read + '_>;
 
     /// Reads a row without waiting for the disk.

@@ -180,6 +180,18 @@ impl Writer {
         self.send(Request::Sync(reply)).is_ok() && response.await.unwrap_or(false)
     }
 
+    /// Puts everything on disk that was written so far, also the versions of other nodes. Blocks.
+    pub fn sync_store(&self) -> Result<(), SubmitError> {
+        Ok(self.call(Request::SyncStore)??)
+    }
+
+    /// Waits until the thread has handled all earlier requests, or has ended.
+    pub async fn ping(&self) {
+        let (reply, response) = oneshot::channel();
+        let _ended = self.send(Request::Ping(reply));
+        let _ended = response.await;
+    }
+
     /// Merges versions of other nodes, in one batch with rows of [`Column::Local`](crate::storage::store::Column::Local).
     /// Blocks.
     pub fn merge_blocking(

@@ -1,5 +1,6 @@
 //! Hubs and their edges. `node/edge/tests` simulates the mirror under faults, and `cli/edges.rs` has the commands.
 
+mod disks;
 mod losses;
 mod rules;
 mod sites;

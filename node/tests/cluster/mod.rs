@@ -12,6 +12,7 @@ mod chaos;
 mod clocks;
 mod conflicts;
 mod consul;
+mod disks;
 mod edges;
 mod faulty;
 mod fields;

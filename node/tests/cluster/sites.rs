@@ -257,3 +257,22 @@ async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key() {
     fra[0].wait_for_value("own", "1").await;
     assert_eq!((iad[0].text("deleted").await, iad[0].text("last").await), (None, None));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_node_of_a_restarted_site_is_ready_before_its_backlog_has_arrived() {
+    // The backlog takes longer than a dead link is waited for.
+    let line = Line { bytes_per_second: Some(200_000), ..Line::default() };
+    let sites = TwoSites::<1, 2>::over(line, "");
+    let (fra, iad) = sites.start().await;
+    for node in iad {
+        node.stop().await;
+    }
+    put_random(&fra, "missed").await;
+    let records = fra[0].status().await.unwrap().records;
+    let iad = sites.iad.each_ref().map(Home::start);
+    let has_all = async |node: &Process| {
+        node.wait_until_ready().await;
+        assert_eq!(node.status().await.unwrap().records, records);
+    };
+    tokio::join!(has_all(&iad[0]), has_all(&iad[1]));
+}

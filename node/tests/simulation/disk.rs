@@ -2,9 +2,10 @@
 
 use std::sync::Mutex;
 
+use kvs_core::engine::DiskFault;
 use kvs_node::storage::store::{
-    Batch, Cached, Column, Flush, MemoryStore, OwnedRow, Read, Replaced, RowIterator, Store,
-    StoreError,
+    Batch, Cached, Column, DiskSpace, Flush, MemoryStore, OwnedRow, Read, Replaced, RowIterator,
+    Store, StoreError,
 };
 
 #[derive(Debug, Default)]
@@ -12,6 +13,7 @@ pub(crate) struct Disk {
     rows: MemoryStore,
     /// The rows that each batch since the last sync has replaced.
     unsynced: Mutex<Vec<Vec<Replaced>>>,
+    fault: Mutex<Option<DiskFault>>,
 }
 
 impl Disk {
@@ -47,11 +49,31 @@ impl Disk {
 
     /// A copy of the disk as it is now, with everything synced.
     pub(crate) fn image(&self) -> Self {
-        Self { rows: self.rows.clone(), unsynced: Mutex::default() }
+        Self { rows: self.rows.clone(), ..Self::default() }
+    }
+
+    pub(crate) fn fault(&self) -> Option<DiskFault> {
+        *self.fault.lock().unwrap()
+    }
+
+    pub(crate) fn set_fault(&self, fault: Option<DiskFault>) {
+        *self.fault.lock().unwrap() = fault;
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.fault().is_some_and(DiskFault::withdraws)
     }
 }
 
 impl Store for Disk {
+    fn disk_space(&self) -> Result<DiskSpace, StoreError> {
+        match self.fault() {
+            None => Ok(DiskSpace::UNLIMITED),
+            Some(DiskFault::Full) => Ok(DiskSpace { free: 1, reserve: 2 }),
+            Some(fault) => Err(StoreError::Failed(fault.reason().into())),
+        }
+    }
+
     fn write(&self, batch: &Batch, flush: Flush) -> Result<(), StoreError> {
         if flush == Flush::Synced {
             self.rows.write(batch, flush)?;

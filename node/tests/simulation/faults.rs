@@ -32,7 +32,8 @@ impl World {
         let at = self.rng.random_range(0..self.machines.len());
         let serves =
             |phase| phase == Phase::Serving || self.serves_while_syncing && phase == Phase::Syncing;
-        if !self.phase(at).is_some_and(serves) || self.refuses_writes(at) {
+        let has_disk_fault = self.machines[at].disk.fault().is_some();
+        if !self.phase(at).is_some_and(serves) || self.refuses_writes(at) || has_disk_fault {
             return;
         }
         let key = format!("k/{}", self.rng.random_range(0..KEYS));

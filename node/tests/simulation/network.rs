@@ -181,6 +181,9 @@ impl World {
         let peer = self.id(from)?;
         let can_scan = self.machines[to].newest_format == Format::NEWEST;
         assert!(can_scan || request.route() != PeerRoute::Scan, "a scan of an earlier release");
+        if self.machines[to].disk.is_withdrawn() {
+            return Some(PeerResponse::Refused(Refusal::StoreFailed));
+        }
         if needs_engine(&request) {
             return self.step(to, Input::Request { peer, request });
         }
@@ -241,7 +244,10 @@ impl World {
             return false;
         };
         let (position, is_heartbeat_due) = (stream.position, stream.heartbeat_at <= self.now);
-        if !self.connected(client, server) || self.is_lost() {
+        if !self.connected(client, server)
+            || self.is_lost()
+            || self.machines[server].disk.is_withdrawn()
+        {
             self.streams.remove(&key);
             if let Some(peer) = self.id(server) {
                 self.end_log(client, peer, Err("broken".into()));

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::audit::Subject;
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{Config, Effect, Engine, Input, Now, PeerCheck, ServedRequest, serve};
 use kvs_core::id::NodeTag;
@@ -72,13 +73,20 @@ impl Commit for Inline {
         flush: Flush,
     ) -> Result<Vec<WriteResult>, SubmitError> {
         let mut applier = self.applier.borrow_mut();
-        let outcome = applier.apply(&*self.store, versions, &rows, self.wall.get(), flush)?;
+        let (store, space) = (&*self.store, self.store.disk_space()?);
+        let versions = versions.into_iter().map(|version| (version, Subject::Node));
+        let outcome =
+            applier.apply_for(store, space, versions, (&rows, &[]), self.wall.get(), flush)?;
         drop(applier);
         Ok(self.publish(outcome))
     }
 
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
         Ok(self.applier.borrow_mut().raise_clock(&*self.store, to, self.wall.get())?)
+    }
+
+    fn sync(&mut self) -> Result<(), SubmitError> {
+        Ok(self.store.sync()?)
     }
 
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {

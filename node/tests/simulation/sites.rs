@@ -17,8 +17,8 @@ use crate::trials::{TOMBSTONE_RETENTION, check};
 use crate::world::World;
 use crate::{conflicts, fields, ledger, sessions, stale_nodes, watchers};
 
-const SECOND: Duration = Duration::from_secs(1);
-const HEALING_TIME: Duration = Duration::from_mins(3);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const HEALING_TIME: Duration = Duration::from_mins(3);
 
 fn with_any_sites(name: &str, retention: Duration, trial: fn(World) -> Result<String, String>) {
     each_seed(name, 20, |seed| trial(World::with_any_sites(seed, retention)?));
@@ -35,10 +35,14 @@ impl World {
         Write { record, command: Command::put(body, VersionId::new(uuid)) }
     }
 
-    fn write_new_value(&mut self, at: usize) -> Vec<u8> {
+    pub(crate) fn write_new_value(&mut self, at: usize) -> Vec<u8> {
         let Write { record, command } = self.new_value();
         self.write(at, &record, command);
         record.encode()
+    }
+
+    pub(crate) fn has(&self, at: usize, row: &[u8]) -> bool {
+        ledger::head(&*self.machines[at].disk, row).is_some()
     }
 
     fn is_everywhere(&self, row: &[u8]) -> bool {
@@ -116,7 +120,7 @@ fn a_proof_is_true_while_members_join_leave_and_are_forgotten_in_partitions() {
 }
 
 /// Each node has every version up to its watermark, unless a lost disk was the only one that was sure to have it.
-fn check_proofs(world: &World, rows: &[Vec<u8>]) -> Result<(), String> {
+pub(crate) fn check_proofs(world: &World, rows: &[Vec<u8>]) -> Result<(), String> {
     for (machine, node) in world.members().filter(|(_, node)| node.peer_check().has_data) {
         let claimed = node.peer_check().watermarks.replicated_up_to;
         for row in rows.iter().filter(|row| ledger::head(&*machine.disk, row).is_none()) {

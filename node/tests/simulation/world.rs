@@ -233,7 +233,7 @@ impl World {
         self.machines[at].is_leaving = node.engine.has_left();
         self.machines[at].is_retired = node.engine.has_left();
         self.machines[at].node = Some(node);
-        self.step(at, Input::Tick);
+        self.step(at, Input::Disk(self.machines[at].disk.fault()));
     }
 
     /// Kills a node. Writes that were not synced to disk may be lost.
@@ -404,7 +404,11 @@ impl World {
                     }
                 }
             }
-            Effect::Report(Report::StoreFailed(error)) => panic!("{at}: the store failed: {error}"),
+            Effect::Report(Report::StoreFailed(error))
+                if self.machines[at].disk.fault().is_none() =>
+            {
+                panic!("{at}: the store failed: {error}")
+            }
             Effect::Report(Report::ProtocolError { error, .. }) => panic!("{at}: {error}"),
             Effect::Report(Report::Synced { counts, .. }) if counts.differing == 0 => {}
             Effect::Report(report) => self.note(at, format_args!("{report:?}")),

@@ -56,9 +56,12 @@ fn read(text: &str) -> NodeMetrics {
         };
         text.lines().filter_map(of).reduce(f64::max)
     };
+    let series = |name: &str| text.lines().filter(|line| line.starts_with(name)).count();
+    // A peer whose lag is unknown has no series.
+    let knows_all = series("kvs_peer_behind_bytes{") >= series("kvs_peer_reachable{");
     NodeMetrics {
         agreed_age: all("kvs_peer_agreed_age_seconds"),
-        behind: all("kvs_peer_behind_bytes"),
+        behind: all("kvs_peer_behind_bytes").filter(|bytes| knows_all || *bytes > 0.0),
         free: all("kvs_disk_free_bytes"),
         site_lag: text.lines().filter_map(site_lag).collect(),
     }

@@ -49,7 +49,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     })
     .await?;
     store.is_whole_at(&store.url).await?;
-    cluster.wait_until_settled(3, WITHIN).await?;
+    // If one disk still has space, the other pods are not ready. Their disks must grow nevertheless.
     cluster.change_spec(json!({ "storage": { "size": AFTER } })).await?;
     expansion::asks_for(&cluster, AFTER).await?;
     for volume in expansion::volumes(&cluster).await? {

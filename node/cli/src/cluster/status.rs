@@ -199,6 +199,11 @@ fn ago(millis: u64) -> String {
     format!("{} ago", format::duration(millis / 1_000))
 }
 
+/// While the log of a peer does not arrive, a count of zero missing versions means nothing.
+pub fn is_lag_known(peer: &PeerStatus) -> bool {
+    peer.stream == "open" || peer.versions_behind > 0
+}
+
 #[cfg(test)]
 mod tests {
     use uuid::Uuid;

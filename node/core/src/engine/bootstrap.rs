@@ -7,7 +7,7 @@ use super::bootstrap_progress::NextPage;
 use super::failures::Exchange;
 use super::{
     BootstrapProgress, Cause, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Phase, RETRY,
-    RefusedBy, Report, StartOver, choose,
+    RefusedBy, Report, StartOver,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -162,10 +162,7 @@ impl Engine {
     /// may be reachable too.
     fn choose_bootstrap_source(&self, random: u64) -> Option<NodeId> {
         let among = |condition: fn(&Hello) -> bool| {
-            choose(
-                &self.peers_in(|hello| self.is_of_joined_cluster(hello) && condition(hello)),
-                random,
-            )
+            self.choose_source(|hello| self.is_of_joined_cluster(hello) && condition(hello), random)
         };
         among(|hello| hello.phase == Phase::Serving && can_scan(hello))
             .or_else(|| among(|hello| hello.phase == Phase::Serving))

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Engine, Host, LocalStateUpdate, Peer, SiteLink};
+use super::{DiskFault, Engine, Host, LocalStateUpdate, Peer, SiteLink};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{NodeId, NodeTag};
 use crate::members::{Member, MemberState};
@@ -35,6 +35,10 @@ pub struct Coverage {
     pub site_members: Arc<[NodeId]>,
     /// The members at this site that can be asked to confirm writes.
     pub confirming: Arc<[NodeId]>,
+    /// The peers whose disks are full.
+    pub full: Arc<[NodeId]>,
+    /// Whether this node's disk is full, and another node of its site serves and has space.
+    pub has_substitute: bool,
     /// One for each site to which this one has a working link.
     pub links: Arc<[SiteLink]>,
     /// Every member there ever was.
@@ -118,6 +122,7 @@ impl Engine {
     /// Updates what depends on members and peers. It runs in every step, so it must not search one list for each entry of
     /// another.
     pub(super) fn note_peers(&mut self) {
+        self.coverage.has_substitute = self.has_substitute();
         let me = self.config.node;
         let remote: BTreeSet<NodeId> =
             self.other_members().filter(|id| self.is_remote(*id)).collect();
@@ -145,8 +150,11 @@ impl Engine {
         };
         let replaced = self.members.iter().filter(is_replaced).map(|member| member.node);
         replace(&mut coverage.replaced, replaced);
-        let is_source =
-            |peer: &&Peer| peer.can_replicate() && peer.has_data() && !peer.is_leaving();
+        let is_full = |peer: &Peer| peer.disk_fault() == Some(DiskFault::Full);
+        replace(&mut coverage.full, ids(peers, is_full));
+        let is_source = |peer: &&Peer| {
+            peer.can_replicate() && peer.has_data() && !peer.is_leaving() && !is_full(peer)
+        };
         coverage.awaits_seen = peers.values().filter(is_source).any(Peer::is_seen_due);
         replace(&mut coverage.predating_seen, ids(peers, Peer::predates_seen));
         let others = self.members.joined().map(|member| member.node).filter(|node| *node != me);

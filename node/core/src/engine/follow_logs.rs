@@ -9,7 +9,7 @@ use super::{
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::seen::LogInterval;
-use crate::version::Version;
+use crate::version::{Body, Version};
 use crate::wire::{Frame, LogPosition, Refusal, VersionBatch};
 
 impl Engine {
@@ -24,6 +24,7 @@ impl Engine {
         for (id, peer) in &mut self.peers {
             if due(peer) {
                 peer.stream = LogStream::Open;
+                peer.has_skipped_values = false;
                 peer.followed_at = now.uptime;
                 let applied = self.log_positions.get(id).copied().unwrap_or_default();
                 // Earlier writes of a far gateway have come through other gateways, or come with the first sync.
@@ -68,7 +69,7 @@ impl Engine {
     }
 
     /// Applies versions from the stream of a peer, with their position in its log and their interval in that of their
-    /// origin. Returns whether it did; if not, the stream is suspended.
+    /// origin. Returns whether it did; if not, the stream is suspended, or its values are skipped.
     pub(super) fn apply_streamed<H: Host>(
         &mut self,
         id: NodeId,
@@ -89,14 +90,38 @@ impl Engine {
         // node has everything, or has purged the tombstone that replaced it.
         versions.retain(|(_, version)| version.timestamp > self.tracker.purge_horizon());
         let concerns_members = contains_members(&versions);
-        if let Err(error) = self.write_streamed(id, versions, position, interval, host) {
-            self.suspend_log(id, Refusal::StoreFailed, now);
-            return Err(error);
-        }
+        let written = if self.is_full() {
+            self.write_what_fits(id, versions, position, interval, host)
+        } else {
+            self.write_streamed(id, versions, position, interval, host).map(|()| true)
+        };
+        let is_complete =
+            written.inspect_err(|_| self.suspend_log(id, Refusal::StoreFailed, now))?;
         if concerns_members {
             self.reload_members(now, host)?;
         }
-        Ok(true)
+        Ok(is_complete)
+    }
+
+    /// On a full disk, a value must not hold up what follows it: deletes free space, and system records revoke tokens.
+    /// Returns whether the stream is still complete.
+    fn write_what_fits<H: Host>(
+        &mut self,
+        id: NodeId,
+        mut versions: Vec<(RecordId, Version)>,
+        position: Option<LogPosition>,
+        interval: Option<(NodeId, LogInterval)>,
+        host: &mut H,
+    ) -> Result<bool, H::Error> {
+        let has_gap = self.peers.get(&id).is_some_and(|peer| peer.has_skipped_values);
+        if !has_gap && self.write_streamed(id, versions.clone(), position, interval, host).is_ok() {
+            return Ok(true);
+        }
+        self.peers.entry(id).or_default().has_skipped_values = true;
+        versions.retain(|(record, version)| {
+            record.key.is_system() || matches!(version.body, Body::Tombstone)
+        });
+        self.write_streamed(id, versions, None, None, host).map(|()| false)
     }
 
     /// Writes versions in one batch with what they complete, so that a node that restarts still knows that it has them.

@@ -104,6 +104,7 @@ impl Engine {
     /// Passes on what a sync has brought over a link. The nodes of a site then stay alike during a long repair, so clients
     /// can change between them.
     pub(super) fn forward_repaired(&mut self, versions: &VersionBatch) {
+        self.sites.repaired_at = self.last_step_at;
         for (id, peer) in &self.peers {
             if peer.takes_forwarded() && peer.link.is_none() {
                 let message = Forwarded::Repaired(versions.clone());
@@ -126,6 +127,7 @@ impl Engine {
         match message {
             Forwarded::Report(report) => self.handle_gateway_report(from, report, now),
             Forwarded::Repaired(versions) => {
+                self.sites.repaired_at = now.uptime;
                 self.apply_streamed(from, &versions, None, None, now, host)?;
             }
             Forwarded::Writes(writes) => {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use super::{
     Config, Effect, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer, Phase,
-    RETRY, Report, choose,
+    RETRY, Report,
 };
 use crate::format::Format;
 use crate::id::NodeId;
@@ -115,8 +115,8 @@ impl Engine {
                 && is_wanted(hello)
                 && (named.is_empty() || named.iter().any(|seed| hello.membership.lists(*seed)))
         };
-        choose(&self.peers_in(|hello| admits(hello) && is_used(hello)), random)
-            .or_else(|| choose(&self.peers_in(admits), random))
+        self.choose_source(|hello| admits(hello) && is_used(hello), random)
+            .or_else(|| self.choose_source(admits, random))
     }
 
     fn is_founder(&self) -> bool {

@@ -60,6 +60,8 @@ pub(super) struct RunningSync {
     seen: Option<Box<Seen>>,
     /// What it had proof of at that time.
     proofs: Proofs,
+    /// What the peer had announced when the sync began.
+    backlog: u8,
     /// Nothing until `Begin` is answered.
     reconciler: Option<Reconciler>,
     /// To be sent before the next comparison.
@@ -178,6 +180,7 @@ impl Engine {
             run: RunId::of(0),
             seen: None,
             proofs: Proofs::default(),
+            backlog: self.peers.get(&peer).map_or(0, Peer::announced_backlog),
             reconciler: None,
             steps: VecDeque::new(),
             pending: PendingStep::Begin,
@@ -238,6 +241,9 @@ impl Engine {
         self.save_sync(host)?;
         if let Some(peer) = self.peers.get_mut(&sync.peer) {
             peer.mark_synced();
+            if has_all {
+                peer.backlog = sync.backlog.max(peer.announced_backlog());
+            }
         }
         let counts = sync.reconciler.as_ref().map(Reconciler::counts).unwrap_or_default();
         if counts.differing > 0 {

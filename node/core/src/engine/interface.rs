@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{BootstrapProgress, ClockAhead, LinkEvent, Rejoining, Stall, StartOver, Waiting};
+use super::{
+    BootstrapProgress, ClockAhead, DiskFault, LinkEvent, Rejoining, Stall, StartOver, Waiting,
+};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
 use crate::format::Format;
@@ -123,6 +125,8 @@ pub enum Input {
         message: Forwarded,
     },
     Link(LinkEvent),
+    /// A fault of this node's disk has begun, changed or ended.
+    Disk(Option<DiskFault>),
     /// The fingerprints of the secrets that this node uses, for its [`NodeRecord`].
     Secrets(Vec<String>),
     /// A frame of this peer's log has been arriving for a while. Repeated until the frame is complete.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::peer::Path;
-use super::{Effect, Engine, Now, Phase, RETRY, Report};
+use super::{DiskFault, Effect, Engine, Now, Phase, RETRY, Report};
 use crate::id::NodeId;
 use crate::site::SiteName;
 use crate::wire::{Hello, LinkReport, LinkState};
@@ -63,7 +63,7 @@ pub(super) struct Link {
     pub(super) site: SiteName,
     /// Nothing if the peer dialled.
     address: Option<String>,
-    opened_at: Duration,
+    pub(super) opened_at: Duration,
     /// A handshake has succeeded on it.
     pub(super) is_accepted: bool,
     /// Why and when one of the gateways refused the other.
@@ -88,16 +88,18 @@ pub(super) struct Address {
 enum Fitness {
     Empty,
     Bootstrapping,
+    Full,
     Leaving,
     Syncing,
     Serving,
 }
 
 impl Fitness {
-    const fn of(phase: Phase, is_leaving: bool) -> Self {
+    const fn of(phase: Phase, is_leaving: bool, is_full: bool) -> Self {
         match phase {
             Phase::Uninitialized => Self::Empty,
             Phase::Bootstrapping => Self::Bootstrapping,
+            _ if is_full => Self::Full,
             _ if is_leaving => Self::Leaving,
             Phase::Syncing => Self::Syncing,
             Phase::Serving => Self::Serving,
@@ -114,7 +116,10 @@ impl Engine {
         if self.stopped || self.has_finished_leaving() && !self.rejoining.is_asked {
             return Some("the node is no longer a member");
         }
-        let own = Fitness::of(self.announced_phase(), self.leaving.is_some());
+        if self.is_withdrawn() {
+            return self.disk_fault.map(DiskFault::reason);
+        }
+        let own = Fitness::of(self.announced_phase(), self.leaving.is_some(), self.is_full());
         // One empty node copies the data, and the others get it from that one.
         let copies_first = |hello: &Hello| {
             !self.has_data()
@@ -122,11 +127,13 @@ impl Engine {
                 && (hello.node < self.config.node || !self.is_gateway())
         };
         let is_better = |hello: &Hello| {
-            let theirs = Fitness::of(hello.phase, hello.header.is_leaving);
+            let theirs = Fitness::of(hello.phase, hello.header.is_leaving, hello.header.is_full);
             theirs > own || theirs == own && copies_first(hello)
         };
         let reason = "the node does not serve, and leaves the link to another node of its site";
-        self.local_hellos().any(is_better).then_some(reason)
+        self.local_hellos()
+            .any(is_better)
+            .then(|| self.disk_fault.map_or(reason, DiskFault::reason))
     }
 
     pub(super) fn is_gateway(&self) -> bool {
@@ -164,6 +171,7 @@ impl Engine {
         let is_to_site =
             |other: &LinkReport| other.far_end().is_some_and(|(site, _)| *site == link.site);
         let is_second = link.address.is_some() && self.site_links(now).iter().any(is_to_site);
+        let is_unwanted = is_second || self.is_withdrawn();
         let peer = self.peers.entry(id).or_default();
         if peer.path == Path::Direct && peer.reachable {
             self.effects.push(Effect::CloseLink(id));
@@ -172,7 +180,7 @@ impl Engine {
             return self.note_link_error(link, error.to_owned(), REFUSAL_PAUSE);
         }
         peer.path = Path::Link;
-        if is_second {
+        if is_unwanted {
             return self.effects.push(Effect::CloseLink(id));
         }
         (peer.link, peer.refusal) = (Some(link), None);
@@ -303,6 +311,9 @@ impl Engine {
         let mut routes: Vec<SiteLink> = working.iter().filter_map(route).collect();
         routes.sort_by(|one, other| one.site.cmp(&other.site));
         routes.dedup_by(|one, other| one.site == other.site);
+        if routes.len() < self.coverage.links.len() {
+            self.sites.link_lost_at = now.uptime;
+        }
         let own = self.own_links(now);
         if own != self.sites.reported || *self.coverage.links != routes {
             let before = std::mem::replace(&mut self.sites.reported, own.clone());

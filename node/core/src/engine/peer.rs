@@ -52,6 +52,10 @@ pub(super) struct Peer {
     pub(super) followed_at: Duration,
     pub(super) last_frame_at: Option<Duration>,
     pub(super) slow_log: Option<SlowLog>,
+    /// Values of its stream were skipped for lack of space, so its position must not advance.
+    pub(super) has_skipped_values: bool,
+    /// The greatest backlog that it has announced since the start of the last full sync with it.
+    pub(super) backlog: u8,
     pub(super) next_follow_at: Duration,
     pub(super) sync_state: PeerSyncState,
     pub(super) sync_priority: SyncPriority,
@@ -239,6 +243,7 @@ impl Peer {
         self.stream = LogStream::Off;
         self.last_frame_at = None;
         self.last_report = None;
+        self.backlog = 0;
         self.sync_state = PeerSyncState::NotSynced;
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! If none answers, it serves what it has. After a restart it knows that within seconds, because its driver tries every
 //! address at which a member may be ([`Input::Searched`](super::Input::Searched)). Members that answer but do not sync
-//! are waited for up to [`PEER_WAIT`].
+//! are waited for up to [`PEER_WAIT`]. For other sites, see [`site_backlog`](super::site_backlog).
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use super::failures::Exchange;
 use super::peer::PeerSyncState;
 use super::{Engine, Now, PEER_WAIT, Peer, Phase, Report};
 use crate::id::NodeId;
+use crate::wire::Hello;
 
 /// How long a node waits even if no member answers. Members may be starting along with it, and those whose address it
 /// does not know look for it every 4 s.
@@ -17,6 +18,7 @@ pub(super) const LEAST_WAIT: Duration = Duration::from_secs(5);
 
 impl Engine {
     pub(super) fn serve_if_synced(&mut self, now: Now) {
+        self.track_backlog(now);
         if self.is_synced(now) {
             self.enter_phase(Phase::Serving, now);
             if self.cut_off().is_some() {
@@ -32,7 +34,11 @@ impl Engine {
             return true;
         }
         let waited = self.time_in_phase(now);
-        if waited < LEAST_WAIT && self.awaits_other_sites() {
+        // Without space it may never catch up, and clients need a node on which they can delete.
+        if waited >= LEAST_WAIT && self.is_full() && self.local_hellos().all(cannot_serve) {
+            return true;
+        }
+        if self.awaits_other_sites(now) {
             return false;
         }
         // A node that answers may be a member whose record has not arrived yet.
@@ -46,33 +52,36 @@ impl Engine {
         let joined = |id: &NodeId| self.members.is_joined(*id);
         let reachable = self.peers.iter().filter(|(id, peer)| peer.reachable && joined(id));
         let mut others = reachable.map(|(_, peer)| peer).filter(|peer| !peer.is_known_empty());
-        let is_given_up = |peer: &Peer| {
-            timed_out && (peer.cannot_sync() || peer.failures.is_lasting(Exchange::Transfer))
+        let is_done = |peer: &Peer| {
+            has_synced(peer)
+                || self.is_given_up(peer, now)
+                || timed_out && peer.disk_fault().is_some()
         };
-        let all_done = others.clone().all(|peer| has_synced(peer) || is_given_up(peer));
+        let all_done = others.clone().all(is_done);
         all_done && (others.any(has_synced) || timed_out)
     }
 
-    /// After a restart of a whole site, its nodes are all equally far behind until a link has brought what they missed.
-    fn awaits_other_sites(&self) -> bool {
-        let is_current = |peer: &Peer| {
-            has_synced(peer)
-                && peer.hello.as_ref().is_some_and(|hello| hello.phase == Phase::Serving)
-        };
-        self.members.has_several_sites() && !self.peers.values().any(is_current)
+    pub(super) fn is_given_up(&self, peer: &Peer, now: Now) -> bool {
+        self.time_in_phase(now) >= PEER_WAIT
+            && (peer.cannot_sync() || peer.failures.is_lasting(Exchange::Transfer))
     }
 
-    /// Whether a node was tried, and has nothing more to give: it has synced, is empty, does not answer, or has
-    /// another store.
+    /// Whether a node was tried, and has nothing more to give: it has synced, is empty, does not answer, has
+    /// another store, or cannot sync because of its disk.
     fn is_settled(&self, id: NodeId) -> bool {
         let Some(found) = &self.found_at_start else { return false };
         let Some(peer) = self.peers.get(&id) else { return !found.contains(&id) };
         let may_answer = peer.reachable || found.contains(&id);
         let is_silent = peer.hello.is_none() && (!may_answer || peer.failures.has(Exchange::Hello));
-        has_synced(peer) || peer.is_known_empty() || is_silent || peer.of_other_store.is_some()
+        let is_unable = peer.of_other_store.is_some() || peer.disk_fault().is_some();
+        has_synced(peer) || peer.is_known_empty() || is_silent || is_unable
     }
 }
 
-fn has_synced(peer: &Peer) -> bool {
+const fn cannot_serve(hello: &Hello) -> bool {
+    hello.header.is_full || !hello.phase.has_data()
+}
+
+pub(super) fn has_synced(peer: &Peer) -> bool {
     peer.sync_state == PeerSyncState::Synced
 }

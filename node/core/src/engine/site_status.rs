@@ -14,7 +14,8 @@ pub struct SiteReplication {
     pub connection: SiteConnection,
     pub members: usize,
     pub reachable: usize,
-    /// For another site: this node has all writes of its reachable members that are older.
+    /// For another site: this node has all writes of its members that are older. A member whose heartbeats do not
+    /// arrive may still accept writes, so it counts too.
     pub lag: Option<Duration>,
     /// The sites to which it is known to have a working link.
     pub linked_to: Vec<SiteName>,
@@ -85,8 +86,7 @@ impl Engine {
             } else {
                 SiteConnection::None
             };
-            let lag = |id: &NodeId| self.lag_behind(*id, now);
-            let lag = reachable().filter_map(lag).max().or(members.iter().filter_map(lag).min());
+            let lag = members.iter().filter_map(|id| self.lag_behind(*id, now)).max();
             let linked = pairs.iter().filter(|(one, _)| *one == name);
             SiteReplication {
                 name: name.clone(),

@@ -7,6 +7,7 @@
 //! - [`link_checks`](super::link_checks): which sites are refused. No link makes a node with data start over.
 //! - [`forwarding`](super::forwarding): how writes and heartbeats cross a link once.
 //! - [`watermarks`](crate::watermarks): how the proofs are relayed on which tombstones are purged.
+//! - [`site_backlog`](super::site_backlog): how a site that restarts catches up before it serves.
 //! - [`site_status`](super::site_status): what people see of all this.
 
 use std::collections::BTreeMap;
@@ -38,6 +39,11 @@ pub(super) struct Sites {
     pub(super) current_at: BTreeMap<NodeId, UnixMillis>,
     /// See [`Input::Secrets`](super::Input::Secrets).
     pub(super) secrets: Option<Vec<String>>,
+    pub(super) announced_backlog: u8,
+    /// When a working link of this site last ended.
+    pub(super) link_lost_at: Duration,
+    /// When a sync over a link of this site last brought versions.
+    pub(super) repaired_at: Duration,
     pub(super) next_check_at: Duration,
     pub(super) next_report_at: Duration,
     next_proofs_at: Duration,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Engine, Now, Peer, Phase, SiteReplication, Stall, Waiting};
+use super::{DiskFault, Engine, Now, Peer, Phase, SiteReplication, Stall, Waiting};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::members::{MemberListId, MemberRecords, MemberState};
@@ -66,6 +66,7 @@ pub struct PeerReplication {
     pub newest_format: Option<u8>,
     /// Why the two nodes do not replicate.
     pub refusal: Option<Refusal>,
+    pub disk_fault: Option<DiskFault>,
     /// Whether it can be reached, and has a store that was founded apart from this one.
     pub is_founded_apart: bool,
     /// The last error of requests to it or of its log, unless they have succeeded since.
@@ -84,6 +85,29 @@ pub struct PeerReplication {
     pub sync_age: Option<Duration>,
     /// How far its clock is ahead of this node's, in milliseconds.
     pub clock_offset: Option<i64>,
+}
+
+impl PeerReplication {
+    /// [`Self::positions_behind`], unless it is zero only because the log does not arrive.
+    pub fn known_lag(&self) -> Option<u64> {
+        Some(self.positions_behind).filter(|lag| *lag > 0 || self.stream == LogStream::Open)
+    }
+}
+
+impl ReplicationStatus {
+    /// What is still known after the node has not replicated for `age`.
+    #[must_use]
+    pub fn outdated(mut self, age: Duration) -> Self {
+        for peer in &mut self.peers {
+            peer.stream = LogStream::Off;
+            peer.sync_age = peer.sync_age.map(|known| known + age);
+        }
+        for site in &mut self.sites {
+            site.lag = None;
+        }
+        self.links.clear();
+        self
+    }
 }
 
 impl Engine {
@@ -121,6 +145,7 @@ impl Engine {
         let received_up_to = self.tracker.received_up_to(id);
         PeerReplication {
             is_remote: true,
+            disk_fault: self.peers.get(&id).and_then(Peer::disk_fault),
             reachable: self.is_reachable(id, now),
             newest_format: self.members.node(id).map(|record| record.newest_format),
             stream: if is_arriving { LogStream::Open } else { LogStream::Off },
@@ -146,6 +171,7 @@ impl Engine {
             phase: hello.map(|hello| hello.phase),
             newest_format: hello.map(|hello| hello.newest_format),
             refusal: peer.refusal.clone(),
+            disk_fault: peer.disk_fault(),
             is_founded_apart: peer.reachable && peer.of_other_store.is_some(),
             failure: peer.failures.error().cloned(),
             stream: match &peer.stream {

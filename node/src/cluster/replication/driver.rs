@@ -31,6 +31,8 @@ use crate::storage::local;
 const QUEUE: usize = 256;
 /// The engine is not woken more often than this for work that it has due at once.
 const MIN_WAKE_INTERVAL: Duration = Duration::from_millis(2);
+/// How often the status is saved for the time in which the thread may wait for a hung disk.
+const SAVE_STATUS_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 enum Request {
@@ -56,11 +58,14 @@ pub struct StreamId {
 }
 
 /// A handle to the engine's thread. Once the thread has ended, requests have no effect and return
-/// nothing.
+/// nothing. While nothing can be written to the disk, no caller waits for a reply.
 #[derive(Clone, Debug)]
 pub struct EngineHandle {
     requests: mpsc::Sender<Request>,
     snapshot: watch::Receiver<EngineSnapshot>,
+    database: Arc<Database>,
+    /// With the uptime at which it was saved.
+    saved_status: watch::Sender<(ReplicationStatus, Duration)>,
     pub(super) forwarded: Arc<ForwardQueues>,
 }
 
@@ -102,7 +107,11 @@ impl EngineHandle {
     }
 
     pub async fn status(&self) -> Option<ReplicationStatus> {
-        self.call(Request::Status).await
+        self.call(Request::Status).await.or_else(|| {
+            self.database.disk().withdrawal()?;
+            let (status, at) = self.saved_status.borrow().clone();
+            Some(status.outdated(self.database.uptime().saturating_sub(at)))
+        })
     }
 
     /// `address` is set if this node has dialled.
@@ -130,8 +139,15 @@ impl EngineHandle {
 
     async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
         let (reply, response) = oneshot::channel();
-        let _ = self.requests.send(request(reply)).await;
-        response.await.ok()
+        let calling = async {
+            let _ = self.requests.send(request(reply)).await;
+            response.await.ok()
+        };
+        tokio::select! {
+            biased;
+            () = self.database.until_withdrawn() => None,
+            response = calling => response,
+        }
     }
 
     /// Returns whether the thread still runs.
@@ -184,7 +200,14 @@ pub fn start(
     let (requests, waiting) = mpsc::channel(QUEUE);
     let (snapshot, latest) = watch::channel(take_snapshot(&engine, &host));
     let (wake_at, wake_times) = watch::channel(Duration::ZERO);
-    let handle = EngineHandle { requests, snapshot: latest, forwarded: Arc::default() };
+    let now = Now { wall: database.now(), uptime: database.uptime() };
+    let handle = EngineHandle {
+        requests,
+        snapshot: latest,
+        database: database.clone(),
+        saved_status: watch::Sender::new((engine.status(now), now.uptime)),
+        forwarded: Arc::default(),
+    };
     database.spawn(send_ticks(database.clone(), wake_times, handle.clone()));
     let driver = Driver {
         engine,
@@ -200,6 +223,7 @@ pub fn start(
         streams_opened: 0,
         runtime: Handle::current(),
     };
+    driver.spawn(send_disk_faults(handle.clone()));
     let builder = thread::Builder::new().name("kvs-engine".into());
     let thread = builder.spawn(move || driver.run(waiting))?;
     Ok((handle, thread))
@@ -281,6 +305,9 @@ impl Driver {
             }
         }
         self.snapshot.send_replace(take_snapshot(&self.engine, &self.host));
+        if now.uptime >= self.handle.saved_status.borrow().1 + SAVE_STATUS_EVERY {
+            self.handle.saved_status.send_replace((self.engine.status(now), now.uptime));
+        }
         let wake_at = self.engine.wake_at().max(now.uptime + MIN_WAKE_INTERVAL);
         // Most steps leave the time as it is. After a tick, `send_ticks` waits for the next one in any case.
         self.wake_at.send_if_modified(|at| std::mem::replace(at, wake_at) != wake_at || is_tick);
@@ -411,6 +438,15 @@ fn take_messages(
         }
     }
     (messages, None)
+}
+
+async fn send_disk_faults(handle: EngineHandle) {
+    let mut changes = handle.database.disk_changes();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let fault = changes.borrow_and_update().fault;
+        handle.input(Input::Disk(fault)).await;
+    }
 }
 
 /// Sends a tick whenever the engine wants to be woken, until the node stops.

@@ -41,6 +41,9 @@ pub trait Commit {
     /// Moves the clock to at least `to`, after all writes with earlier timestamps are committed.
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError>;
 
+    /// Puts all commits on disk.
+    fn sync(&mut self) -> Result<(), SubmitError>;
+
     /// See [`Host::purge_limit`].
     fn purge_limit(&self) -> Timestamp {
         Timestamp::MAX
@@ -77,6 +80,11 @@ impl Commit for Arc<Database> {
 
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
         self.writer().raise_clock(to)
+    }
+
+    /// On the writer's thread, where a hung disk is noticed.
+    fn sync(&mut self) -> Result<(), SubmitError> {
+        self.writer().sync_store()
     }
 
     fn purge_limit(&self) -> Timestamp {
@@ -259,7 +267,7 @@ impl<C: Commit> Host for NodeHost<C> {
 
     fn persist(&mut self, updates: &[LocalStateUpdate<'_>]) -> Result<(), SubmitError> {
         if updates.is_empty() {
-            return Ok(self.store.sync()?);
+            return self.commit.sync();
         }
         self.commit.merge_blocking(Vec::new(), local_rows(updates), Flush::Synced).map(drop)
     }

@@ -161,9 +161,13 @@ pub fn serve(
     let snapshot = engine.snapshot();
     let check = snapshot.borrow().peer_check;
     if let Err(refusal) = check.check_staleness(&request.watermarks) {
-        let message = message(REFUSED, PeerResponse::Refused(refusal).encode());
-        return Ok(stream::iter([Ok(message)]).boxed());
+        return Ok(stream::iter([Ok(refused(refusal))]).boxed());
     }
+    let watched = database.clone();
+    let withdrawn = stream::once(async move {
+        watched.until_withdrawn().await;
+        stream::iter([Some(Ok(refused(Refusal::StoreFailed))), None])
+    });
     let sender = LogSender {
         position: database.log_position(request.position),
         with_intervals: request.with_intervals,
@@ -177,7 +181,12 @@ pub fn serve(
     // The two take turns, and the stream ends with the frames.
     let frames = stream::try_unfold(sender, LogSender::next).map(Some).chain(stream::iter([None]));
     let forwarded = engine.forwarded.subscribe(peer).map(|message| Some(Ok(message)));
-    Ok(stream::select(frames, forwarded).scan((), |(), message| ready(message)).boxed())
+    let messages = stream::select(withdrawn.flatten(), stream::select(frames, forwarded));
+    Ok(messages.scan((), |(), message| ready(message)).boxed())
+}
+
+fn refused(refusal: Refusal) -> Bytes {
+    message(REFUSED, PeerResponse::Refused(refusal).encode())
 }
 
 pub(super) fn encode_forwarded(forwarded: &Forwarded) -> Bytes {

@@ -6,7 +6,7 @@ use kvs_edge::invitation::Grant;
 use kvs_edge::message::Entry;
 use kvs_edge::{is_within, overlap};
 
-use crate::http::{Call, Problem, auth, key_access};
+use crate::http::{Call, Problem, auth, health, key_access};
 use crate::storage::caller::Caller;
 use crate::storage::records::mirrored;
 
@@ -20,6 +20,8 @@ pub(super) struct EdgeCall {
 impl EdgeCall {
     /// Takes the rights and the grant that the caller has now.
     pub(super) fn new(mut call: Call) -> Result<Self, Problem> {
+        // Status 503 makes an edge change to another node.
+        health::check_disk(&call.node)?;
         auth::update_rights(&call.node, &mut call.caller)?;
         let granted =
             |user| Some((user, call.node.database().edges().read()?.grants.get(&user)?.clone()));

@@ -39,6 +39,7 @@ pub(super) async fn answer(
     let mut watcher =
         Watcher::new(&edge.call, selection, from.ok_or(Problem::CursorUnknown)?)?.unrestricted();
     let mut accounts = node.database().authenticator().changes();
+    let mut disk = node.database().disk_changes();
     let (deadline, mut held) = (Instant::now() + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
     loop {
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
@@ -59,6 +60,7 @@ pub(super) async fn answer(
             tokio::select! {
                 () = watcher.wait(until) => {}
                 Ok(()) = accounts.changed() => {}
+                Ok(()) = disk.changed() => {}
             }
             held += now.elapsed();
         }

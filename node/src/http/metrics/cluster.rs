@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kvs_cli::cluster::status::is_lag_known;
 use kvs_client::full::{ClusterStatus, PeerStatus, SiteStatus};
 use kvs_core::engine::Phase;
 use kvs_network::failure_detector;
@@ -99,10 +100,11 @@ fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
         shown.map(|peer| (PeerLabels::of(peer), peer)).collect();
     let reachable = all.iter().map(|(of, peer)| (of.set(), u64::from(peer.reachable)));
     encoder.gauges("peer_reachable", "1 for a reachable peer", None, reachable)?;
-    let behind = all.iter().map(|(of, peer)| (of.set(), peer.versions_behind));
+    let known = all.iter().filter(|(_, peer)| is_lag_known(peer));
+    let behind = known.clone().map(|(of, peer)| (of.set(), peer.versions_behind));
     let help = "Log positions of a peer that this node has not received; an upper bound on missing versions";
     encoder.gauges("peer_versions_behind", help, None, behind)?;
-    let behind = all.iter().map(|(of, peer)| (of.set(), peer.bytes_behind));
+    let behind = known.map(|(of, peer)| (of.set(), peer.bytes_behind));
     let help = "Bytes of a peer's writes that this node has not received, as far as the peer has them in memory";
     encoder.gauges("peer_behind", help, BYTES, behind)?;
     let agreed = all.iter().filter_map(|(of, peer)| Some((of.set(), seconds(peer.agreed_age?))));

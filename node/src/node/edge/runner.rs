@@ -1,7 +1,8 @@
 //! Decides whether this node runs the mirror of its edge, and runs it.
 //!
-//! The saved state names the node that does. Another one takes over if it cannot reach that node. Two may run for a
-//! while, which the mirror tolerates; the one that reads the name of the other stops.
+//! The saved state names the node that does. Another one takes over if it cannot reach that node, or if that node's
+//! disk has a fault. Two may run for a while, which the mirror tolerates; the one that reads the name of the other
+//! stops.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -130,6 +131,9 @@ impl Runner {
         if database.admin().departure().is_some() || !self.node.is_synced() {
             return Err("this node does not serve its cluster");
         }
+        if let Some(fault) = self.node.disabling_fault() {
+            return Err(fault.reason());
+        }
         let Some(cluster) = self.node.cluster() else { return Ok(true) };
         let (me, coverage) = (database.identity().node, cluster.engine.latest().coverage.clone());
         // Both sides of a partition would push their own values in turn.
@@ -142,7 +146,8 @@ impl Runner {
         let is_alive = |node| {
             let is_remote =
                 coverage.others_with_data.contains(&node) && !coverage.site_members.contains(&node);
-            node == me || is_remote || coverage.confirming.contains(&node)
+            let is_worse_off = coverage.full.contains(&node) && database.disk().fault.is_none();
+            node == me || is_remote || coverage.confirming.contains(&node) && !is_worse_off
         };
         if let Some(runner) =
             database.edges().own().and_then(|own| own.runner).filter(|node| is_alive(*node))

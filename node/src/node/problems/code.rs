@@ -36,6 +36,8 @@ codes! {
     ReadOnly = "read-only", Note, Nothing;
     Unresponsive = "unresponsive", Critical, Nothing;
 
+    DiskHung = "disk-hung", Critical, Serving;
+    DiskFailing = "disk-failing", Critical, Serving;
     DiskFull = "disk-full", Critical, Writes;
     DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
     StoreKept = "store-kept", Warning, Nothing;
@@ -44,6 +46,7 @@ codes! {
     CutOff = "cut-off", Critical, Replication;
     FoundedApart = "founded-apart", Critical, Replication;
     PeerRefused = "peer-refused", Critical, Replication;
+    PeerDisk = "peer-disk", Warning, Replication;
     PeerUnreachable = "peer-unreachable", Warning, Replication;
     PeerImpaired = "peer-impaired", Warning, Replication;
     PeerOutOfSync = "peer-out-of-sync", Warning, Replication;

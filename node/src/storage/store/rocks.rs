@@ -217,13 +217,16 @@ fn read_error(error: rocksdb::Error) -> StoreError {
 #[derive(Debug, Default)]
 struct Health {
     failed: AtomicBool,
+    out_of_space: AtomicBool,
     /// Background errors after which a write still succeeded.
     survived_errors: AtomicU64,
 }
 
 impl Health {
     fn record(&self, error: &StoreError) {
-        if !matches!(error, StoreError::Full { .. }) {
+        if matches!(error, StoreError::Full { .. }) {
+            self.out_of_space.store(true, Ordering::Release);
+        } else {
             self.failed.store(true, Ordering::Release);
         }
     }
@@ -263,17 +266,31 @@ impl Store for RocksStore {
         self.health.failed.load(Ordering::Acquire)
     }
 
-    /// After new background errors, writes an empty batch. It changes nothing, and RocksDB refuses it like any other.
+    /// After new errors, writes an empty batch. It changes nothing, and RocksDB refuses it like any other.
     fn check_health(&self) {
         let errors = self.db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten();
         let errors = errors.unwrap_or_default();
-        if errors == self.health.survived_errors.load(Ordering::Acquire) {
+        if errors == self.health.survived_errors.load(Ordering::Acquire) && !self.is_out_of_space()
+        {
             return;
         }
         match self.db.write(WriteBatch::default()) {
-            Ok(()) => self.health.survived_errors.store(errors, Ordering::Release),
+            Ok(()) => {
+                self.health.survived_errors.store(errors, Ordering::Release);
+                self.health.out_of_space.store(false, Ordering::Release);
+            }
             Err(error) => self.health.record(&self.write_error(error)),
         }
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        self.health.out_of_space.load(Ordering::Acquire)
+    }
+
+    fn probe_disk(&self) -> io::Result<()> {
+        let path = self.path.join("probe");
+        let written = std::fs::write(&path, [0]).and_then(|()| File::open(&path)?.sync_all());
+        written.and(std::fs::remove_file(path))
     }
 
     fn snapshot(&self) -> Box<dyn Read + '_> {

@@ -64,6 +64,8 @@ pub(super) enum Request {
     },
     /// Flushes the writes so far. The reply is whether they are on disk.
     Sync(oneshot::Sender<bool>),
+    SyncStore(oneshot::Sender<Result<(), StoreError>>),
+    Ping(oneshot::Sender<()>),
     Stop,
 }
 
@@ -213,6 +215,12 @@ impl Worker {
             Request::Sync(reply) => {
                 self.sync();
                 let _ = reply.send(self.next_sync_at.is_none());
+            }
+            Request::SyncStore(reply) => {
+                let _ = reply.send(self.parts.store.sync());
+            }
+            Request::Ping(reply) => {
+                let _ = reply.send(());
             }
             Request::Stop => {
                 self.write_queued();

@@ -1,0 +1,101 @@
+//! What a node does while its disk keeps it from making progress, and what its peers do.
+//!
+//! | fault | the node | its peers |
+//! | --- | --- | --- |
+//! | full | announces that in its hellos, and takes only deletes and system records from logs | take over its roles, and do not wait for it |
+//! | failing or hung | **withdraws**: it closes its links, sends nothing, and refuses every request | treat it like a node that is down |
+//!
+//! A full node keeps its roles if no node of its site is better off, so clients can still read and delete.
+//!
+//! The engine may itself be waiting for a hung disk. So its driver refuses the requests of peers, with
+//! [`Refusal::StoreFailed`], and ends the streams of the log and the links.
+
+use super::{Engine, Now, Peer, Phase, choose};
+use crate::id::NodeId;
+use crate::wire::{Hello, Refusal};
+
+/// Why a node cannot store what it receives. The worst is last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DiskFault {
+    Full,
+    /// Writes fail, as on a read-only file system.
+    Failing,
+    /// Writes do not return.
+    Hung,
+}
+
+impl DiskFault {
+    /// Whether nothing at all can be written.
+    pub const fn withdraws(self) -> bool {
+        !matches!(self, Self::Full)
+    }
+
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::Full => "the node's disk is full",
+            Self::Failing => "the node's disk refuses writes",
+            Self::Hung => "the node's disk does not respond",
+        }
+    }
+}
+
+impl Peer {
+    /// A hung disk is reported as failing, since the refusal is the same.
+    pub(super) fn disk_fault(&self) -> Option<DiskFault> {
+        if self.reachable && self.refusal == Some(Refusal::StoreFailed) {
+            return Some(DiskFault::Failing);
+        }
+        self.hello.as_ref()?.header.is_full.then_some(DiskFault::Full)
+    }
+}
+
+impl Engine {
+    pub(super) fn set_disk_fault(&mut self, fault: Option<DiskFault>, now: Now) {
+        let before = std::mem::replace(&mut self.disk_fault, fault);
+        if before == fault {
+            return;
+        }
+        if self.is_withdrawn() {
+            for id in self.peers.keys().copied().collect::<Vec<_>>() {
+                self.close_link(id, now);
+            }
+        }
+        // After a fault, logs are followed again from their saved positions, and syncs bring the rest.
+        if self.is_withdrawn() || before.is_some() {
+            self.abort_syncs(now);
+            self.bootstrap_request = None;
+            self.restart_all_handshakes(now);
+        }
+        if before.is_some() && self.phase == Phase::Syncing {
+            // Its peers have had no chance to answer.
+            self.phase_since = now.uptime;
+        }
+        self.send_new_hellos();
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.disk_fault.is_some_and(DiskFault::withdraws)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.disk_fault == Some(DiskFault::Full)
+    }
+
+    /// Whether the disk is full, and another node of this site serves and has space.
+    pub(super) fn has_substitute(&self) -> bool {
+        let is_healthy = |hello: &Hello| {
+            hello.phase == Phase::Serving && !hello.header.is_full && !hello.header.is_leaving
+        };
+        self.is_full() && self.local_hellos().any(is_healthy)
+    }
+
+    /// Any peer whose hello meets a condition. One with a full disk lacks recent writes, so it is the last choice.
+    pub(super) fn choose_source(
+        &self,
+        condition: impl Fn(&Hello) -> bool,
+        random: u64,
+    ) -> Option<NodeId> {
+        choose(&self.peers_in(|hello| condition(hello) && !hello.header.is_full), random)
+            .or_else(|| choose(&self.peers_in(&condition), random))
+    }
+}

@@ -1,0 +1,147 @@
+//! Detects that the disk keeps the node from making progress. Readiness, replication, the mirror of an edge and the list of
+//! problems all follow from this one [`DiskState`].
+//!
+//! Time is counted in checks, so neither a change of the clock nor a suspended process looks like a hung disk.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use kvs_core::engine::DiskFault;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::Database;
+use crate::storage::store::Store;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The disk is hung if the writer finishes nothing for so many intervals, which are 10 seconds.
+const HUNG_AFTER: u32 = 40;
+/// A fault ends after so many checks in a row without it, which take 3 seconds.
+const RECOVERED_AFTER: u32 = 12;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskState {
+    pub fault: Option<DiskFault>,
+    /// The uptime at which the disk last became faulty.
+    pub since: Duration,
+    better_checks: u32,
+}
+
+impl DiskState {
+    /// The fault, if it keeps the node from writing anything.
+    pub fn withdrawal(&self) -> Option<DiskFault> {
+        self.fault.filter(|fault| fault.withdraws())
+    }
+
+    /// A worse result counts at once, and a better one once it has lasted. Returns whether the fault has changed.
+    fn record(&mut self, found: Option<DiskFault>, uptime: Duration) -> bool {
+        self.better_checks = if found < self.fault { self.better_checks + 1 } else { 0 };
+        let has_changed = found > self.fault || self.better_checks == RECOVERED_AFTER;
+        if has_changed {
+            let since = if self.fault.is_none() { uptime } else { self.since };
+            *self = Self { fault: found, since, better_checks: 0 };
+        }
+        has_changed
+    }
+}
+
+enum Finding {
+    State(Option<DiskFault>),
+    /// The store accepts no writes after an error, but the disk does.
+    NeedsReopening,
+}
+
+impl Database {
+    pub fn disk(&self) -> DiskState {
+        *self.disk.borrow()
+    }
+
+    pub fn disk_changes(&self) -> watch::Receiver<DiskState> {
+        self.disk.subscribe()
+    }
+
+    /// Waits until nothing can be written.
+    pub async fn until_withdrawn(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.disk_changes().wait_for(|disk| disk.withdrawal().is_some()).await;
+    }
+
+    fn record_disk(&self, found: Option<DiskFault>) {
+        self.disk.send_if_modified(|disk| disk.record(found, self.uptime()));
+    }
+}
+
+/// A failed store is reopened, by a restart within the process, only once the disk accepts writes. Until then it can be
+/// read, whereas opening it would fail.
+pub(super) async fn run(database: Arc<Database>) {
+    while let Finding::State(found) = timed_check(&database).await {
+        database.record_disk(found);
+        if database.ending_tasks.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_none() {
+            return;
+        }
+    }
+    tracing::error!("the store accepts no more writes after an error: it is reopened");
+    database.request_restart();
+}
+
+/// Reports a hung disk while a check does not return. A long queue of writes is no fault as long as it moves.
+async fn timed_check(database: &Database) -> Finding {
+    let was_hung = database.disk().fault == Some(DiskFault::Hung);
+    // A disk that is only just fast enough would come and go.
+    let limit = if was_hung { HUNG_AFTER / 2 } else { HUNG_AFTER };
+    let commits = || database.writer.metrics().groups.load(Ordering::Relaxed);
+    let mut checking = pin!(check(database, was_hung));
+    let mut idle = 0;
+    loop {
+        let before = commits();
+        if let Ok(finding) = timeout(CHECK_INTERVAL, &mut checking).await {
+            return finding;
+        }
+        idle = if commits() == before { idle + 1 } else { 0 };
+        if idle >= limit {
+            database.record_disk(Some(DiskFault::Hung));
+        }
+    }
+}
+
+async fn check(database: &Database, was_hung: bool) -> Finding {
+    database.writer.ping().await;
+    let store = database.store.clone();
+    let examining = tokio::task::spawn_blocking(move || examine(&*store, was_hung));
+    // A panic was logged, and is no sign of a broken disk.
+    examining.await.unwrap_or(Finding::State(None))
+}
+
+/// Only a disk that is not in use because of a fault is tested with a write.
+fn examine(store: &dyn Store, was_hung: bool) -> Finding {
+    store.check_health();
+    let has_failed = store.has_failed();
+    let refuses_writes = (has_failed || was_hung) && store.probe_disk().is_err();
+    let is_full =
+        store.is_out_of_space() || store.disk_space().is_ok_and(|space| !space.allows_writes());
+    match (has_failed, refuses_writes) {
+        (true, false) => Finding::NeedsReopening,
+        (true, true) => Finding::State(Some(DiskFault::Failing)),
+        (false, _) => Finding::State(is_full.then_some(DiskFault::Full)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_begins_at_once_and_ends_only_after_a_run_of_good_checks() {
+        let mut disk = DiskState::default();
+        let mut changes =
+            |found, checks| (0..checks).filter(|_| disk.record(found, Duration::ZERO)).count();
+        assert_eq!(changes(Some(DiskFault::Full), 1), 1);
+        assert_eq!(changes(None, RECOVERED_AFTER - 1), 0);
+        assert_eq!(changes(Some(DiskFault::Full), 1), 0);
+        assert_eq!(changes(None, RECOVERED_AFTER - 1), 0);
+        assert_eq!(changes(None, 1), 1);
+        assert_eq!(disk.fault, None);
+    }
+}
