@@ -37,6 +37,9 @@ pub enum NodeError {
     Unreachable(SocketAddr, String),
     #[error("node at {0} does not answer within {1:?}")]
     TimedOut(SocketAddr, Duration),
+    /// The node returns no status, and reports this problem.
+    #[error("{0}")]
+    Faulty(String),
     #[error("the node rejected the request: {0}")]
     Rejected(String),
     /// The address belongs to another node now.
@@ -99,7 +102,9 @@ impl NodeClient {
         seeds: Vec<SocketAddr>,
     ) -> Result<(ObservedMember, Option<NodeProblem>), NodeError> {
         let duties = self.duty(ip, DutyRequest { seeds, ..DutyRequest::default() }).await?;
-        let status = transport::post(&self.tls, address(ip), "status", Vec::new(), None).await?;
+        let status = transport::post(&self.tls, address(ip), "status", Vec::new(), None).await;
+        let status =
+            status.map_err(|error| problem::fault(&duties).map_or(error, NodeError::Faulty))?;
         let status = serde_json::from_slice(&status)?;
         let problem = problem::of_node(&status, &duties);
         Ok((member(name, status, duties)?, problem))

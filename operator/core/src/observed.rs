@@ -280,6 +280,8 @@ pub struct ObservedMember {
 pub struct NodeProblem {
     pub effect: Effect,
     pub text: String,
+    /// Whether a person has to act. Problems that come with restarts and scaling need no action.
+    pub degrades: bool,
 }
 
 /// What a [`NodeProblem`] means for clients.
@@ -291,6 +293,8 @@ pub enum Effect {
     RefusesWrites,
     /// The node serves, but does not replicate with every member.
     NotReplicating,
+    /// Any other problem, such as a certificate that expires soon.
+    Other,
 }
 
 /// Where a node is in its lifecycle.

@@ -1,6 +1,6 @@
 //! What is wrong with a node, in its own words.
 
-use kvs_client::full::{ClusterStatus, Duties, PeerStatus};
+use kvs_client::full::{self, ClusterStatus, Duties, PeerStatus};
 use kvs_operator_core::observed::{Effect, NodeProblem};
 use kvs_operator_core::text::truncate;
 
@@ -10,21 +10,39 @@ use super::NodeError;
 pub(super) const MAX_LENGTH: usize = 600;
 
 pub(super) fn no_answer(error: &NodeError) -> NodeProblem {
-    problem(Effect::NotServing, &error.to_string())
+    let degrades = matches!(error, NodeError::Faulty(_));
+    NodeProblem { degrades, ..problem(Effect::NotServing, &error.to_string()) }
 }
 
 pub(super) fn of_node(status: &ClusterStatus, duties: &Duties) -> Option<NodeProblem> {
-    [
-        (Effect::NotServing, not_ready(status, duties)),
-        (Effect::RefusesWrites, duties.unwritable.clone()),
-        (Effect::NotReplicating, not_replicating(status)),
-    ]
-    .into_iter()
-    .find_map(|(effect, text)| Some(problem(effect, &text?)))
+    let (fault, not_ready) = (fault(duties), not_ready(status, duties));
+    let degrades = fault.is_some();
+    let (effect, text) = match (not_ready, &duties.unwritable, fault) {
+        (Some(why), _, Some(fault)) => (Effect::NotServing, format!("{why}; {fault}")),
+        (Some(why), _, None) => (Effect::NotServing, why),
+        (None, Some(why), _) => (Effect::RefusesWrites, why.clone()),
+        (None, None, Some(fault)) => (Effect::Other, fault),
+        (None, None, None) => (Effect::NotReplicating, not_replicating(status, duties)?),
+    };
+    Some(NodeProblem { degrades, ..problem(effect, &text) })
+}
+
+/// The worst of a node's own problems that a person has to solve.
+pub(super) fn fault(duties: &Duties) -> Option<String> {
+    let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
+    let lacks_peer = all.iter().any(|one| one.node.is_some());
+    let needs_person = |one: &&full::NodeProblem| match one.code.as_str() {
+        // Restarts and scaling cause the first two, and a `KvsBackup` reports its own failure.
+        "waiting" | "cut-off" | "backup-failed" => false,
+        // The mirror pauses while half of the nodes restart.
+        "mirror-failing" => !lacks_peer,
+        _ => one.is_own() && one.severity != "note",
+    };
+    all.iter().find(needs_person).map(ToString::to_string)
 }
 
 fn problem(effect: Effect, text: &str) -> NodeProblem {
-    NodeProblem { effect, text: truncate(text, MAX_LENGTH) }
+    NodeProblem { effect, text: truncate(text, MAX_LENGTH), degrades: false }
 }
 
 /// Nodes of earlier releases report no reason, but their status has the usual ones.
@@ -35,8 +53,17 @@ fn not_ready(status: &ClusterStatus, duties: &Duties) -> Option<String> {
     waiting.or_else(|| duties.not_ready.clone()).or_else(syncing)
 }
 
-fn not_replicating(status: &ClusterStatus) -> Option<String> {
+/// Only members of the same site count.
+fn not_replicating(status: &ClusterStatus, duties: &Duties) -> Option<String> {
+    let listed = |all: &[full::NodeProblem], peer: &PeerStatus| {
+        let found = all.iter().find(|one| one.node == Some(peer.id) && one.stops.is_some());
+        found.map(|one| one.cause.clone())
+    };
     let describe = |peer: &PeerStatus| {
+        if let Some(all) = &duties.problems {
+            return listed(all, peer);
+        }
+        // Nodes before 0.3 have no list.
         let name = status.called(peer.id);
         match (&peer.refusal, &peer.note) {
             (Some(why), _) => Some(format!("it does not replicate with {name}: {why}")),
@@ -66,6 +93,38 @@ mod tests {
             "id": Uuid::from_u128(name.bytes().map(u128::from).sum()), "name": name, "standing": standing,
             "reachable": reachable, "refusal": refusal, "stream": "off", "versions_behind": 0,
         })
+    }
+
+    #[test]
+    fn only_own_problems_that_restarts_and_scaling_do_not_cause_degrade() {
+        use Effect::{NotReplicating, Other};
+        let other: PeerStatus = with(peer("db-1", "joined", true, None), &json!({}));
+        let own = |code: &str, severity: &str| json!({ "code": code, "severity": severity, "cause": code, "next_step": "act" });
+        let about_other = json!({ "node": other.id, "stops": "replication" });
+        let away: Value = with(own("peer-unreachable", "warning"), &about_other);
+        let site: Value = with(own("site-unreachable", "critical"), &json!({ "site": "iad" }));
+        let status = ClusterStatus {
+            life: "serving".into(),
+            peers: vec![other],
+            ..ClusterStatus::default()
+        };
+        let mirror = own("mirror-failing", "warning");
+        for (problems, departure, expected) in [
+            (json!([site, own("waiting", "warning"), own("draining", "note")]), None, None),
+            (json!([own("left", "warning")]), Some("left"), None),
+            (
+                json!([own("cut-off", "critical"), away, mirror]),
+                None,
+                Some((NotReplicating, false)),
+            ),
+            (json!([mirror]), None, Some((Other, true))),
+            (json!([away, own("of-a-later-release", "warning")]), None, Some((Other, true))),
+        ] {
+            let idle = json!({ "node": Uuid::nil(), "version": "1", "draining": false });
+            let duties = with(idle, &json!({ "problems": problems, "departure": departure }));
+            let found = of_node(&status, &duties).map(|found| (found.effect, found.degrades));
+            assert_eq!(found, expected, "{problems}");
+        }
     }
 
     #[test]

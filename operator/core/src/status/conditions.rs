@@ -8,7 +8,7 @@ use kvs_types::UnixMillis;
 
 use self::ConditionStatus::{False, True};
 use super::storage::{self, RESIZE_PENDING};
-use super::{StatusInput, all_in_sync, links, since, time};
+use super::{StatusInput, all_in_sync, links, problems, since, time};
 use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::observed::{Effect, ObservedPod, StoreState};
@@ -57,7 +57,7 @@ pub(super) fn conditions(
     let all = [
         available(input),
         converged(input, members),
-        degraded(input, before, notices, failures),
+        degraded(input, before, members, notices, failures),
         initialized(input),
         paused(input),
         progressing(input),
@@ -181,6 +181,7 @@ fn converged(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraf
 fn degraded(
     input: &StatusInput<'_>,
     before: &KvsClusterStatus,
+    members: &[MemberStatus],
     notices: &[Notice],
     failures: &[BlockedReason],
 ) -> ConditionDraft {
@@ -190,7 +191,9 @@ fn degraded(
         Some(notice) if by_plan.status == False || matches!(notice, Notice::FoundedApart(..)) => {
             draft("Degraded", True, notice.name(), notice.to_string())
         }
-        _ => by_plan,
+        _ if by_plan.status == True => by_plan,
+        _ => problems::degrading(input.observed, members)
+            .map_or(by_plan, |message| draft("Degraded", True, "NodeProblem", message)),
     };
     let Some(problem) = input.problem else { return other };
     let other = Some(other.message).filter(|other| !other.is_empty());

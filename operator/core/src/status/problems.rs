@@ -1,6 +1,6 @@
 //! The problems of nodes in the status.
 
-use crate::crd::{KvsClusterStatus, MemberState};
+use crate::crd::{KvsClusterStatus, MemberState, MemberStatus};
 use crate::observed::{Effect, ObservedState, Ordinal};
 
 /// Replication is interrupted for a moment by every restart, so that counts only for a node that is behind.
@@ -11,7 +11,20 @@ pub(super) fn of_member(
 ) -> Option<&String> {
     let of_node = |effect| observed.node_problem(ordinal, effect);
     let not_replicating = of_node(Effect::NotReplicating).filter(|_| state != MemberState::InSync);
-    observed.why_not_ready(ordinal).or(of_node(Effect::RefusesWrites)).or(not_replicating)
+    observed
+        .why_not_ready(ordinal)
+        .or(of_node(Effect::RefusesWrites))
+        .or(of_node(Effect::Other))
+        .or(not_replicating)
+}
+
+/// Describes the first node with a problem that a person has to solve.
+pub(super) fn degrading(observed: &ObservedState, members: &[MemberStatus]) -> Option<String> {
+    members.iter().find_map(|member| {
+        let ordinal = Ordinal::try_from(member.ordinal).ok()?;
+        let degrades = observed.node_problems.get(&ordinal)?.degrades;
+        member.problem.as_ref().filter(|_| degrades).map(|why| format!("node {ordinal}: {why}"))
+    })
 }
 
 /// Keeps the previous text of each problem in which only measurements have changed, such as the offset of a clock.

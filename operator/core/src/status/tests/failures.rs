@@ -43,7 +43,8 @@ fn text(status: &KvsClusterStatus, kind: &str) -> String {
 }
 
 fn with_problem(effect: Effect, text: &str) -> ObservedState {
-    let node_problems = [(0, NodeProblem { effect, text: text.to_owned() })].into();
+    let node_problems =
+        [(0, NodeProblem { effect, text: text.to_owned(), degrades: false })].into();
     ObservedState { node_problems, ..healthy() }
 }
 
@@ -175,4 +176,25 @@ fn a_paused_cluster_reports_what_keeps_its_nodes_from_starting() {
     refused.pods.remove(&1);
     refused.event_reasons.insert(1, "exceeded quota".into());
     assert_eq!(reason(&refused), "PodRefused");
+}
+
+#[test]
+fn a_problem_that_needs_a_person_degrades_the_cluster() {
+    let mut observed = with_problem(Effect::Other, "a certificate has expired");
+    observed.node_problems.get_mut(&0).unwrap().degrades = true;
+    let degraded = text(&reported(&pair(), &observed), "Degraded");
+    assert_eq!(degraded, "True NodeProblem: node 0: a certificate has expired");
+}
+
+#[test]
+fn a_node_that_is_not_ready_for_a_full_disk_is_reported_while_its_disk_grows() {
+    let (mut cluster, mut observed) =
+        (pair(), with_problem(Effect::NotServing, "its disk is full"));
+    observed.node_problems.get_mut(&0).unwrap().degrades = true;
+    observed.pods.get_mut(&0).unwrap().ready = Readiness::Lost(observed.now);
+    cluster.spec.storage.size = "2Gi".into();
+    let degraded = text(&reported(&cluster, &observed), "Degraded");
+    assert_eq!(degraded, "True NodeProblem: node 0: its disk is full");
+    let step = plan(&DesiredState::new(&cluster, "t"), &observed).step;
+    assert!(matches!(step, Some(crate::plan::Step::ExpandClaim { ordinal: 0, .. })), "{step:?}");
 }
