@@ -24,6 +24,7 @@ export type Member = Schemas["Member"];
 export type Members = Schemas["Members"];
 export type Metadata = Schemas["Metadata"];
 export type MetadataPatch = Schemas["MetadataPatch"];
+export type NodeProblem = Schemas["NodeProblem"];
 export type PeerStatus = Schemas["PeerStatus"];
 export type Problem = Schemas["Problem"];
 export type RecentVersion = Schemas["RecentVersion"];

@@ -13,9 +13,6 @@ export interface Metrics {
   memory: number | undefined;
   /** Unix milliseconds. */
   started: number | undefined;
-  auditTampered: boolean;
-  auditDropped: number;
-  auditFillsDisk: boolean;
   requests: Histogram;
 }
 
@@ -32,9 +29,6 @@ export function parseMetrics(text: string): Metrics {
     data: read('store_bytes{part="directory"}'),
     memory: read("resident_memory_bytes"),
     started: started === undefined ? undefined : started * 1_000,
-    auditTampered: read("audit_tampered") === 1,
-    auditDropped: read("audit_dropped_total") ?? 0,
-    auditFillsDisk: read("audit_fills_disk") === 1,
     requests: requestsIn(text),
   };
 }

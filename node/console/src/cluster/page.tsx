@@ -2,6 +2,7 @@
 
 import { useMemo } from "preact/hooks";
 import type { ApiError } from "../api/client";
+import type { Health } from "../api/types";
 import { usePage } from "../ui/context";
 import { Failure, Loading, Time } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
@@ -15,7 +16,7 @@ import { NodeTable } from "./node_table";
 import { nodesOf } from "./nodes";
 import { PurgeStatus } from "./purge_status";
 import { Sites } from "./sites";
-import { Summary } from "./summary";
+import { ProblemList, Summary } from "./summary";
 import "./cluster.css";
 
 const REFRESH = 5_000;
@@ -43,10 +44,15 @@ export function ClusterPage() {
 
 /** `last` is when the rest of the page was read. */
 function Unknown({ error, last }: { error: ApiError; last: number | undefined }) {
+  // A node whose disk or replication hangs still reports its problems.
+  const { api } = usePage().identity;
+  const health = useResource("health", (signal) => api.json<Health>("health", { signal }));
+  useRefresh(health, REFRESH);
   return (
     <section class="card summary critical" aria-label="Summary">
       <h1>The state of the cluster is unknown.</h1>
       <Failure error={error} />
+      {health.error === undefined && <ProblemList problems={health.data?.problems ?? []} />}
       {last !== undefined && (
         <p>
           The rest of this page is from <Time at={last} />. Another node shows the same page.

@@ -1,8 +1,10 @@
 // Which member delays the purge of tombstones. They are kept until all members know of the deletes.
 import { count } from "../ui/parts";
 import type { Snapshot } from "./data";
-import { OUT_OF_SYNC } from "./findings";
 import { isFormer, listOf, nodesOf } from "./nodes";
+
+/** The limit of the alert `KvsDiverging`, in milliseconds. */
+const OUT_OF_SYNC = 300_000;
 
 /** Nodes count no further. */
 const MAX_COUNT = 10_000;

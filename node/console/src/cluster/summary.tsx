@@ -1,40 +1,70 @@
-// The answer at the top: all well, or what is wrong, worst first.
+// The answer at the top: all well, or the problems that the node reports, worst first.
+import type { NodeProblem } from "../api/types";
 import type { Snapshot } from "./data";
-import { type Finding, findingsOf } from "./findings";
 import { isFormer, nodesOf } from "./nodes";
 import { DocsReference, Prose } from "./text";
 
 export function Summary({ snapshot }: { snapshot: Snapshot }) {
-  const [worst, ...others] = findingsOf(snapshot);
+  const { problems } = snapshot.health;
+  const [worst, ...others] = problems ?? [];
+  // During an upgrade, a load balancer may pass the request to a node that has no such list.
+  const [state, text] = problems ? ["well", allWell(snapshot)] : ["note", "This node does not list its problems."];
   return (
-    <section class={`card summary ${worst?.severity ?? "well"}`} aria-label="Summary">
+    <section class={`card summary ${worst?.severity ?? state}`} aria-label="Summary">
       <div role="status">
         <h1>
-          <Prose>{worst === undefined ? allWell(snapshot) : `${worst.what}.`}</Prose>
+          <Prose>{worst === undefined ? text : headline(worst)}</Prose>
         </h1>
       </div>
-      {worst !== undefined && <Advice finding={worst} />}
-      {others.length > 0 && (
-        <ul>
-          {others.map((finding) => (
-            <li key={finding.what} class={finding.severity}>
-              <strong>
-                <Prose>{`${finding.what}.`}</Prose>
-              </strong>
-              <Advice finding={finding} />
-            </li>
-          ))}
-        </ul>
+      {worst !== undefined && <Advice problem={worst} />}
+      <ProblemList problems={others} />
+      {worst !== undefined && (
+        <p>
+          <DocsReference page="troubleshooting.md#problem-codes">The manual explains each code</DocsReference>
+        </p>
       )}
     </section>
   );
 }
 
-const Advice = ({ finding: { advice, docs } }: { finding: Finding }) => (
-  <p>
-    <Prose>{advice}</Prose> <DocsReference page={docs}>Read more</DocsReference>
-  </p>
-);
+export function ProblemList({ problems }: { problems: NodeProblem[] }) {
+  if (problems.length === 0) return null;
+  return (
+    <ul>
+      {problems.map((problem) => (
+        <li key={problem.cause} class={problem.severity}>
+          <strong>
+            <Prose>{headline(problem)}</Prose>
+          </strong>
+          <Advice problem={problem} />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function Advice({ problem: { code, cause, next_step } }: { problem: NodeProblem }) {
+  const details = cause.split(": ").slice(1).join(": ");
+  return (
+    <>
+      {details && (
+        <p>
+          <Prose>{`Details: ${details}.`}</Prose>
+        </p>
+      )}
+      <p>
+        <Prose>{`Next step: ${next_step}.`}</Prose> Code: <code>{code}</code>
+      </p>
+    </>
+  );
+}
+
+/** The details are left out, since screen readers would read each change of their measurements. */
+function headline({ cause, node }: NodeProblem): string {
+  const [text = ""] = cause.split(": ");
+  const mayBeginWithName = node && !/^(the|this|replication) /.test(text);
+  return `${mayBeginWithName ? text : text.charAt(0).toUpperCase() + text.slice(1)}.`;
+}
 
 function allWell(snapshot: Snapshot): string {
   if (snapshot.cluster === null) return "All well: this node serves, on its own.";

@@ -65,12 +65,20 @@ test("every node shows the same members, and a node that is down with what to do
   const page = await open(first, "#/cluster");
   await third.stop();
   nodes.pop();
-  await page.getByText("db3 is down").first().waitFor();
-  await page.getByText("Reads and writes go on without it.").waitFor();
+  await page.getByRole("heading", { name: "db3 is unreachable." }).waitFor();
+  await page.getByText("reads and writes go on without it.").waitFor();
   await page
     .getByRole("figure", { name: "lag" })
     .getByText(/^\d+ s$/)
     .waitFor();
+  await close(page);
+});
+
+test("the problems are shown although the node returns no status of its cluster", async () => {
+  const page = await open(nodes[0] as TestNode, "#/cluster");
+  await page.route(/:\d+\/cluster$/, (route) => route.fulfill({ status: 503 }));
+  await page.getByRole("heading", { name: "The state of the cluster is unknown." }).waitFor();
+  await page.getByText("db3 is unreachable.").waitFor();
   await close(page);
 });
 

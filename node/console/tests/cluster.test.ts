@@ -4,7 +4,6 @@ import type { AuditEntry, ClusterStatus, Member, PeerStatus } from "../src/api/t
 import { activityOf } from "../src/cluster/activity";
 import { eventOf, groupsOf } from "../src/cluster/audit_entries";
 import type { Snapshot } from "../src/cluster/data";
-import { findingsOf } from "../src/cluster/findings";
 import { parseMetrics } from "../src/cluster/metrics";
 import { lagOf, nodesOf } from "../src/cluster/nodes";
 import { purgingOf } from "../src/cluster/purging";
@@ -45,88 +44,6 @@ function snapshot(peers: PeerStatus[] = [peer("db2"), peer("db3")], changes: Par
 }
 
 const metrics = (text: string) => parseMetrics(text);
-const sentences = (of: Snapshot) => findingsOf(of).map(({ severity, what }) => `${severity}: ${what}`);
-
-describe("findings", () => {
-  test("a healthy cluster has none", () => {
-    expect(findingsOf(snapshot())).toEqual([]);
-  });
-
-  test("a node without a cluster has none", () => {
-    expect(findingsOf({ ...snapshot([]), cluster: null })).toEqual([]);
-  });
-
-  test("another store and a kept one are named once each", () => {
-    const apart = peer("db9", { standing: null, stream: "off", founded_apart: true, refusal: "founded apart" });
-    const split = snapshot([peer("db2"), apart], { kept_stores: [{ path: "kept/a.tar.zst", bytes: 1 }] });
-    expect(sentences(split)).toEqual([
-      "critical: The store of db9 was founded apart from this one",
-      "warning: This node has started over, and keeps its earlier store",
-    ]);
-  });
-
-  test("members that are down come before lesser faults", () => {
-    const faulty = snapshot([peer("db2", { clock_offset: 9_000 }), peer("db3", down)]);
-    expect(sentences(faulty)).toEqual(["critical: db3 is down", "warning: The clock of db2 is ahead"]);
-  });
-
-  test("a node that reaches nobody may be the one with the fault", () => {
-    const [finding] = findingsOf(snapshot([peer("db2", down), peer("db3", down)], { cut_off: true }));
-    expect(finding?.what).toBe("This node is cut off: it reaches no other member");
-    expect(finding?.advice).toContain("whether db2 and db3 run");
-    const [ofTwo] = findingsOf(snapshot([peer("db2", down)], { cut_off: true }));
-    expect(ofTwo?.advice).toContain("whether db2 runs. This node goes on, but its data may be out of date");
-  });
-
-  test("a member that is reachable over a broken network is not all well", () => {
-    const [finding] = findingsOf(snapshot([peer("db2", { note: "it answers over TCP, but not over UDP" })]));
-    expect(finding?.what).toBe("The network between this node and db2 has a problem");
-    expect(finding?.advice).toContain("not over UDP");
-  });
-
-  test("archives of the audit log that fill the disk are a warning", () => {
-    expect(sentences({ ...snapshot(), metrics: metrics("kvs_audit_fills_disk 1\n") })).toEqual([
-      "warning: Archives of the audit log are filling the disk of this node",
-    ]);
-  });
-
-  test("former members and their clocks are no fault", () => {
-    const former = [
-      peer("db2", { ...down, standing: "forgotten" }),
-      peer("db3", { standing: "left", clock_offset: 9_000 }),
-    ];
-    expect(findingsOf(snapshot(former))).toEqual([]);
-  });
-
-  test("nodes that refuse each other are named with the reason", () => {
-    const [finding] = findingsOf(snapshot([peer("db2", { refusal: "the refusing node belongs to cluster x" })]));
-    expect(finding).toMatchObject({ severity: "critical", what: "This node and db2 do not replicate" });
-    expect(finding?.advice).toContain("belongs to cluster x");
-  });
-
-  test("a wrong clock of this node is not blamed on the others", () => {
-    const peers = [peer("db2", { clock_offset: -20_000 }), peer("db3", { clock_offset: -20_000 })];
-    expect(sentences(snapshot(peers, { clock_ahead: 20_000 }))).toEqual([
-      "critical: The clock of this node is ahead of the others",
-    ]);
-  });
-
-  test.each([
-    [500, []],
-    [149, ["warning: The disk of this node is almost full"]],
-    [99, ["critical: The disk of this node is full, so it refuses writes"]],
-  ])("with %i bytes free and a reserve of 100", (free, expected) => {
-    const of = metrics(`kvs_disk_free_bytes ${free}\nkvs_disk_reserve_bytes 100\n`);
-    expect(sentences({ ...snapshot(), metrics: of })).toEqual(expected);
-  });
-
-  test("a failed backup counts until the next one succeeds", () => {
-    const status = { target: "backups", made: 1, failed: 1, last_failure: { name: "b", at: 5, reason: "no space" } };
-    const success = (created: number) => ({ ...status, last_success: { name: "c", size: 1, created } });
-    expect(sentences({ ...snapshot(), backups: success(4) })).toEqual(["warning: The last backup failed"]);
-    expect(sentences({ ...snapshot(), backups: success(6) })).toEqual([]);
-  });
-});
 
 describe("the charts", () => {
   /** The counts are of requests within 1 ms, within 11 ms, and of all. */
@@ -187,8 +104,8 @@ test("the lag is unknown without a connection", () => {
 });
 
 test("metrics are read by their whole name", () => {
-  const text = 'kvs_store_bytes{part="directory"} 7\nkvs_audit_tampered 1\nkvs_start_time_seconds 1.5\n# EOF\n';
-  expect(metrics(text)).toMatchObject({ data: 7, memory: undefined, auditTampered: true, started: 1_500 });
+  const text = 'kvs_store_bytes{part="directory"} 7\nkvs_start_time_seconds 1.5\n# EOF\n';
+  expect(metrics(text)).toMatchObject({ data: 7, memory: undefined, started: 1_500 });
 });
 
 test("audit entries of the same kind are one row, newest first", () => {
