@@ -73,3 +73,19 @@ async fn a_damaged_cluster_file_is_a_problem_until_it_is_repaired() {
     std::fs::write(&file, content).unwrap();
     node.wait_for_no_problems().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_is_returned_while_a_read_hangs() {
+    let issuer = "{issuer: 'https://127.0.0.1', audience: kvs, prefix: 'x:', ca_file: ca.pem}";
+    let home = Home::new(&format!("auth_enabled: true\noidc: [{issuer}]\n"));
+    let (file, moved) = (home.folder().join("ca.pem"), home.folder().join("moved"));
+    // Opening a named pipe blocks until it has a writer.
+    rustix::fs::mkfifoat(rustix::fs::CWD, &file, rustix::fs::Mode::RWXU).unwrap();
+    let node = home.start_ready().await;
+    node.logs(["a problem began", "unresponsive"]).await;
+    assert!(home.run(["cluster", "status"]).contains("[unresponsive]"));
+    assert!(node.metrics().await.contains("unresponsive"));
+    std::fs::rename(file, &moved).unwrap();
+    std::fs::write(moved, "").unwrap();
+    node.logs(["a problem ended", "unresponsive"]).await;
+}

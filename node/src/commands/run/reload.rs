@@ -221,7 +221,11 @@ impl Reload {
 
     /// `None` if a file is invalid or was removed. A removed file may be about to be replaced.
     fn load(&mut self) -> Option<Effective> {
-        self.checked = configuration_states(&self.sources);
+        let before = std::mem::replace(&mut self.checked, configuration_states(&self.sources));
+        if before != self.checked {
+            // Each edit gets an answer in the log, even if the error is the same.
+            self.configuration_report = Loaded::default();
+        }
         let paths = [&self.sources.file, &self.sources.live_file].into_iter().flatten();
         let states = self.loaded.iter().zip(&self.checked);
         let is_removed =

@@ -73,3 +73,37 @@ fn different_secrets(status: &ClusterStatus) -> Option<Problem> {
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn secrets_differ_only_halfway_through_a_step_of_a_rotation() {
+        let differ = |own: &[&str], other: &[&str]| {
+            let peers = json!([{
+                "id": Uuid::max(), "standing": "joined", "reachable": true, "stream": "open",
+                "versions_behind": 0, "secrets": other,
+            }]);
+            let (peers, secrets) = (from_value(peers).unwrap(), from_value(json!(own)).unwrap());
+            different_secrets(&ClusterStatus { peers, secrets, ..ClusterStatus::default() })
+                .is_some()
+        };
+        assert!(differ(&["a", "b"], &["a"]));
+        assert!(!differ(&["a", "b"], &["a", "b"]) && !differ(&["a"], &[]));
+    }
+
+    #[test]
+    fn an_address_is_reported_once_unless_another_link_replaces_it() {
+        let link = |address: &str, error: Option<&str>| {
+            let (up, gateway) = (error.is_none(), Uuid::nil());
+            let link = json!({ "site": "iad", "address": address, "up": up, "gateway": gateway, "error": error });
+            from_value::<LinkStatus>(link).unwrap()
+        };
+        assert_eq!(of_links(&[link("a", Some("refused")), link("a", Some("late"))]).count(), 1);
+        assert_eq!(of_links(&[link("a", Some("refused")), link("b", None)]).count(), 0);
+    }
+}
