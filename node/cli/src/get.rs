@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use kvs_client::{Absence, Client, ClientError, ListOptions, Problem, Value};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped_lines;
@@ -12,6 +13,9 @@ use crate::id_prefix::IdPrefix;
 use crate::past::Time;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, history, output};
+
+/// How many keys of a folder are compared with one that is missing.
+const COMPARED_KEYS: usize = 100;
 
 /// The similarity of two names, from 0 to 1, at which one is suggested for the other.
 const SIMILAR: f64 = 0.6;
@@ -140,8 +144,7 @@ fn removal(problem: &Problem) -> Option<String> {
 }
 
 async fn similar_key(client: &Client, remote: &Remote, key: &str) -> Option<String> {
-    let below = client.ls(key, &ListOptions::default()).await.ok()?;
-    if !below.items.is_empty() {
+    if client.ls_all(key, ListOptions::default()).try_next().await.ok()?.is_some() {
         return Some(format!(
             "there are keys below it: kvs ls {}{}",
             shell_word(key),
@@ -149,7 +152,8 @@ async fn similar_key(client: &Client, remote: &Remote, key: &str) -> Option<Stri
         ));
     }
     let (folder, name) = key.rsplit_once('/').unwrap_or(("", key));
-    let siblings = client.ls(folder, &ListOptions::default()).await.ok()?.items;
+    let siblings = client.ls_all(folder, ListOptions::default()).take(COMPARED_KEYS);
+    let siblings: Vec<_> = siblings.try_collect().await.ok()?;
     let similarity = |other: &str| strsim::normalized_damerau_levenshtein(name, other);
     let rated = siblings.into_iter().map(|item| (similarity(&item.name), item.key));
     let (similarity, nearest) = rated.max_by(|left, right| left.0.total_cmp(&right.0))?;

@@ -18,5 +18,6 @@ mod programs;
 mod released;
 mod run;
 mod texts;
+mod tombstones;
 mod transfer;
 mod undo;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ListOptions, PageOptions, Value};
 use kvs_load::workload::{Workload, key_name};
 use kvs_load::{Connection, LoadError, Target};
@@ -78,8 +79,8 @@ async fn batch(client: &Client, items: Vec<BatchItem>) -> Result<(), ClientError
 
 pub(super) async fn has_keys(client: &Client, prefix: &str) -> Result<bool, ClientError> {
     let page = PageOptions { limit: Some(1), after: None };
-    let keys = client.ls(prefix, &ListOptions { page, metadata: false }).await?;
-    Ok(!keys.items.is_empty() || keys.next.is_some())
+    let mut keys = client.ls_all(prefix, ListOptions { page, metadata: false });
+    Ok(keys.try_next().await?.is_some())
 }
 
 pub(super) async fn delete_keys(client: &Client, workload: &Workload) -> Result<(), ClientError> {

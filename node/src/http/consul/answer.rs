@@ -20,9 +20,6 @@ use crate::storage::caller::Caller;
 use crate::storage::records::{View, decode};
 use crate::storage::store::StoreError;
 
-/// Deleted and expired values that are examined for each value that a response can have.
-const ABSENT_SHARE: usize = 10;
-
 /// What a request reads.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Selection {
@@ -110,10 +107,9 @@ impl Selection {
     ) -> Result<Result<Answer, ConsulError>, StoreError> {
         let mut answer = Answer::default();
         let (mut pairs, mut keys) = (PairList::default(), Vec::new());
-        let (mut examined, mut found) = (0, 0);
+        let mut found = 0;
         let mut exceeded = None;
         view.visit_prefix(&self.rows(), |key, head, (row, value)| {
-            examined += 1;
             if let Some(index) = answer.add(&key, &head, view.now) {
                 found += 1;
                 if self.form != Form::Pairs {
@@ -125,7 +121,7 @@ impl Selection {
                     pairs.add(key, &head, index, &value_of(&decode(row, value.to_vec())?.1)?);
                 }
             }
-            exceeded = limit.check(examined, found, pairs.size());
+            exceeded = limit.check(found, pairs.size());
             Ok(exceeded.is_none())
         })?;
         if let Some(exceeded) = exceeded {
@@ -140,7 +136,7 @@ impl Selection {
             pairs.finish()
         };
         answer.body = body.map(Bytes::from);
-        let exceeded = limit.check(0, 0, answer.body.as_ref().map_or(0, Bytes::len));
+        let exceeded = limit.check(0, answer.body.as_ref().map_or(0, Bytes::len));
         Ok(exceeded.map_or(Ok(answer), Err))
     }
 
@@ -175,7 +171,8 @@ impl Answer {
     }
 }
 
-/// Consul has no pages, so a response is complete or an error.
+/// Consul has no pages, so a response is complete or an error. Deleted and expired keys do not count, since a client
+/// can do nothing about them.
 #[derive(Clone, Copy)]
 struct Limit {
     keys: usize,
@@ -183,8 +180,8 @@ struct Limit {
 }
 
 impl Limit {
-    fn check(self, examined: usize, keys: usize, bytes: usize) -> Option<ConsulError> {
-        if keys > self.keys || examined / ABSENT_SHARE > self.keys {
+    fn check(self, keys: usize, bytes: usize) -> Option<ConsulError> {
+        if keys > self.keys {
             return Some(ConsulError::TooManyKeys(self.keys));
         }
         (bytes > self.bytes).then_some(ConsulError::TooManyBytes(self.bytes))

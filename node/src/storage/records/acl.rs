@@ -200,7 +200,7 @@ impl View<'_> {
     }
 
     /// Whether a key below `key` belongs to another user than `user`. Also returns true if there are more keys than
-    /// one call may read.
+    /// one call may read, without counting deleted and expired ones.
     ///
     /// # Errors
     ///
@@ -211,7 +211,10 @@ impl View<'_> {
             let mut rows = self.read.scan(Column::Data, &start, &end);
             let mut looked = 0;
             while let Some((row_key, value)) = rows.next()? {
-                let owner = self.owner_of(row_key, value)?;
+                if super::head_of(row_key, value)?.absence(self.now).is_some() {
+                    continue;
+                }
+                let owner = Self::owner_of(row_key, value)?;
                 looked += 1;
                 if owner.is_some_and(|owner| Some(owner) != user) || looked >= self.scan_keys {
                     return Ok(true);
@@ -222,17 +225,13 @@ impl View<'_> {
     }
 
     /// The owner of a record that exists: set by metadata, else the first writer.
-    fn owner_of(&self, row_key: &[u8], value: &[u8]) -> Result<Option<UserId>, StoreError> {
-        let head = super::head_of(row_key, value)?;
-        if head.absence(self.now).is_some() {
-            return Ok(None);
-        }
+    fn owner_of(row_key: &[u8], value: &[u8]) -> Result<Option<UserId>, StoreError> {
         let (_, version) = super::decode(row_key, value.to_vec())?;
         let named = match version.body {
             Body::Meta(meta) => meta.owner,
             _ => None,
         };
-        Ok(named.or(head.owner))
+        Ok(named.or(version.owner))
     }
 
     /// Whether the caller may read an older version. It must be readable with its former owner as well as with the
