@@ -2,7 +2,9 @@
 
 use clap::Args;
 use futures_util::TryStreamExt as _;
-use kvs_client::{BatchItem, BatchOutcome, Client, Condition, TreeItem, TreeOptions};
+use kvs_client::{
+    BatchItem, BatchOutcome, Client, Condition, ListOptions, PageOptions, TreeOptions,
+};
 use kvs_system::config::Environment;
 
 use crate::acks::AckOptions;
@@ -111,12 +113,19 @@ async fn subtree(client: &Client, key: &str) -> Result<Vec<BatchItem>, Failure> 
     if key.is_empty() {
         return Err(Failure::usage("the key is empty; / stands for all keys"));
     }
-    let items = client.subtree_all(key.trim_end_matches('/'), TreeOptions::default());
-    let delete = |TreeItem { key, uuid, .. }| BatchItem::Delete {
-        key,
-        if_match: Some(format!("\"{uuid}\"")),
-    };
-    Ok(items.map_ok(delete).try_collect().await?)
+    let key = key.trim_end_matches('/');
+    let page = |limit| PageOptions { limit: Some(limit), after: None };
+    let delete = |key, uuid| BatchItem::Delete { key, if_match: Some(format!("\"{uuid}\"")) };
+    // Unlike a read of the key, this succeeds for a user who may read only below it.
+    let first =
+        client.subtree_all(key, TreeOptions { page: page(1), depth: None }).try_next().await?;
+    let own = first.filter(|item| item.key == key).map(|item| delete(item.key, item.uuid));
+    let mut items = Vec::from_iter(own);
+    let mut below = client.ls_recursive(key, ListOptions { page: page(500), metadata: true });
+    while let Some(item) = below.try_next().await? {
+        items.extend(item.metadata.map(|value| delete(item.key, value.uuid)));
+    }
+    Ok(items)
 }
 
 /// Deletes the versions that are still current. Returns the keys that were not deleted.

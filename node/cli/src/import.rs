@@ -212,8 +212,12 @@ impl Import {
 
         let keys = Keys { under, renames: rename };
         keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
-        let reading =
-            Reading { format: from, options: Options { split, key_column: key }, keys, all_errors };
+        let reading = Reading {
+            format: from,
+            options: Options { split, key_column: key, max_expansion: None },
+            keys,
+            all_errors,
+        };
         let open = move || Source::open(file.as_deref(), reading);
         let (mut batches, progress) = Batches::start(open).await?;
         let mode = Mode {

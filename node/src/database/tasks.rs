@@ -17,13 +17,13 @@ const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration:
 /// A pause is this many times as long as the scrub before it, which takes milliseconds in a large store. A million keys
 /// take some hours.
 const SCRUB_PAUSE_FACTOR: u32 = 200;
-/// Interval between attempts to free space on a nearly full disk.
+/// Interval between attempts to free space.
 const RECLAIM_EVERY: Duration = Duration::from_secs(5);
 const PURGE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a pass over all retained versions is this many times as long as the pass.
 const PRUNE_PAUSE_FACTOR: u32 = 100;
 
-/// Keeps compactions within the free space, and frees the space of deleted data while the disk is full.
+/// Keeps compactions within the free space, and frees the space of deleted data if that is much or the disk is full.
 pub(crate) async fn reclaim_space(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(RECLAIM_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -31,7 +31,7 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
         let reclaiming = database.clone();
         let reclaim = move || {
             let tuned = reclaiming.store.tune_compactions();
-            if !reclaiming.is_disk_full() {
+            if !reclaiming.is_disk_full() && !reclaiming.store.has_shrunk() {
                 return tuned;
             }
             reclaiming.store.reclaim(&|| reclaiming.ending_tasks.is_cancelled())

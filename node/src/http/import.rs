@@ -21,8 +21,12 @@ use super::{Call, HandlerResult, Problem, value};
 pub(super) async fn parse(mut call: Call) -> HandlerResult {
     let name = call.query.take("name").unwrap_or_default();
     let under = call.query.take("under").unwrap_or_default();
-    let options =
-        Options { split: call.query.take_switch("split")?, key_column: call.query.take("key") };
+    let limit = call.node.database().settings().limits.answer_size.as_len();
+    let options = Options {
+        split: call.query.take_switch("split")?,
+        key_column: call.query.take("key"),
+        max_expansion: Some(limit),
+    };
     let format = call.query.take("from").map(|name| {
         let names = || Format::ALL.map(Format::name).join(", ");
         Format::named(&name)
@@ -39,7 +43,6 @@ pub(super) async fn parse(mut call: Call) -> HandlerResult {
     keys.check().map_err(|error| Problem::query("under", error.to_string()))?;
     let body = call.body.clone();
     let now = call.node.database().now();
-    let limit = call.node.database().settings().limits.answer_size.as_len();
     let parsed = value::offload_if_large(body.len(), move || {
         read(body, &name, format, &options, keys, now, limit)
     });

@@ -94,6 +94,11 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
     /// Flushes everything written so far to disk.
     fn sync(&self) -> Result<(), StoreError>;
 
+    /// Whether so much more was deleted than written that [`Self::reclaim`] is worthwhile on any disk.
+    fn has_shrunk(&self) -> bool {
+        false
+    }
+
     /// Frees the space of deleted data now, instead of with later writes. Blocks, until soon after `stopped` returns
     /// true at the latest.
     fn reclaim(&self, _stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {

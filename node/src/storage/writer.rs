@@ -157,7 +157,7 @@ impl Writer {
         self.submit_for(Subject::Anonymous, writes).await
     }
 
-    /// Applies a client's writes, each on its own but all with one flush, and returns once they are as durable as
+    /// Applies a client's writes, each on its own but all in one group, and returns once they are as durable as
     /// configured. They are applied even if the future is dropped after its first poll.
     ///
     /// The tamper-evident log names `author` as the one who made them.
@@ -192,8 +192,8 @@ impl Writer {
         let _ended = response.await;
     }
 
-    /// Merges versions of other nodes, in one batch with rows of [`Column::Local`](crate::storage::store::Column::Local).
-    /// Blocks.
+    /// Merges versions of other nodes, and with the last of them writes rows of
+    /// [`Column::Local`](crate::storage::store::Column::Local). Blocks.
     pub fn merge_blocking(
         &self,
         versions: Vec<Write>,

@@ -84,3 +84,28 @@ async fn a_new_node_copies_a_key_whose_history_is_larger_than_a_message() {
     second.wait_for_value("big", "1").await;
     all_converged(&[&first, &second]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_values_of_conflicts_count_against_the_limit_of_a_page_of_changes() {
+    let site = Site::new();
+    let homes = site.cluster::<2>(&format!("{SERVES_ALONE}limits: {{scan_keys: 100}}\n"));
+    let nodes = homes.each_ref().map(Home::start);
+    all_connected(&nodes.each_ref()).await;
+    all_converged(&nodes.each_ref()).await;
+    drop(nodes);
+    for (home, digit) in homes.iter().zip(["1", "2"]) {
+        start_alone(home).await.fill("large", 3, |_| digit.repeat(100 << 10)).await;
+    }
+    let nodes = homes.each_ref().map(Home::start);
+    for number in 0..3 {
+        lost_value(&nodes[0], &format!("large/{number:06}")).await;
+    }
+    let (mut pages, mut after) = (0, Some(String::new()));
+    while let Some(cursor) = after {
+        let page = nodes[0].fetch(&format!("/kv/large/_changes?since=0{cursor}")).await.unwrap();
+        let page: serde_json::Value = serde_json::from_slice(&page).unwrap();
+        pages += 1;
+        after = page["next"].as_str().map(|next| format!("&after={next}"));
+    }
+    assert!(pages >= 3, "{pages} pages for three conflicts that each fill one");
+}

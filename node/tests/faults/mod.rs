@@ -12,6 +12,7 @@ mod crash;
 mod damage;
 mod disk;
 mod io_errors;
+mod large_values;
 mod many_streams;
 mod open_files;
 mod power;

@@ -65,10 +65,14 @@ impl Client {
         prefix: &str,
         options: &ListOptions,
     ) -> Result<Page<ListItem>, ClientError> {
+        self.get_json(self.ls_url(prefix, options)?).await
+    }
+
+    fn ls_url(&self, prefix: &str, options: &ListOptions) -> Result<Url, ClientError> {
         let mut url = self.below_url(prefix, "_ls")?;
         options.page.apply(&mut url);
         add_parameter(&mut url, "metadata", options.metadata.then_some(true));
-        self.get_json(url).await
+        Ok(url)
     }
 
     /// Lists all direct children of a prefix, in order.
@@ -78,6 +82,21 @@ impl Client {
             let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
             options.page.after = after;
             async move { client.ls(&prefix, &options).await }.boxed()
+        })
+    }
+
+    /// Lists the keys at all levels below a prefix, in order and without their values.
+    pub fn ls_recursive(&self, prefix: &str, options: ListOptions) -> Items<ListItem> {
+        let (client, prefix) = (self.clone(), prefix.to_owned());
+        pages(options.page.after.clone(), move |after| {
+            let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
+            options.page.after = after;
+            async move {
+                let mut url = client.ls_url(&prefix, &options)?;
+                add_parameter(&mut url, "recurse", Some(true));
+                client.get_json(url).await
+            }
+            .boxed()
         })
     }
 

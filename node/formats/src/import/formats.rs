@@ -102,6 +102,8 @@ pub struct Options {
     pub split: bool,
     /// The column of a table that has the keys.
     pub key_column: Option<String>,
+    /// The most bytes that the aliases of YAML may add, however long the file is.
+    pub max_expansion: Option<usize>,
 }
 
 /// The next thing in a file.
@@ -157,7 +159,7 @@ pub type Entries<'a> = Box<dyn Iterator<Item = Result<Found, Interrupted>> + 'a>
 
 /// Reads a file. The records of [`Format::Kvs`] are read by `super::record`.
 pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Options) -> Entries<'a> {
-    let parse: fn(&str) -> Result<Box<RawValue>, String> = match format {
+    let parse: &dyn Fn(&str) -> Result<Box<RawValue>, String> = match format {
         Format::Consul => return exports::CONSUL.read(text),
         Format::Etcd => return exports::ETCD.read(text),
         Format::CouchDb => return exports::COUCHDB.read(text),
@@ -169,11 +171,13 @@ pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Optio
             return checked(document::split(text));
         }
         Format::Kubernetes => {
-            return whole(text, |text| Ok(Box::new(manifest::read(text)?.into_iter().map(Ok))));
+            return whole(text, |text| {
+                Ok(Box::new(manifest::read(text, options.max_expansion)?.into_iter().map(Ok)))
+            });
         }
-        Format::Kvs | Format::Json => document::json,
-        Format::Yaml => document::yaml,
-        Format::Toml => document::toml,
+        Format::Kvs | Format::Json => &document::json,
+        Format::Yaml => &|text| document::yaml(text, options.max_expansion),
+        Format::Toml => &document::toml,
     };
     whole(text, |text| document::entries(parse(text)?, options.split))
 }
@@ -215,6 +219,6 @@ fn checked(mut entries: Entries<'_>) -> Entries<'_> {
 /// Reads one YAML document as JSON.
 #[cfg(test)]
 pub fn read_document(text: &str) -> Result<String, String> {
-    let mut documents = yaml::read(text, yaml::Rules::Document)?;
+    let mut documents = yaml::read(text, yaml::Rules::Document, None)?;
     documents.pop().map(|(_, json)| json.get().to_owned()).ok_or_else(|| "empty".to_owned())
 }

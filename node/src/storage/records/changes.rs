@@ -66,6 +66,15 @@ pub struct Change<P> {
 }
 
 impl<P> Change<P> {
+    /// How many rows it counts as in the limit of a page. A conflict has the value that lost, and counts once more for
+    /// each KiB of that.
+    pub(super) fn cost(&self) -> usize {
+        match self.conflict.as_ref().map(|conflict| &conflict.lost.body) {
+            Some(kvs_core::Body::Value(value)) => 1 + (value.len() >> 10),
+            _ => 1,
+        }
+    }
+
     /// The same change with another kind of position.
     pub(super) fn at<Q>(self, position: impl Fn(P) -> Q) -> Change<Q> {
         let Self { operation, key, head, conflict, position: at, is_continued } = self;
@@ -169,8 +178,8 @@ impl View<'_> {
         while let Some((row_key, record)) = log.next()? {
             at.sequence = rows::log_sequence(row_key).unwrap_or(at.sequence);
             let change = self.change(keys, record, at, None)?;
+            budget = budget.saturating_sub(change.as_ref().map_or(1, Change::cost));
             items.extend(change.map(|change| change.into_expiry_if_before(at.expired)));
-            budget -= 1;
             if items.len() >= limit || budget == 0 {
                 return Ok((Page { items, next: Some(at) }, true));
             }
@@ -309,7 +318,8 @@ impl View<'_> {
         let mut expiries =
             Peekable::new(self.read.scan(Column::ByAbsenceTime, &at.expiries, &expired))?;
         let mut items = Vec::new();
-        for _ in 0..self.scan_keys {
+        let mut budget = self.scan_keys;
+        while budget > 0 {
             let is_expiry = match (&writes.row_key, &expiries.row_key) {
                 (None, None) => return Ok(Page { items, next: None }),
                 (Some(write), Some(expiry)) => expiry < write,
@@ -322,7 +332,9 @@ impl View<'_> {
             };
             let (timestamp, record) = rows::read_timed(column, &row_key)?;
             let expiry = is_expiry.then_some(timestamp);
-            items.extend(self.change(keys, &record.encode(), at.clone(), expiry)?);
+            let change = self.change(keys, &record.encode(), at.clone(), expiry)?;
+            budget = budget.saturating_sub(change.as_ref().map_or(1, Change::cost));
+            items.extend(change);
             if items.len() >= limit {
                 break;
             }

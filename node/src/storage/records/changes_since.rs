@@ -110,13 +110,13 @@ impl View<'_> {
                     continue;
                 }
             }
-            budget = budget.saturating_sub(1);
             if !prefixes.includes(&record.key) {
                 detour = detour.map(|left| left.saturating_sub(1));
             }
             scan.next = timestamp.next();
             at.scan = Some(scan.clone());
             let change = self.change(prefixes, &record.encode(), at.clone(), None)?;
+            budget = budget.saturating_sub(change.as_ref().map_or(1, Change::cost));
             let is_seen = |(node, timestamp)| seen.covers(NodeTag::of(node), timestamp);
             let is_unseen = |change: &Change<_>| !change.head.writes().all(is_seen);
             let change = change.filter(is_unseen);

@@ -92,7 +92,8 @@ impl View<'_> {
         let prefix = Prefix::Under(key.clone());
         let mut after = None;
         loop {
-            let page = self.conflicts(&prefix, after.as_ref(), usize::MAX)?;
+            // One by one, since each has a value.
+            let page = self.conflicts(&prefix, after.as_ref(), 1)?;
             let is_it = |conflict: &Conflict| {
                 conflict.key == *key && conflict.lost.uuid == uuid && conflict.field.is_none()
             };

@@ -10,6 +10,7 @@ use super::{Column, Read, StoreError};
 pub struct Batch {
     buffer: Vec<u8>,
     changes: [Vec<Slots>; Column::ALL.len()],
+    shrinkage: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -79,6 +80,21 @@ impl Batch {
     /// Total size of all keys and values.
     pub fn bytes(&self) -> usize {
         self.buffer.len()
+    }
+
+    /// Notes the size of a version that the batch replaces or deletes.
+    pub const fn note_obsolete(&mut self, bytes: usize) {
+        self.shrinkage = self.shrinkage.saturating_add_unsigned(bytes as u64);
+    }
+
+    /// Notes the size of a version that the batch makes the current one.
+    pub const fn note_current(&mut self, bytes: usize) {
+        self.shrinkage = self.shrinkage.saturating_sub_unsigned(bytes as u64);
+    }
+
+    /// By how many bytes the noted versions shrink. It is negative if they grow.
+    pub const fn shrinkage(&self) -> i64 {
+        self.shrinkage
     }
 
     fn store(&mut self, parts: &[&[u8]]) -> Range<usize> {

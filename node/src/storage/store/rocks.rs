@@ -21,6 +21,7 @@ use rocksdb::{
 
 use self::compaction::Size;
 pub use self::options::RocksOptions;
+use self::reclaim::Shrinkage;
 use self::row_cache::RowCache;
 use super::{
     Batch, Cached, Change, Column, DiskSpace, Flush, OpenError, OwnedRow, Read, Row, RowIterator,
@@ -39,6 +40,7 @@ pub struct RocksStore {
     health: Health,
     options: RocksOptions,
     compactions: Mutex<Size>,
+    shrinkage: Shrinkage,
 }
 
 impl RocksStore {
@@ -82,7 +84,16 @@ impl RocksStore {
         let db = open(&path, columns.collect()).map_err(|error| open_error(&path, error))?;
         let health = Health::default();
         let compactions = Mutex::new(Size::Small);
-        Ok(Self { db, path, block_cache, row_cache, health, options: *options, compactions })
+        Ok(Self {
+            db,
+            path,
+            block_cache,
+            row_cache,
+            health,
+            options: *options,
+            compactions,
+            shrinkage: Shrinkage::default(),
+        })
     }
 
     /// Whether a data directory has a store.
@@ -251,11 +262,16 @@ impl Store for RocksStore {
             self.failure(error)
         })?;
         self.row_cache.update(batch);
+        self.shrinkage.add(batch);
         Ok(())
     }
 
     fn sync(&self) -> Result<(), StoreError> {
         self.db.flush_wal(true).map_err(|error| self.failure(error))
+    }
+
+    fn has_shrunk(&self) -> bool {
+        self.has_much_to_free()
     }
 
     fn reclaim(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {

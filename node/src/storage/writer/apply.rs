@@ -3,12 +3,14 @@
 
 mod conflicts;
 mod outcome;
+mod parts;
 mod purge;
 mod retention;
 mod scrub;
 mod staging;
 
 use std::collections::{BTreeMap, HashMap};
+use std::iter::Peekable;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,6 +87,8 @@ struct Group<'a> {
     batch: Batch,
     /// Current versions as earlier writes of this group left them. The store does not have them yet.
     overlay: HashMap<Vec<u8>, Option<Current>>,
+    /// Total size of the stored versions that the group has read.
+    loaded_bytes: usize,
     /// Conflicts that have no records yet, by the record that they concern.
     conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
     outcome: Outcome,
@@ -176,7 +180,7 @@ impl Applier {
         self.format = state.format;
     }
 
-    /// Applies the node's own writes as one batch, together with rows of [`Column::Local`]. Damage to one record fails
+    /// Applies the node's own writes, together with rows of [`Column::Local`]. Damage to one record fails
     /// only the writes to it.
     pub fn apply(
         &mut self,
@@ -186,22 +190,30 @@ impl Applier {
         now: UnixMillis,
         flush: Flush,
     ) -> Result<Outcome, StoreError> {
-        let writes = writes.into_iter().map(|write| (write, Subject::Node));
-        self.apply_for(store, DiskSpace::UNLIMITED, writes, (local, &[]), now, flush)
+        let writes = &mut writes.into_iter().map(|write| (write, Subject::Node)).peekable();
+        let mut outcome = Outcome::default();
+        loop {
+            let space = DiskSpace::UNLIMITED;
+            outcome.append(self.apply_part(store, space, writes, (local, &[]), now, flush)?);
+            if writes.peek().is_none() {
+                return Ok(outcome);
+            }
+        }
     }
 
-    /// Like [`Self::apply`], for writes with an author, and with further events for the tamper-evident log. On a full
-    /// disk, each write of a client is refused or applied by itself.
+    /// Applies the next [part](parts) of the writes as one batch, with further events for the tamper-evident log. Only
+    /// the last part writes the local rows, which may say that the writes have arrived. On a full disk, each write of a
+    /// client is refused or applied by itself.
     ///
     /// # Errors
     ///
     /// [`StoreError::Full`] also means that there is no space for any of the writes, for a version of a peer, or for
     /// the events. Nothing was written then.
-    pub fn apply_for(
+    pub fn apply_part(
         &mut self,
         store: &dyn Store,
         space: DiskSpace,
-        writes: impl IntoIterator<Item = (Write, Subject)>,
+        writes: &mut Peekable<impl Iterator<Item = (Write, Subject)>>,
         (local_rows, events): (&[OwnedRow], &[AuditEvent]),
         now: UnixMillis,
         flush: Flush,
@@ -209,18 +221,14 @@ impl Applier {
         if !events.is_empty() && !space.allows_writes() {
             return Err(space.error());
         }
-        let writes = writes.into_iter();
         let (count, _) = writes.size_hint();
-        let mut batch = Batch::with_capacity(count * TYPICAL_ROWS_BYTES);
-        for (name, value) in local_rows {
-            batch.put(Column::Local, name, value);
-        }
+        let batch = Batch::with_capacity(count * TYPICAL_ROWS_BYTES);
         let mut group = Group { space, ..self.group(store, now, batch) };
         group.overlay.reserve(count);
         for event in events {
             self.log_event(&mut group, event);
         }
-        for (write, author) in writes {
+        while let Some((write, author)) = writes.next_if(|(write, _)| group.takes(write)) {
             group.author = author;
             group.is_rollback = matches!(write.command, Command::Rollback(..));
             let result = match self.write(&mut group, write) {
@@ -232,9 +240,15 @@ impl Applier {
             };
             group.outcome.results.push(result);
         }
-        let results = &group.outcome.results;
-        if !results.is_empty() && results.iter().all(|result| *result == Err(WriteError::Full)) {
-            return Err(space.error());
+        if writes.peek().is_none() {
+            let results = &group.outcome.results;
+            if !results.is_empty() && results.iter().all(|result| *result == Err(WriteError::Full))
+            {
+                return Err(space.error());
+            }
+            for (name, value) in local_rows {
+                group.batch.put(Column::Local, name, value);
+            }
         }
         // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
         // timestamp again, and cursors that include the first record would skip the second.
@@ -249,6 +263,7 @@ impl Applier {
             space: DiskSpace::UNLIMITED,
             batch,
             overlay: HashMap::new(),
+            loaded_bytes: 0,
             conflicts: BTreeMap::new(),
             outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
             retentions: self.retentions.clone(),

@@ -16,7 +16,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::pacing::Pacer;
 use super::{
-    Applier, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteResult,
+    Applier, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
     WriterMetrics, WriterParts,
 };
 use crate::storage::audit_log::AuditEvent;
@@ -120,8 +120,7 @@ struct Pending {
     events: Vec<AuditEvent>,
     /// Whether any submission has to be flushed.
     needs_sync: bool,
-    /// The number of writes of each submission, and where their results go.
-    replies: Vec<(usize, oneshot::Sender<WriteReply>)>,
+    replies: Vec<Submitter>,
     bytes: usize,
 }
 
@@ -129,8 +128,8 @@ impl Pending {
     fn add(&mut self, submission: Submission, reply: oneshot::Sender<WriteReply>) {
         self.bytes += submission.bytes();
         self.needs_sync |= submission.flush == Flush::Synced;
-        self.replies.push((submission.writes.len(), reply));
         let author = submission.author;
+        self.replies.push(Submitter { author, writes: submission.writes.len(), reply });
         self.writes.extend(submission.writes.into_iter().map(|write| (write, author)));
         self.local_rows.extend(submission.local_rows);
         self.events.extend(submission.events);
@@ -138,6 +137,32 @@ impl Pending {
 
     fn is_full(&self) -> bool {
         self.writes.len() >= GROUP_WRITES || self.bytes >= GROUP_BYTES
+    }
+}
+
+/// Where the results of a submission go.
+struct Submitter {
+    author: Subject,
+    writes: usize,
+    reply: oneshot::Sender<WriteReply>,
+}
+
+impl Submitter {
+    /// Takes its share of the group's results. If an error has ended the group, a client still learns which of its
+    /// writes were committed before. The node repeats its own submissions as a whole.
+    fn answer(self, results: &mut impl Iterator<Item = WriteResult>, error: Option<&StoreError>) {
+        let mut results: Vec<_> = results.take(self.writes).collect();
+        let reply = match error {
+            Some(error) if results.is_empty() || self.author == Subject::Node => Err(error.clone()),
+            Some(StoreError::Full { .. }) => {
+                results.resize(self.writes, Err(WriteError::Full));
+                Ok(results)
+            }
+            Some(error) if results.len() < self.writes => Err(error.clone()),
+            _ => Ok(results),
+        };
+        // Fails if the client has disconnected, which does not undo its write.
+        let _ = self.reply.send(reply);
     }
 }
 
@@ -264,29 +289,44 @@ impl Worker {
         self.commit(pending, space);
     }
 
-    fn commit(&mut self, pending: Pending, space: Result<DiskSpace, StoreError>) {
-        let Pending { writes, local_rows, events, needs_sync, replies, bytes } = pending;
-        let flush = if needs_sync { Flush::Synced } else { Flush::Later };
-        let WriterParts { store, applier, clock, .. } = &mut self.parts;
-        let result = space.and_then(|space| {
-            let extra = (&local_rows[..], &events[..]);
-            applier.apply_for(&**store, space, writes, extra, clock.now(), flush)
-        });
+    fn commit(&mut self, mut pending: Pending, space: Result<DiskSpace, StoreError>) {
+        let mut results = Vec::new();
+        let applied = space.and_then(|space| self.apply(&mut pending, space, &mut results));
+        let Pending { events, replies, bytes, .. } = pending;
         self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
         self.pacer.committed(replies.len(), bytes);
-        match result {
-            Ok(mut outcome) => {
-                self.publish(&mut outcome);
-                let mut results = outcome.results.into_iter();
-                for (count, reply) in replies {
-                    // Fails if the client has disconnected, which does not undo its write.
-                    let _ = reply.send(Ok(results.by_ref().take(count).collect()));
-                }
+        if let Err(error) = &applied {
+            self.metrics.unrecorded.fetch_add(events.len() as u64, Ordering::Relaxed);
+            log_failure(error, replies.len());
+        }
+        let mut results = results.into_iter();
+        for submitter in replies {
+            submitter.answer(&mut results, applied.as_ref().err());
+        }
+    }
+
+    /// Commits the writes part by part, and takes them and the events out of `pending`. After an error, `results` has
+    /// those of the parts before it.
+    fn apply(
+        &mut self,
+        pending: &mut Pending,
+        mut space: DiskSpace,
+        results: &mut Vec<WriteResult>,
+    ) -> Result<(), StoreError> {
+        let flush = if pending.needs_sync { Flush::Synced } else { Flush::Later };
+        let writes = &mut pending.writes.drain(..).peekable();
+        loop {
+            let WriterParts { store, applier, clock, .. } = &mut self.parts;
+            let extra = (&pending.local_rows[..], &pending.events[..]);
+            let mut outcome =
+                applier.apply_part(&**store, space, writes, extra, clock.now(), flush)?;
+            pending.events.clear();
+            self.publish(&mut outcome);
+            results.append(&mut outcome.results);
+            if writes.peek().is_none() {
+                return Ok(());
             }
-            Err(error) => {
-                self.metrics.unrecorded.fetch_add(events.len() as u64, Ordering::Relaxed);
-                fail(&error, replies);
-            }
+            space = self.parts.store.disk_space()?;
         }
     }
 
@@ -356,13 +396,9 @@ impl Worker {
     }
 }
 
-fn fail(error: &StoreError, replies: Vec<(usize, oneshot::Sender<WriteReply>)>) {
+fn log_failure(error: &StoreError, requests: usize) {
     static FAILURES: LogThrottle<Discriminant<StoreError>> = LogThrottle::new();
     if let Some(withheld) = FAILURES.admit(discriminant(error)) {
-        let requests = replies.len();
         tracing::error!(%error, requests, withheld, "a group of writes failed");
-    }
-    for (_, reply) in replies {
-        let _ = reply.send(Err(error.clone()));
     }
 }

@@ -23,8 +23,8 @@ pub(super) fn json(text: &str) -> Result<Box<RawValue>, String> {
     serde_json::from_str(text).map_err(|error| format!("not one JSON value: {error}"))
 }
 
-pub(super) fn yaml(text: &str) -> Result<Box<RawValue>, String> {
-    let mut documents = yaml::read(text, yaml::Rules::Document)?;
+pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawValue>, String> {
+    let mut documents = yaml::read(text, yaml::Rules::Document, max_expansion)?;
     // A separator at the start or the end of a file makes an empty document.
     if documents.len() > 1 {
         documents.retain(|(_, json)| json.get() != "null");

@@ -14,19 +14,22 @@ use super::{Content, Entry, Found};
 /// The most characters in the name of an object of Kubernetes. It is repeated in each of its keys.
 const MAX_NAME: usize = 253;
 
+/// What aliases may add to the start of a file while its format is recognised, in bytes.
+const SAMPLE_EXPANSION: usize = 16 << 20;
+
 /// Whether a text has a ConfigMap, a Secret or a list of objects.
 pub(super) fn is_in(text: &str) -> bool {
     let is_wanted = |manifest: Manifest<'_>| {
         manifest.text("apiVersion") == "v1" && (manifest.has_data() || manifest.is_list())
     };
     text.contains("apiVersion")
-        && documents(text)
+        && documents(text, Some(SAMPLE_EXPANSION))
             .is_ok_and(|all| all.iter().any(|json| is_wanted(Manifest::new(json, ""))))
 }
 
 /// With several manifests, keys begin with the name of theirs, and with its namespace if they would collide otherwise.
-pub(super) fn read(text: &str) -> Result<Vec<Found>, String> {
-    let documents = documents(text)?;
+pub(super) fn read(text: &str, max_expansion: Option<usize>) -> Result<Vec<Found>, String> {
+    let documents = documents(text, max_expansion)?;
     let mut manifests = Vec::new();
     for json in &documents {
         check_single(json)?;
@@ -113,13 +116,14 @@ fn unless_taken(
 }
 
 /// The documents that are not empty. kubectl prints several JSON objects without a separator.
-fn documents(text: &str) -> Result<Vec<Box<RawValue>>, String> {
+fn documents(text: &str, max_expansion: Option<usize>) -> Result<Vec<Box<RawValue>>, String> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<Box<RawValue>>();
     let mut documents = match values.collect::<Result<Vec<_>, _>>() {
         Ok(values) => values,
-        Err(_not_json) => {
-            yaml::read(text, Rules::Manifest)?.into_iter().map(|(_, json)| json).collect()
-        }
+        Err(_not_json) => yaml::read(text, Rules::Manifest, max_expansion)?
+            .into_iter()
+            .map(|(_, json)| json)
+            .collect(),
     };
     documents.retain(|json| json.get() != "null");
     Ok(documents)

@@ -5,7 +5,7 @@ use proptest::test_runner::RngSeed;
 use super::*;
 use crate::import::keys::Keys;
 
-const SPLIT: Options = Options { split: true, key_column: None };
+const SPLIT: Options = Options { split: true, key_column: None, max_expansion: None };
 
 /// Reads a text in its format, recognised by the name of its file. Returns each key with its value, and each message.
 fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {

@@ -12,12 +12,9 @@ use serde_json::value::RawValue;
 
 use super::content::{members, number, quoted};
 
-/// What aliases may add to any text: the size of the largest value that a node can be configured to accept. Without a limit,
-/// aliases of aliases could expand to any size.
-const MAX_LENGTH: usize = 64 << 20;
-
-/// How many times its own length the aliases of a text may add, if that is more than [`MAX_LENGTH`].
-const MAX_GROWTH: usize = 16;
+/// How many times its own length the aliases of a text may add, each with the most bytes that this factor allows. Without
+/// a limit, aliases of aliases could expand to any size. 64 MiB is the largest value that a node can be configured to accept.
+const MAX_GROWTH: [(usize, usize); 2] = [(4_096, 64 << 20), (16, usize::MAX)];
 
 /// Line breaks for kubectl, which follows YAML 1.1, but not for the parser here.
 const SEPARATORS: [char; 2] = ['\u{2028}', '\u{2029}'];
@@ -34,11 +31,17 @@ pub(super) enum Rules {
     Manifest,
 }
 
-/// Returns each document with the line where it begins.
-pub(super) fn read(text: &str, rules: Rules) -> Result<Vec<(u64, Box<RawValue>)>, String> {
+/// Returns each document with the line where it begins. Aliases add at most `max_expansion` bytes.
+pub(super) fn read(
+    text: &str,
+    rules: Rules,
+    max_expansion: Option<usize>,
+) -> Result<Vec<(u64, Box<RawValue>)>, String> {
     let mut options = Options::default();
     options.emit_comments = false;
-    let left = MAX_LENGTH.max(text.len().saturating_mul(MAX_GROWTH));
+    let [small, large] =
+        MAX_GROWTH.map(|(factor, most)| text.len().saturating_mul(factor).min(most));
+    let left = small.max(large).min(max_expansion.unwrap_or(usize::MAX));
     let mut builder = Builder { rules, left, ..Builder::default() };
     for event in Parser::new_from_str_with_options(text, options) {
         let (mut event, span) = event.map_err(|error| {

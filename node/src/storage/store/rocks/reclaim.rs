@@ -1,16 +1,17 @@
-//! Frees the space of deleted data on a nearly full disk.
+//! Frees the space of deleted data after large deletes, and on a nearly full disk.
 //!
-//! RocksDB frees space in compactions, which new data triggers. While only deletes are accepted there is no new data,
+//! RocksDB frees space in compactions, which new data triggers. Deletes bring next to no new data,
 //! so compactions are started here. Each takes space before it frees any. So each covers only one file of the last
 //! level, and those come first that free the largest share.
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use rocksdb::LiveFile;
 
 use super::RocksStore;
-use crate::storage::store::{Column, Store as _, StoreError};
+use crate::storage::store::{Batch, Column, Store as _, StoreError};
 
 /// The columns with values.
 const COLUMNS: [Column; 2] = [Column::Data, Column::Revisions];
@@ -18,11 +19,36 @@ const COLUMNS: [Column; 2] = [Column::Data, Column::Revisions];
 const MAX_FLUSHED: usize = 16;
 /// A compaction must free at least one in this many of the bytes that it reads.
 const MIN_GAIN: u64 = 50;
+/// With room on the disk, deletes must have freed one in this many bytes of the tables, and of `write_buffer`. So the
+/// work of the compactions stays in proportion to what was deleted.
+const MIN_SHRINKAGE: u64 = 8;
+
+/// Bytes that were deleted, and that neither new data nor a compaction from here has followed.
+#[derive(Debug, Default)]
+pub(super) struct Shrinkage(AtomicU64);
+
+impl Shrinkage {
+    pub(super) fn add(&self, batch: &Batch) {
+        let add = |bytes: u64| Some(bytes.saturating_add_signed(batch.shrinkage()));
+        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+    }
+}
 
 impl RocksStore {
-    /// Compacts until twice the reserve is free, no compaction is worthwhile, or `stopped` returns true, which is
-    /// checked before each one.
+    pub(super) fn has_much_to_free(&self) -> bool {
+        let worth = self.shrinkage.0.load(Ordering::Relaxed).saturating_mul(MIN_SHRINKAGE);
+        let tables = COLUMNS.into_iter().flat_map(|column| self.tables(column).unwrap_or_default());
+        worth >= self.options.write_buffer as u64
+            && worth >= tables.map(|table| table.size as u64).sum()
+    }
+
+    /// Compacts until no compaction is worthwhile, or `stopped` returns true, which is checked before each one. Unless
+    /// there is much to free, it also ends once twice the reserve is free.
     pub(super) fn free_deleted(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        let frees_all = self.has_much_to_free();
+        if frees_all {
+            self.shrinkage.0.store(0, Ordering::Relaxed);
+        }
         // Once a compaction has met a full disk, RocksDB refuses all but small ones until as much is free as the latest
         // one needed (`free_space_trigger_` in `file/sst_file_manager_impl.cc`). This one needs next to nothing.
         self.compact(Column::Local)?;
@@ -31,7 +57,7 @@ impl RocksStore {
             self.compact_level_0(column, stopped)?;
             for compaction in plan(self.tables(column)?) {
                 let space = self.disk_space()?;
-                if stopped() || space.free / 2 >= space.reserve {
+                if stopped() || !frees_all && space.free / 2 >= space.reserve {
                     return Ok(());
                 }
                 if compaction.needs <= space.free {

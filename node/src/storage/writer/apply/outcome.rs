@@ -97,6 +97,19 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Adds the outcome of the next part of the same group.
+    pub(super) fn append(&mut self, next: Self) {
+        self.results.extend(next.results);
+        self.superseded.extend(next.superseded);
+        self.conflicts.extend(next.conflicts);
+        self.removed.extend(next.removed);
+        self.added.extend(next.added);
+        self.accepted.extend(next.accepted);
+        self.accepted_interval = next.accepted_interval;
+        self.system.extend(next.system);
+        self.metadata.extend(next.metadata);
+    }
+
     /// Lists the version if it influences permissions, which are updated at once.
     pub(super) fn list_permission_change(&mut self, record: &RecordId, version: &Version) {
         if record.kind == Kind::Meta {

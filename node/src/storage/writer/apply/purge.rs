@@ -10,8 +10,8 @@
 //! 3. When the horizon rises, the replication engine (`purge` in `node/core/src/engine.rs`) has the writer's thread
 //!    call [`Applier::purge`], which deletes all rows of the records before it. A prefix with a retention period
 //!    keeps their history until that ends (`retention.rs`).
-//! 4. RocksDB frees their space when it next compacts these files; on a nearly full disk, the node has it do that at
-//!    once (`reclaim_space` in `database/tasks.rs`).
+//! 4. RocksDB frees their space when it next compacts these files. If that is much space, or the disk is nearly full, the
+//!    node has it do that at once (`reclaim_space` in `database/tasks.rs`).
 
 use kvs_core::Timestamp;
 
@@ -29,7 +29,7 @@ pub struct Purged {
 
 impl Applier {
     /// Purges records that were deleted or expired before `horizon`, which every member of the cluster has passed.
-    /// Looks at up to `limit` rows of [`Column::ByAbsenceTime`] from `from` on.
+    /// Looks at up to `limit` rows of [`Column::ByAbsenceTime`] from `from` on, and at fewer if their values are large.
     ///
     /// The same batch saves the horizon and the [`LogFloor`], so that readers of changes learn that they have missed
     /// deletes. Damaged records are logged and kept.
@@ -50,6 +50,7 @@ impl Applier {
         let mut last = None;
         let mut expired = store.scan(Column::ByAbsenceTime, from, &horizon.bits().to_be_bytes());
         while found < limit
+            && !group.is_full()
             && let Some((row_key, _)) = expired.next()?
         {
             match self.purge_record(&mut group, row_key, &mut floor) {
@@ -66,7 +67,7 @@ impl Applier {
             let (name, value) = floor.row();
             group.batch.put(Column::Local, &name, &value);
         }
-        let next = last.filter(|_| found == limit).map(|mut row_key| {
+        let next = last.filter(|_| found == limit || group.is_full()).map(|mut row_key| {
             row_key.push(0);
             row_key
         });
@@ -96,6 +97,7 @@ impl Applier {
         let item = self.digest_item(&key, &current.head);
         group.batch.delete(Column::DigestIndex, &rows::digest_index(item.position, &key));
         group.batch.delete(Column::Data, &key);
+        group.batch.note_obsolete(current.value.len());
         group.outcome.removed.push(item);
         group.overlay.insert(key, None);
         Ok(())

@@ -55,6 +55,8 @@ impl Applier {
     ) -> Result<(), StoreError> {
         let (path, head) = (record.key.as_str(), &current.head);
         if record.key.is_system() || group.retentions.period(path).is_none() {
+            let bytes = group.history_bytes(record, &current.local_fields);
+            group.batch.note_obsolete(bytes);
             group.delete_revisions(record, &current.local_fields);
         } else if self.retains(group, record)
             && let Some(version) = codec::version_parts(&current.value)
@@ -64,8 +66,9 @@ impl Applier {
         } else {
             let (start, end) = rows::revisions_of(record);
             let mut revisions = group.store.scan(Column::Revisions, &start, &end);
-            while let Some((row_key, _)) = revisions.next()? {
+            while let Some((row_key, value)) = revisions.next()? {
                 group.batch.delete(Column::Revisions, row_key);
+                group.batch.note_obsolete(value.len());
             }
             let ended = head.absent_from().unwrap_or(head.timestamp);
             Arc::make_mut(&mut group.retentions).note_dropped(path, ended.millis());
@@ -132,6 +135,7 @@ impl Group<'_> {
             (rows::revisions_up_to(&record, up_to), rows::revisions_of(&record));
         let mut revisions = self.store.scan(Column::Revisions, &start, &end);
         let Some((row_key, value)) = revisions.next()? else { return Ok(0) };
+        let newest_bytes = value.len();
         let (newest_key, (_, newest)) =
             (row_key.to_vec(), rows::read_revision(row_key, value.to_vec())?);
         let current = self.take_current(key)?;
@@ -151,6 +155,7 @@ impl Group<'_> {
             if is_listed(row_key)? {
                 continue;
             }
+            self.batch.note_obsolete(value.len());
             if purged.is_none() && ended_before(row_key, value, purge_horizon) {
                 purged = Some(row_key.to_vec());
             } else {
@@ -173,6 +178,7 @@ impl Group<'_> {
         };
         if deleted < limit && has_ended && !is_listed(&newest_key)? {
             self.batch.delete(Column::Revisions, &newest_key);
+            self.batch.note_obsolete(newest_bytes);
             deleted += 1;
         }
         if deleted > 0 {

@@ -44,6 +44,7 @@ impl Applier {
         let item = self.digest_item(key, &head);
         let mut revisions = Vec::new();
         if let Some((old, reason)) = replaced {
+            group.batch.note_obsolete(old.value.len());
             rows::delete_index(&mut group.batch, key, &old.head, old.local_fields.sequence);
             let hash = self.digest_key.item_hash(key, &VersionRef::from(&old.head));
             group.outcome.removed.push(DigestItem { hash, ..item });
@@ -66,6 +67,7 @@ impl Applier {
         group.outcome.added.push(item);
         let value = codec::encode_row_value(&local_fields, version, self.format);
         group.batch.put(Column::Data, key, &value);
+        group.batch.note_current(value.len());
         self.follow_format(group, record, version);
         self.follow_retention(group, record, version);
         Current { head, local_fields, value, last_received: None }
@@ -190,12 +192,24 @@ impl Group<'_> {
     /// Takes the record's current version out of the overlay, or reads it. The caller puts it back.
     pub(super) fn take_current(&mut self, key: &[u8]) -> Result<Option<Current>, StoreError> {
         if let Some(current) = self.overlay.remove(key) {
+            self.loaded_bytes += current.as_ref().map_or(0, |current| current.value.len());
             return Ok(current);
         }
         let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
+        self.loaded_bytes += value.len();
         let named = |error| rows::damaged(Column::Data, key, error);
         let (local_fields, head) = codec::decode_row_head(&value).map_err(named)?;
         Ok(Some(Current { head, local_fields, value, last_received: None }))
+    }
+
+    /// Estimates the size of a record's history from its newest revision. One that cannot be read counts as empty.
+    pub(super) fn history_bytes(&mut self, record: &RecordId, local_fields: &LocalFields) -> usize {
+        let Some(newest) = local_fields.revisions.first() else { return 0 };
+        let key = rows::revision(record, newest.timestamp, newest.uuid);
+        let bytes =
+            self.store.get(Column::Revisions, &key).ok().flatten().map_or(0, |row| row.len());
+        self.loaded_bytes += bytes;
+        bytes * local_fields.revisions.len()
     }
 
     pub(super) fn delete_revisions(&mut self, record: &RecordId, local_fields: &LocalFields) {
