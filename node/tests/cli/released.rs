@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use kvs_cli::Failure;
+use kvs_client::ClientError;
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::Value;
 
 use self::interface::lost;
-use crate::support::{Machine, one_line, stdout, text};
+use crate::support::{Home, Machine, http, one_line, stdout, text};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -146,6 +148,24 @@ fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_after
         let undo = printed.lines().find_map(|line| line.strip_prefix("To undo: kvs ")).unwrap();
         machine.kvs([]).args(undo.split(' ')).arg("--yes").assert().success();
         assert_eq!(owner.ask("get new/key"), "1\n");
+    }
+}
+
+#[test]
+fn a_store_of_release_0_2_needs_no_upgrade() {
+    let owner = Owner::of(&Path::new(PROJECT).join("node/tests/released/0.2.0-5841705"), "clean");
+    assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_suspects_an_earlier_release_if_the_node_lacks_a_route() {
+    let home = Home::new("");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    for path in ["api/later", "kv/a/_later", "kv/a?later=1"] {
+        let response = http().get(format!("{}/{path}", node.url())).send().await.unwrap();
+        let failure = Failure::from(ClientError::Problem(response.json().await.unwrap()));
+        assert!(format!("{failure:?}").contains("an earlier release"), "{failure:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::support::{
     DEADLINE, Home, PartitionedSite, Process, Site, TestClock, all_connected, all_converged, kvs,
-    wait,
+    last_release, wait,
 };
 
 /// Prints all keys below `app` in one line.
@@ -289,10 +289,8 @@ async fn commands_get_the_values_of_several_prefixes() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn commands_read_the_values_from_a_node_of_the_last_release() {
-    let released = std::env::var_os("KVS_RELEASED").expect("KVS_RELEASED must name a program");
     let site = Site::new();
-    let home = site.home(1, "clustering_enabled: false\n").without_setting("seed_timeout");
-    let home = home.with_program(&fs::canonicalize(released).unwrap());
+    let home = site.home(1, "clustering_enabled: false\n").with_program(&last_release());
     follow_values(&home.start_ready().await).await;
 }
 

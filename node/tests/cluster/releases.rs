@@ -1,7 +1,7 @@
 //! Nodes of the last release and of this one in one cluster: a rolling upgrade, back, and again, under the load of
 //! clients with sessions and cursors.
 
-use std::process::Command;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -10,7 +10,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::cluster::balancer::{Balancer, NODES, Watcher, Written, running};
-use crate::support::{Home, PORT, Process, Site, all_connected, all_converged, seed, wait};
+use crate::support::deployment::{Deployment, Role};
+use crate::support::{
+    Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release, seed, wait,
+};
 
 /// Acknowledged writes between two restarts.
 const WRITES: u64 = 200;
@@ -66,26 +69,65 @@ async fn spawn_watcher(balancer: &Balancer, stop: &watch::Sender<bool>) -> JoinS
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
-    let released = std::env::var_os("KVS_RELEASED")
-        .expect("KVS_RELEASED must name the program that `scripts/released-program` builds");
-    // Each node runs in a folder of its own.
-    let released = &std::fs::canonicalize(released).expect("KVS_RELEASED names no file");
+    upgrade_and_return(Format::Four).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn a_cluster_that_still_has_the_format_of_release_0_1_is_upgraded_too() {
+    upgrade_and_return(Format::Three).await;
+}
+
+/// The nodes are upgraded one by one, and then return in the same order. So each release is once on each side of a
+/// link or a mirror while the other release is on the other side.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn both_releases_replicate_with_each_other_in_every_role() {
+    let released = last_release();
+    let roll = async |role| {
+        let mut deployment =
+            Deployment::start(role, &mut |home| home.with_program(&released)).await?;
+        for program in [Path::new(KVS), &released] {
+            for at in deployment.all() {
+                let node = &mut deployment.nodes[at];
+                node.home = node.home.with_program(program);
+                node.restart().await;
+                deployment.until_ready().await?;
+                let version = deployment.nodes[at].get("health").await?["version"].take();
+                assert_eq!(version == env!("CARGO_PKG_VERSION"), program != released, "{version}");
+                deployment.exchange(&deployment.all()).await?;
+            }
+        }
+        deployment.until_complete().await
+    };
+    let results = futures_util::future::join_all(Role::ALL.map(|(_, role)| roll(role))).await;
+    for ((name, _), result) in Role::ALL.into_iter().zip(results) {
+        assert_eq!(result, Ok(()), "{name}");
+    }
+}
+
+/// The commands of this release work with a node of the last one, or say that it must be upgraded.
+fn check_commands(home: &Home) {
+    for command in ["put a 1", "history a", "cluster status", "member list", "backup list"] {
+        home.run(command.split(' '));
+    }
+    let output = home.attempt(["cluster", "upgrade"]);
+    let names_release = String::from_utf8_lossy(&output.stderr).contains(" release");
+    assert!(!output.status.success() && names_release, "{output:?}");
+}
+
+/// Begins with a cluster of the last release that writes this format.
+async fn upgrade_and_return(format: Format) {
     let site = Site::new();
-    let mut create = Command::new(released);
+    let homes = site.members::<NODES>("");
+    let earlier = homes.each_ref().map(|home| home.with_program(&last_release()));
+    let mut create = earlier[0].program();
     create.args(["cluster", "new", "--out"]).arg(site.path("cluster.kvs"));
     assert!(create.output().unwrap().status.success());
-    let homes = site.members::<NODES>("");
-    // The last release refuses this setting, which it does not know.
-    let earlier =
-        homes.each_ref().map(|home| home.with_program(released).without_setting("seed_timeout"));
-
-    let nodes = earlier.each_ref().map(|home| Some(home.start()));
+    let limit = format!("--newest-format={}", format.number());
+    let nodes = earlier.clone().map(|home| Some(home.with_argument(limit.clone()).start()));
     all_connected(&running(&nodes)).await;
-    for command in ["cluster upgrade", "edge list", "get a --at 2026-01-01T00:00:00Z"] {
-        let output = homes[0].attempt(command.split(' '));
-        let names_release = String::from_utf8_lossy(&output.stderr).contains(" release");
-        assert!(!output.status.success() && names_release, "{output:?}");
-    }
+    check_commands(&homes[0]);
     let addresses = homes.each_ref().map(Home::address);
     let balancer = Balancer::start((site.ip(200), PORT).into(), addresses).await;
     let (stop, _) = watch::channel(false);
@@ -93,7 +135,7 @@ async fn an_upgrade_and_the_way_back_get_in_the_way_of_no_client() {
     let written = Arc::new(Written::default());
     let clients = written.start_clients(&balancer);
     let mut load = Load { nodes, written: written.clone(), clients };
-    let formats = load.formats().await;
+    let formats = [format.number(); NODES];
     let rounds = seed::rounds(1);
     for _ in 0..rounds {
         load.roll(&homes).await;

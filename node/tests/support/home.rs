@@ -120,6 +120,11 @@ impl Home {
         Self { program: program.to_owned(), ..self.clone() }
     }
 
+    /// A command of the program that its node runs.
+    pub(crate) fn program(&self) -> Command {
+        program::command(&self.program)
+    }
+
     pub(crate) fn with_argument(mut self, argument: String) -> Self {
         self.arguments.push(argument);
         self
@@ -181,7 +186,7 @@ impl Home {
     fn command(&self) -> Command {
         let config = self.write_config();
         let mut command = match self.launcher.split_first() {
-            None => program::command(&self.program),
+            None => self.program(),
             Some((launcher, arguments)) => {
                 let mut command = program::command(launcher);
                 command.args(arguments).arg(&self.program);

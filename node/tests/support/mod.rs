@@ -3,6 +3,7 @@
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
 //! runs commands as a user does, including `kvs start`. [`TwoSites`] has the homes of a cluster with a link.
 
+pub(crate) mod deployment;
 mod disk;
 mod home;
 mod ledger;
@@ -22,7 +23,7 @@ pub(crate) use ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noi
 pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, text};
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
-pub(crate) use program::{KVS, import, kvs, signal};
+pub(crate) use program::{KVS, import, kvs, last_release, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
 pub(crate) use seed::Seed;
 pub(crate) use site::{PEER_PORT, PORT, Site};

@@ -68,6 +68,19 @@ impl Process {
         self.log.lock().unwrap().clone()
     }
 
+    pub(crate) fn last_line(&self) -> String {
+        self.log().lines().last().unwrap_or_default().to_owned()
+    }
+
+    /// Whether it has ended, and its log is complete.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        let has_exited = self.child.try_wait().unwrap().is_some();
+        if has_exited {
+            self.readers.drain(..).for_each(|reader| reader.join().unwrap());
+        }
+        has_exited
+    }
+
     /// Waits for a line of output that contains all these words, and returns it.
     pub(crate) async fn logs<const N: usize>(&self, words: [&str; N]) -> String {
         let has = |line: &&str| words.iter().all(|word| line.contains(word));
@@ -114,9 +127,8 @@ impl Process {
 
     /// Waits until it exits by itself and its log is complete.
     pub(crate) async fn wait_for_exit(&mut self) -> ExitStatus {
-        let status = wait::until("the node exits", async || self.child.try_wait().unwrap()).await;
-        self.readers.drain(..).for_each(|reader| reader.join().unwrap());
-        status
+        wait::until("the node exits", async || self.has_exited()).await;
+        self.child.wait().unwrap()
     }
 }
 

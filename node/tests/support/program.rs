@@ -1,7 +1,7 @@
 //! Runs the program.
 
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -10,6 +10,13 @@ use super::Process;
 
 /// The path of the program under test.
 pub(crate) const KVS: &str = env!("CARGO_BIN_EXE_kvs");
+
+/// The program of the last release. Its path is absolute, since each node runs in a folder of its own.
+pub(crate) fn last_release() -> PathBuf {
+    let path = std::env::var_os("KVS_RELEASED")
+        .expect("KVS_RELEASED must name the program that `scripts/released-program` builds");
+    std::fs::canonicalize(path).expect("KVS_RELEASED names no file")
+}
 
 pub(crate) fn kvs() -> Command {
     command(KVS)

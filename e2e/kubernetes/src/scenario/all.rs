@@ -290,7 +290,7 @@ pub(super) static ALL: &[Scenario] = &[
         criteria: "charts, operator and nodes of the last release upgraded under load, with sessions, watchers, a \
                    KvsUser and a KvsConfigMap, in a service mesh, with a quota that fits exactly, and with another \
                    cluster applied from git: the operator requests new CRDs, pods do not change until `kubectl kvs \
-                   adopt` and can return, schemas need `kvs cluster upgrade`; no failed request, no write lost, no \
+                   adopt` and can return, a schema holds throughout; no failed request, no write lost, no \
                    change missed; uninstalled and reinstalled, with CRDs, data and identity kept",
         gate: false,
         requires: &[Requirement::Helm, Requirement::Plugin, Requirement::LastRelease],

@@ -1,15 +1,15 @@
-//! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, and switches the format.
+//! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, and upgrades them again.
 
 mod application;
 
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
 use kvs_operator_core::crd::{KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use self::application::Application;
@@ -27,7 +27,8 @@ use crate::wait::until;
 const CURRENT: &str = "charts";
 const KINDS: [&str; 5] =
     ["kvsclusters", "kvsusers", "kvsbackups", "kvsbackupschedules", "kvsconfigmaps"];
-/// A field of the spec that the last release lacks, and one of the first few, which `CrdsOlder` names.
+/// A field of the spec that is removed from the CRD of the last release, so that it is outdated even if this release
+/// adds no field. It has no default, and is one of the first few, which `CrdsOlder` names.
 const NEW_FIELD: &str = "config.audit_max_size";
 const WITHIN: Duration = Duration::from_mins(2);
 
@@ -114,9 +115,25 @@ async fn known(testbed: &Testbed) -> Result<usize, Failure> {
 /// Whether the CRD has the newer field.
 async fn has_new_field(testbed: &Testbed) -> Result<bool, Failure> {
     let definition = definitions(testbed).get(&full("kvsclusters")).await?;
+    Ok(definition.data.pointer(&new_field_pointer()).is_some())
+}
+
+/// Changes the CRD in the name of Helm, whose next upgrade would conflict with another field manager.
+async fn remove_new_field(testbed: &Testbed) -> Result<(), Failure> {
+    let (all, name, pointer) = (definitions(testbed), full("kvsclusters"), new_field_pointer());
+    let mut definition = all.get(&name).await?;
+    let (parent, field) = pointer.rsplit_once('/').unwrap_or_default();
+    let fields = definition.data.pointer_mut(parent).and_then(Value::as_object_mut);
+    let removed = fields.and_then(|fields| fields.remove(field));
+    expect(removed.is_some(), || format!("the old CRD has no {NEW_FIELD}"))?;
+    definition.metadata.managed_fields = None;
+    all.patch(&name, &PatchParams::apply("helm").force(), &Patch::Apply(&definition)).await?;
+    Ok(())
+}
+
+fn new_field_pointer() -> String {
     let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
-    let field = NEW_FIELD.replace('.', "/properties/");
-    Ok(definition.data.pointer(&format!("{schema}/{field}")).is_some())
+    format!("{schema}/{}", NEW_FIELD.replace('.', "/properties/"))
 }
 
 /// Installs the operator of these charts for all namespaces. The pod always changes: an operator checks the CRDs when
@@ -164,15 +181,16 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let git = Git::begin(&in_git);
     cluster.wait_until_settled(3, WITHIN).await?;
     in_git.wait_until_settled(3, WITHIN).await?;
-    expect(!has_new_field(testbed).await?, || "the old charts have the newer field".into())?;
     let (pods, pods_in_git) = (cluster.uids().await?, in_git.uids().await?);
     let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
     let before = generation().await?.unwrap_or_default();
     let (old_nodes, new_nodes) = (testbed.released_image("kvs"), testbed.image("kvs"));
     let application = Application::start(&cluster, &agent).await?;
+    application.set_schema().await?;
     application.check("installed", &old_nodes).await?;
 
     // A newer operator has a newer default image, and reports outdated CRDs.
+    remove_new_field(testbed).await?;
     operator(testbed, namespace, CURRENT, Crds::Keep).await?;
     expect(!has_new_field(testbed).await?, || {
         "CRDs were updated although that was disabled".into()
@@ -201,13 +219,11 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     never_two_down(&cluster, 3, replaced(&cluster, &pods)).await?;
     let adopted = began.elapsed();
     application.check("adopted", &new_nodes).await?;
-    application.schemas_need_new_format().await?;
     let returned = change(&cluster, json!({ "image": old_nodes })).await?;
     application.check("returned", &old_nodes).await?;
     change(&cluster, json!({ "image": null })).await?;
     testbed.kubectl(&["-n", namespace, "exec", "db-0", "--", "kvs", "cluster", "upgrade"]).await?;
-    application.schemas_work().await?;
-    application.check("format switched", &new_nodes).await?;
+    application.check("upgraded again", &new_nodes).await?;
     let sessions = agent.stop_sessions().await?;
     let report = agent.stop_without_failures().await?;
     application.find_writes().await?;
@@ -224,7 +240,7 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     uninstalled(&cluster, "db").await?;
     Ok(format!(
         "CrdsOlder reported after {reported:.0?}, until the CRDs were updated; no pod restarted by the new operator; \
-         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again, format switched; {} writes and {} reads, \
+         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again; {} writes and {} reads, \
          none failed; watchers got {} changes and missed none; all uninstalled and reinstalled, settled in {back:.0?} \
          with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",
         report.written + sessions.written,

@@ -52,13 +52,15 @@ impl<'a> Application<'a> {
         Ok(Self { cluster, agent, url, token, root_token })
     }
 
-    /// Checks that all pods have this image, that the token keeps its limits, and that the `ConfigMap` follows a write.
+    /// Checks that all pods have this image, that the token keeps its limits, that the schema holds, and that the
+    /// `ConfigMap` follows a write.
     pub(super) async fn check(&self, stage: &str, image: &str) -> Result<(), Failure> {
         for pod in self.cluster.pods().await? {
             let containers = pod.spec.unwrap_or_default().containers;
             let has_image = containers.iter().any(|one| one.image.as_deref() == Some(image));
             expect(has_image, || format!("{stage}: a pod does not run {image}"))?;
         }
+        self.check_schema(stage).await?;
         let refused = self.put(&self.url, "other", "1").await?;
         expect(refused.status == 403, || format!("{stage}: outside of its scopes: {refused:?}"))?;
         let written = self.put(&self.url, "settings/stage", &format!("{stage:?}")).await?;
@@ -73,19 +75,11 @@ impl<'a> Application<'a> {
         testbed.kubectl(&[&["-n", namespace], &ready[..]].concat()).await.map(drop)
     }
 
-    pub(super) async fn schemas_need_new_format(&self) -> Result<(), Failure> {
-        let answer = self.set_schema().await?;
-        expect(answer.status >= 400 && answer.body.contains("kvs cluster upgrade"), || {
-            format!("a schema in the old format: {answer:?}")
-        })
-    }
-
-    pub(super) async fn schemas_work(&self) -> Result<(), Failure> {
-        until("every node enforces a schema", SOON, async || {
-            let set = self.set_schema().await?;
+    async fn check_schema(&self, stage: &str) -> Result<(), Failure> {
+        until(&format!("{stage}: every node enforces the schema"), SOON, async || {
             for node in self.cluster.addresses().await? {
                 let answer = self.put(&node, "settings/stage", "1").await?;
-                expect(answer.body.contains("violates"), || format!("{answer:?} after {set:?}"))?;
+                expect(answer.body.contains("violates"), || format!("{answer:?}"))?;
             }
             Ok(Some(()))
         })
@@ -98,9 +92,10 @@ impl<'a> Application<'a> {
         self.agent.find_as(&self.token, &self.cluster.addresses().await?, SOON).await
     }
 
-    async fn set_schema(&self) -> Result<Answer, Failure> {
+    pub(super) async fn set_schema(&self) -> Result<(), Failure> {
         let url = format!("{}/kv/settings/_schema", self.url);
-        self.agent.ask("PUT", &url, Some(SCHEMA), Some(&self.root_token)).await
+        let answer = self.agent.ask("PUT", &url, Some(SCHEMA), Some(&self.root_token)).await?;
+        expect(answer.status < 300, || format!("the schema is refused: {answer:?}"))
     }
 
     async fn put(&self, node: &str, key: &str, value: &str) -> Result<Answer, Failure> {
