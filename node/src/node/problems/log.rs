@@ -47,7 +47,7 @@ fn log_beginning(problem: &Problem) {
             tracing::error!(code, cause, next_step, "a problem began");
         }
         Severity::Critical | Severity::Warning => {
-            tracing::warn!(code, cause, next_step, "a problem began")
+            tracing::warn!(code, cause, next_step, "a problem began");
         }
         Severity::Note => tracing::info!(code, cause, next_step, "a problem began"),
     }
