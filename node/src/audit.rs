@@ -27,10 +27,10 @@ use self::active::{ActiveLog, lock};
 pub use self::peers::PeerLogMetrics;
 pub use self::retention::ArchiveUsage;
 use kvs_system::log_throttle::LogThrottle;
-use kvs_system::time::Clock;
 
 use crate::storage::audit_log::archive::ArchiveError;
 use crate::storage::audit_log::{AuditEvent, PublicKey, json, layout};
+use crate::storage::clock::NodeClock;
 use crate::storage::local::Identity;
 use crate::storage::store::{Batch, Column, Flush, Store, StoreError};
 use crate::storage::writer::{SubmitError, Writer};
@@ -78,7 +78,7 @@ impl Audit {
         identity: &Identity,
         store: &Arc<dyn Store>,
         writer: &Writer,
-        clock: &Arc<dyn Clock>,
+        clock: &Arc<NodeClock>,
     ) -> Result<Self, StoreError> {
         if !settings.tamper_logging_enabled {
             return Ok(Self { log: None });

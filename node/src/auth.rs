@@ -27,6 +27,7 @@ use tokio::sync::watch;
 pub(crate) use self::keys::ClusterKeys;
 use crate::auth::jwt::{PublicKey, Unverified};
 use crate::storage::caller::AuthenticatedUser;
+use crate::storage::clock::NodeClock;
 use crate::storage::store::{Column, Read, StoreError, rows};
 use crate::storage::writer::{CommitObserver, Outcome};
 
@@ -83,6 +84,7 @@ pub struct Authenticator {
     lifetimes: Lifetimes,
     /// The tolerated difference between the clocks of two nodes.
     drift: Duration,
+    clock: Arc<NodeClock>,
     /// Whether the accounts of the cluster were loaded, so that credentials can be verified.
     ready: watch::Sender<bool>,
     /// Whether this process created the token of the first user.
@@ -102,8 +104,9 @@ impl Authenticator {
         store: &dyn Read,
         lifetimes: Lifetimes,
         drift: Duration,
-        now: UnixMillis,
+        clock: Arc<NodeClock>,
     ) -> Result<Self, StoreError> {
+        let accounts = stored(store, clock.read().safe)?;
         let authenticator = Self {
             directory: RwLock::default(),
             generation: watch::Sender::new(0),
@@ -111,10 +114,11 @@ impl Authenticator {
             cluster_keys: OnceLock::new(),
             lifetimes,
             drift,
+            clock,
             ready: watch::Sender::new(false),
             created_root_token: AtomicBool::new(false),
         };
-        authenticator.apply(&stored(store, now)?);
+        authenticator.apply(&accounts);
         Ok(authenticator)
     }
 
@@ -129,6 +133,10 @@ impl Authenticator {
             cluster_keys: OnceLock::new(),
             lifetimes,
             drift: Duration::from_mins(1),
+            clock: Arc::new(NodeClock::new(
+                Arc::new(kvs_system::time::ManualClock::at(0)),
+                kvs_core::timekeeper::Start::default(),
+            )),
             ready: watch::Sender::new(false),
             created_root_token: AtomicBool::new(false),
         }
@@ -212,6 +220,7 @@ impl Authenticator {
             return Some(Err(AuthError::Stale));
         }
         if cached == generation {
+            let now = if user.external.is_some() { now } else { self.judged_at(&user.claims, now) };
             let period = user.claims.period().check(now, self.drift);
             return Some(period.map(|()| user).map_err(Into::into));
         }
@@ -269,12 +278,16 @@ impl Authenticator {
         claims: Claims,
         now: UnixMillis,
     ) -> Result<AuthenticatedUser, TokenError> {
-        claims.period().check(now, self.drift)?;
+        claims.period().check(self.judged_at(&claims, now), self.drift)?;
         let directory = self.directory();
         let rights = directory.rights(&kid, &claims, now)?;
         let name = directory.user_by_id(rights.user, now).map(|user| user.name.clone());
         let name = name.ok_or(TokenError::User)?;
         Ok(AuthenticatedUser::new(name, rights, kid, claims))
+    }
+
+    fn judged_at(&self, claims: &Claims, now: UnixMillis) -> UnixMillis {
+        claims.judged_at(now, self.drift, || self.clock.read().timestamp)
     }
 
     /// Checks the signature and the claims of a token.
@@ -298,7 +311,7 @@ impl Authenticator {
         };
         let claims: Claims = token.verify(&key)?;
         let audience = cluster_keys.cluster.to_string();
-        let drift = self.drift;
+        let (now, drift) = (self.judged_at(&claims, now), self.drift);
         claims.check(&Expected { issuer: ISSUER, audience: &audience, now, drift })?;
         Ok((kid, claims))
     }
@@ -307,11 +320,6 @@ impl Authenticator {
     pub(crate) fn cluster_keys(&self) -> Option<ClusterKeys> {
         let cluster_keys = self.cluster_keys.get()?;
         Some(cluster_keys.read().unwrap_or_else(PoisonError::into_inner).clone())
-    }
-
-    /// Returns the tolerated difference between the clocks of two nodes.
-    pub(crate) const fn drift(&self) -> Duration {
-        self.drift
     }
 
     pub const fn lifetimes(&self) -> &Lifetimes {

@@ -233,7 +233,7 @@ impl Backups {
     /// Deletes backups older than `backup_retention`. The new backup is complete even if that fails.
     fn delete_old(&self, database: &Database) {
         let retention = database.settings().backup_retention.into();
-        let now = database.now();
+        let now = database.safe_time();
         match catalog::prune(&*self.storage, database.identity().node, retention, now) {
             Ok(old) => {
                 for name in old {

@@ -16,8 +16,9 @@ use std::time::{Duration, Instant};
 
 use kvs_config::Settings;
 use kvs_core::audit::Subject;
+use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
-use kvs_system::time::Clock;
+use kvs_system::time::Clock as _;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::{SetOnce, watch};
@@ -31,6 +32,7 @@ use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
 use crate::database::admin::{AdminState, Departure, ReadOnlyByConfiguration};
+use crate::storage::clock::NodeClock;
 use crate::storage::digest::Digest;
 use crate::storage::local::{self, Identity, LogEpochs};
 use crate::storage::records::MetaKeys;
@@ -62,7 +64,7 @@ pub struct Database {
     identity: Identity,
     log_epochs: LogEpochs,
     settings: Settings,
-    clock: Arc<dyn Clock>,
+    clock: Arc<NodeClock>,
     /// Tombstones up to this timestamp, as bits of a [`Timestamp`], may have been purged.
     purge_horizon: AtomicU64,
     authenticator: Arc<Authenticator>,
@@ -92,9 +94,19 @@ pub struct Database {
 }
 
 impl Database {
-    /// Wall time.
+    /// See [`Now::time`].
     pub fn now(&self) -> UnixMillis {
         self.clock.now()
+    }
+
+    /// See [`Now::safe`].
+    pub fn safe_time(&self) -> UnixMillis {
+        self.clock.read().safe
+    }
+
+    /// All readings of the clock at once.
+    pub fn times(&self) -> Now {
+        Now { uptime: self.uptime(), ..self.clock.read() }
     }
 
     /// When this process opened the store.
@@ -180,6 +192,15 @@ impl Database {
     /// Must be called before tombstones up to `horizon` are purged, so that no reader of changes misses one unnoticed.
     pub(crate) fn advance_purge_horizon(&self, horizon: Timestamp) {
         self.purge_horizon.fetch_max(horizon.bits(), Ordering::AcqRel);
+        self.clock.with_keeper(|keeper, _| keeper.note_purge_horizon(horizon));
+    }
+
+    /// The purge horizon stays `tombstone_retention` behind this.
+    pub(crate) fn purge_limit(&self) -> Timestamp {
+        let retention = self.settings.tombstone_retention.into();
+        self.clock
+            .with_keeper(|keeper, _| keeper.purge_limit(retention))
+            .min(self.edges.purge_limit())
     }
 
     /// Applies the node's own writes, see [`Writer::submit_for`].
@@ -342,7 +363,7 @@ impl Database {
         &self.tail
     }
 
-    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
+    pub(crate) fn clock(&self) -> Arc<NodeClock> {
         self.clock.clone()
     }
 

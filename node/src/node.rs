@@ -11,11 +11,9 @@ pub mod running;
 pub mod sessions;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kvs_core::Timestamp;
-use kvs_core::engine::{ClockAhead, DiskFault, LastContact, Now, Phase, ReplicationStatus};
+use kvs_core::engine::{DiskFault, LastContact, Phase, ReplicationStatus};
 use kvs_network::peer::PeerHandler;
 use thiserror::Error;
 
@@ -50,8 +48,6 @@ impl HealthMode {
 /// Writes of clients are refused, because other nodes would not accept them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unwritable {
-    #[error(transparent)]
-    Clock(#[from] ClockAhead),
     #[error("another process runs with this node's id: stop one, and `kvs reset-identity` it")]
     DuplicateNode,
 }
@@ -158,7 +154,7 @@ impl Node {
         let misses_writes = disk.fault.is_some() && !latest.coverage.others_with_data.is_empty();
         let last_contact =
             latest.cut_off.or(misses_writes.then_some(LastContact::At(disk.since)))?;
-        Some(last_contact.age(Now { wall: self.database.now(), uptime: self.database.uptime() }))
+        Some(last_contact.age(self.database.times()))
     }
 
     pub async fn wait_until_synced(&self) {
@@ -185,20 +181,7 @@ impl Node {
 
     /// Checks whether other nodes would accept what clients write here.
     pub fn check_writable(&self) -> Result<(), Unwritable> {
-        let Some(cluster) = self.cluster.get() else { return Ok(()) };
-        let now = Now { wall: self.database.now(), uptime: self.database.uptime() };
-        cluster.engine.latest().clock_monitor.check(now)?;
-        self.check_timestamps()?;
-        if cluster.has_duplicate() { Err(Unwritable::DuplicateNode) } else { Ok(()) }
-    }
-
-    /// Timestamps never decrease. If the wall clock was ahead and was corrected, they stay ahead until
-    /// it has caught up.
-    fn check_timestamps(&self) -> Result<(), ClockAhead> {
-        let last = self.database.writer().metrics().last_timestamp.load(Ordering::Acquire);
-        let last = Timestamp::from_bits(last).millis();
-        let ahead = Duration::from_millis(last.0.saturating_sub(self.database.now().0));
-        let limit = self.database.settings().max_clock_drift.into();
-        if ahead > limit { Err(ClockAhead { ahead, limit }) } else { Ok(()) }
+        let has_duplicate = self.cluster().is_some_and(Cluster::has_duplicate);
+        if has_duplicate { Err(Unwritable::DuplicateNode) } else { Ok(()) }
     }
 }

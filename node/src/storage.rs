@@ -1,10 +1,11 @@
 //! What is on a node's disk, and the code that reads and writes it.
 //!
 //! The [`store`] holds rows. The [`writer`] is the only thread that changes versions in it, and [`records`] reads them
-//! for a [`caller`]. The last three modules work on the data directory of a node that is not running.
+//! for a [`caller`]. The last two modules work on the data directory of a node that is not running.
 
 pub mod audit_log;
 pub mod caller;
+pub mod clock;
 pub mod digest;
 pub mod local;
 pub mod records;
@@ -13,4 +14,3 @@ pub mod writer;
 
 pub mod mount_check;
 pub mod planted_conflict;
-pub mod restamp;

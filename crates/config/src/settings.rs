@@ -83,9 +83,9 @@ settings! {
         tombstone_retention: Duration = Duration::hours(24),
             between(Duration::seconds(1), Duration::MAX);
 
-        /// Maximum difference between clocks. Nodes refuse writes that are dated further ahead, and a node
-        /// refuses its own writes at a quarter of it. Larger: tolerates worse clocks, but writes of a node
-        /// whose clock is ahead win over later ones for longer.
+        /// Tolerated difference between clocks. A clock that differs from most others of its site by a
+        /// quarter of it is outvoted. Larger: fewer warnings, but writes of a node whose clock is ahead win
+        /// over later ones for longer.
         max_clock_drift: Duration = Duration::seconds(60),
             between(Duration::seconds(1), Duration::hours(1));
 

@@ -55,7 +55,7 @@ fn relative(now: u64, millis: u64) -> String {
 }
 
 /// A duration in its two largest units.
-pub(crate) fn duration(seconds: u64) -> String {
+pub fn duration(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
     match (days, hours, minutes) {
         (0, 0, 0) => format!("{seconds}s"),

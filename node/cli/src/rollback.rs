@@ -42,6 +42,10 @@ pub struct Rollback {
     #[arg(long, alias = "at", value_name = "TIME", required_unless_present = "from_backup")]
     to: Option<Time>,
 
+    /// Take --to as a timestamp from `kvs history`, if a wrong clock has misdated writes
+    #[arg(long, requires = "to")]
+    by_timestamp: bool,
+
     /// Backup to return to, in the node's backup folder or bucket
     #[arg(long, value_name = "NAME", conflicts_with = "to")]
     from_backup: Option<String>,
@@ -84,6 +88,7 @@ impl Rollback {
         let client = self.acks.apply(self.remote.client(environment)?);
         let (target, option) = self.target();
         let mut options = RollbackOptions::preview(target);
+        options.by_timestamp = self.by_timestamp;
         options.metadata = self.with.metadata;
         options.allow_wider_access = self.with.allow_wider_access;
         options.until = self.until.map(|Time(until)| until);
@@ -162,7 +167,11 @@ impl Rollback {
         let metadata = if self.with.metadata { " --metadata" } else { "" };
         let wider = if self.with.allow_wider_access { " --allow-wider-access" } else { "" };
         let (prefix, remote) = (shell_word(&self.prefix), self.remote.to_options());
-        format!("kvs rollback {prefix} {target}{metadata}{wider}{}{remote}", self.acks.to_options())
+        let by = if self.by_timestamp { " --by-timestamp" } else { "" };
+        format!(
+            "kvs rollback {prefix} {target}{by}{metadata}{wider}{}{remote}",
+            self.acks.to_options()
+        )
     }
 
     /// Goes through all keys once. A preview shows the first keys of each action, and the rollback those that it leaves

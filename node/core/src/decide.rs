@@ -93,8 +93,10 @@ pub enum Condition {
 
 #[derive(Clone, Copy, Debug)]
 pub struct WriteContext<'a> {
-    /// Wall time, one for a whole group of writes.
+    /// One time for a whole group of writes.
     pub now: UnixMillis,
+    /// A value that expired after this time may return, if the clock turns out to be ahead.
+    pub safe_time: UnixMillis,
     /// For the new version.
     pub timestamp: Timestamp,
     /// This node.
@@ -314,11 +316,15 @@ fn delete(
     uuid: VersionId,
     context: &WriteContext<'_>,
 ) -> Decision {
+    // A value that may return gets a tombstone, although it reads as expired.
+    let live = live(current, context.safe_time);
     // Conditions do not apply if the request would fail without them (RFC 9110, 13.2.1).
-    if let Some(absence) = absence(current, context.now) {
+    if let Some(absence) = absence(current, context.now)
+        && (live.is_none() || !condition.holds(live))
+    {
         return Decision::Reject(Rejection::Absent(absence));
     }
-    if let Err(rejection) = check(condition, live(current, context.now)) {
+    if let Err(rejection) = check(condition, live) {
         return Decision::Reject(rejection);
     }
     let tombstone = Version {

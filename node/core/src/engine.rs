@@ -24,7 +24,7 @@
 //! - [`failures`]: what fails between this node and a peer.
 //! - [`slow_links`]: why no sync begins during a slow transfer.
 //! - [`start_over`]: when a node gives up its store.
-//! - [`clock_monitor`]: whether this node's clock can be trusted.
+//! - [`peer_clocks`]: what the clocks of peers show.
 //! - [`contact`]: whether this node is cut off from all other members.
 //! - [`admin`]: leaving, forgetting a member, upgrading the format.
 //! - [`sites`]: members that are reached over links; it lists further files.
@@ -33,7 +33,6 @@
 mod admin;
 mod bootstrap;
 mod bootstrap_progress;
-mod clock_monitor;
 mod contact;
 mod coverage;
 mod disk_faults;
@@ -47,6 +46,7 @@ mod interface;
 mod link_checks;
 mod links;
 mod peer;
+mod peer_clocks;
 mod readiness;
 mod received;
 mod responder;
@@ -66,20 +66,20 @@ use std::time::Duration;
 use crate::id::NodeId;
 use crate::members::{MemberRecords, MemberState};
 use crate::seen::LogInterval;
-use crate::watermarks::{self, WatermarkTracker};
+use crate::watermarks::WatermarkTracker;
 use crate::wire::{Hello, PeerRequest, PeerResponse, RunId};
 
+pub use crate::timekeeper::Now;
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
-pub use clock_monitor::{ClockAhead, ClockMonitor};
 pub use contact::LastContact;
 pub use coverage::Coverage;
 pub use disk_faults::DiskFault;
 pub use failures::Stall;
 pub use founding::{WaitReason, Waiting};
 pub use interface::{
-    Config, Effect, ForgetError, Host, Input, LocalStateUpdate, Now, PersistedState, RefusedBy,
-    Report, RequestId, ScannedPage, UpgradeError,
+    Config, Effect, ForgetError, Host, Input, LocalStateUpdate, PersistedState, RefusedBy, Report,
+    RequestId, ScannedPage, UpgradeError,
 };
 pub use links::{LinkEvent, SiteLink};
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
@@ -153,7 +153,7 @@ pub struct Engine {
     /// When the only member next advances its watermark by its own clock. Separate from `next_sync_at`,
     /// which a search for a peer to sync with moves on even if there is none.
     next_single_member_advance_at: Duration,
-    clock_monitor: ClockMonitor,
+    has_compared_clock: bool,
     /// When a part of any peer's log last arrived, which peers send every second, or a peer last completed a sync. A peer that
     /// this node cannot connect to still starts syncs.
     last_contact_at: Option<Duration>,
@@ -194,11 +194,10 @@ impl Engine {
         let mut tracker =
             WatermarkTracker::new(config.node, watermarks, config.tombstone_retention);
         tracker.set_members(&members);
-        let clock_monitor = ClockMonitor::new(now, config.max_clock_drift);
         let coverage = Coverage { seen: seen.into(), ..Coverage::default() };
         // The only member may be an old image of a node whose cluster has grown since. If so, it has missed purged
         // tombstones, and must not claim to be up to date before the other members had time to find it.
-        let absence = watermarks::lag(tracker.replicated_up_to(), now.wall);
+        let absence = now.time.since(tracker.replicated_up_to().millis());
         let may_be_stale = initialized && absence > config.tombstone_retention + PEER_WAIT;
         let first_advance = if may_be_stale { PEER_WAIT } else { Duration::ZERO };
         let mut engine = Self {
@@ -227,7 +226,7 @@ impl Engine {
             checkpoints: None,
             coverage,
             next_single_member_advance_at: now.uptime + first_advance,
-            clock_monitor,
+            has_compared_clock: false,
             last_contact_at: None,
             leaving: left.then(LeaveState::of_earlier_run),
             disk_fault: None,
@@ -252,6 +251,7 @@ impl Engine {
         host: &mut H,
     ) -> Vec<Effect> {
         self.last_step_at = now.uptime;
+        self.tracker.limit_purging(now.time.after(self.config.max_clock_drift));
         if !self.stopped {
             let written = self.write_page(host);
             let done = written
@@ -355,7 +355,7 @@ impl Engine {
             Input::SilentSeeds(seeds) => self.silent_seeds = Some(seeds),
             Input::CreateCluster => self.found_on_request(now, host)?,
             Input::JoinOnly(join_only) => self.config.join_only = join_only,
-            Input::Forget(node) => self.forget(self.member_to_forget(node, now), now, host)?,
+            Input::Forget(node) => self.forget(self.member_to_forget(node), now, host)?,
             Input::ForgetSite(site) => self.forget(self.site_to_forget(&site, now), now, host)?,
             Input::UpgradeFormat => self.upgrade_format(now, host)?,
             Input::Leave => self.begin_leave(host)?,
@@ -373,7 +373,7 @@ impl Engine {
         if self.stopped || self.is_withdrawn() {
             return Ok(());
         }
-        self.compare_clock_with_peers(now);
+        self.note_clock_comparison();
         self.advance_phase(now, random, host)?;
         self.advance_sites(now, random, host)?;
         self.send_hellos(now, host);
@@ -418,9 +418,9 @@ impl Engine {
             return Ok(());
         }
         // A node that has just founded or restored its cluster has not checked its clock yet, and sessions wait for this.
-        self.compare_clock_with_peers(now);
+        self.note_clock_comparison();
         self.next_single_member_advance_at = now.uptime + self.config.sync_interval;
-        let clock = host.advance_clock(self.trusted_time(now).unwrap_or_default())?;
+        let clock = host.advance_clock(self.compared_timestamp(now))?;
         self.tracker.advance_replicated(&self.members, clock);
         self.save_sync(host)
     }

@@ -256,21 +256,6 @@ pub(crate) fn edit(
     writes.into_version(version.body)
 }
 
-/// The same version, with the timestamp `to` for all of its writes from `limit` on.
-pub fn restamped(version: Version, limit: Timestamp, to: Timestamp) -> Version {
-    let mut writes = FieldWrites::of(&version.head());
-    let lowered = |timestamp: Timestamp| if timestamp < limit { timestamp } else { to };
-    for edit in writes.edits.values_mut() {
-        edit.ranks_at = lowered(edit.ranks_at);
-    }
-    let edits = writes.edits.values_mut().map(|edit| &mut edit.write);
-    for write in std::iter::once(&mut writes.latest).chain(&mut writes.whole).chain(edits) {
-        write.timestamp = lowered(write.timestamp);
-        write.created_at = write.created_at.min(write.timestamp.millis());
-    }
-    writes.into_version(version.body)
-}
-
 /// The last write of a field in a version.
 pub fn last_write(head: &Head, field: Field) -> Option<Head> {
     FieldWrites::of(head).last(field).map(|edit| edit.write)

@@ -5,7 +5,7 @@
 //! come from `kvs-types`. Reading order:
 //!
 //! 1. [`key`]: keys, their rules and their encoding.
-//! 2. [`clock`]: the hybrid logical clock and its timestamps.
+//! 2. [`clock`]: the hybrid logical clock and its timestamps. [`timekeeper`]: the time, if a wall clock may be wrong.
 //! 3. [`version`], [`mod@merge`]: versions of a record, and which of two wins; [`fields`]: records that merge field by
 //!    field; [`version_vector`], [`conflict`]: whether the loser was known to the winner.
 //! 4. [`decide`]: what a command does to a record. [`past`]: what a record was at an earlier time; [`retention`]: for
@@ -50,6 +50,7 @@ pub mod seal;
 pub mod seen;
 pub mod session;
 pub mod store_merge;
+pub mod timekeeper;
 pub mod token;
 pub mod value;
 pub mod version;

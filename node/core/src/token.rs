@@ -98,6 +98,17 @@ impl Claims {
         Period { start: Some(self.iat), end: self.exp }
     }
 
+    /// The time by which the token is judged. If it was issued after `now`, a clock is or was wrong, and only the store's
+    /// `timestamp` is known to be no earlier than that. Ignoring the start instead would revive every expired token.
+    pub fn judged_at(
+        &self,
+        now: UnixMillis,
+        drift: Duration,
+        timestamp: impl FnOnce() -> UnixMillis,
+    ) -> UnixMillis {
+        if now.after(drift) < self.iat.millis() { timestamp() } else { now }
+    }
+
     /// Checks issuer, audience and time; returns the first error.
     pub fn check(&self, expected: &Expected<'_>) -> Result<(), TokenError> {
         if self.iss != expected.issuer {

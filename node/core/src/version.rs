@@ -179,6 +179,11 @@ impl Head {
         self.absence_of(self.body, now)
     }
 
+    /// The expiry of a value that ends before its own timestamp, since timestamps were ahead of the time.
+    pub fn early_expiry(&self) -> Option<Timestamp> {
+        self.expires_at.map(Timestamp::at).filter(|at| at.millis() < self.timestamp.millis())
+    }
+
     /// From when on the record reads as absent: the time of a delete, or of an expiry, which may be in the
     /// future. The version can be purged once the purge horizon has passed this. Nothing for a version
     /// that does not expire.

@@ -42,7 +42,7 @@ pub struct Watermarks {
     pub replicated_up_to: Timestamp,
     pub purge_horizon: Timestamp,
     /// The list of members that `replicated_up_to` covers; zero if it is not valid for the present
-    /// one.
+    /// one, or must not be used for purging.
     pub member_list: MemberListId,
 }
 
@@ -159,6 +159,8 @@ pub struct WatermarkTracker {
     peers: BTreeMap<NodeId, Watermarks>,
     /// How old a tombstone is at least when it is purged.
     tombstone_retention: Duration,
+    /// See [`Self::limit_purging`].
+    latest_horizon: UnixMillis,
 }
 
 impl WatermarkTracker {
@@ -166,7 +168,14 @@ impl WatermarkTracker {
     /// that deletes can be reported for that long.
     #[must_use]
     pub const fn new(me: NodeId, saved: SavedWatermarks, tombstone_retention: Duration) -> Self {
-        Self { me, saved, peers: BTreeMap::new(), tombstone_retention }
+        let latest_horizon = UnixMillis(u64::MAX);
+        Self { me, saved, peers: BTreeMap::new(), tombstone_retention, latest_horizon }
+    }
+
+    /// Publishes no watermark with which another member could purge beyond this time. That member's clock may have been
+    /// ahead for days, and values that it purges would be gone here too. Earlier releases obey this as well.
+    pub const fn limit_purging(&mut self, latest_horizon: UnixMillis) {
+        self.latest_horizon = latest_horizon;
     }
 
     pub const fn member_list(&self) -> MemberListId {
@@ -231,11 +240,13 @@ impl WatermarkTracker {
 
     /// What this node's next message carries.
     pub fn watermarks(&self, clock: Timestamp) -> Watermarks {
+        let horizon = self.saved.replicated_up_to.millis().before(self.tombstone_retention);
+        let published = self.saved.published_list.filter(|_| horizon <= self.latest_horizon);
         Watermarks {
             clock,
             replicated_up_to: self.saved.replicated_up_to,
             purge_horizon: self.saved.purge_horizon,
-            member_list: self.saved.published_list.unwrap_or_default(),
+            member_list: published.unwrap_or_default(),
         }
     }
 
@@ -313,7 +324,7 @@ impl WatermarkTracker {
     }
 
     /// Raises the horizon as far as every member has everything, to a multiple of `step` unless that is zero.
-    /// The hub of an edge counts like a member that has everything up to `limit`. Returns whether the horizon rose.
+    /// `limit` counts like a member that has everything up to there. Returns whether the horizon rose.
     pub fn advance_purge_horizon(
         &mut self,
         members: &MemberRecords,
@@ -404,11 +415,6 @@ impl Staleness {
             (true, true) => Self::Both,
         }
     }
-}
-
-#[must_use]
-pub fn lag(replicated_up_to: Timestamp, now: UnixMillis) -> Duration {
-    Duration::from_millis(now.0.saturating_sub(replicated_up_to.millis().0))
 }
 
 #[cfg(test)]

@@ -171,6 +171,7 @@ pub enum Refusal {
     RefusingNodeWasForgotten,
     #[error("the member {0} has no site yet; restart it with the setting `site`, or forget it")]
     MemberWithoutSite(String),
+    /// Only release 0.2 sends this.
     #[error("their clocks differ by more than `max_clock_drift`")]
     ClocksDiffer,
     #[error(

@@ -88,7 +88,7 @@ impl<H: Host> Mirror<H> {
             state.mark_all_pending();
         }
         Self {
-            started: host.now(),
+            started: host.timestamp(),
             host,
             phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
             state,

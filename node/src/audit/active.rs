@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_config::Settings;
 use kvs_core::NodeId;
 use kvs_core::audit::{SignedTreeHead, Tampered, TreeHead};
-use kvs_system::time::Clock;
+use kvs_system::time::Clock as _;
 use uuid::Uuid;
 
 use super::AuditError;
@@ -20,6 +20,7 @@ use crate::storage::audit_log::layout::{self, ResumePoint};
 use crate::storage::audit_log::{
     Deletion, NodeKey, ObservedLog, is_broken, json, last_head, observed_logs,
 };
+use crate::storage::clock::NodeClock;
 use crate::storage::local::Identity;
 use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
 use crate::storage::writer::{SubmitError, Writer};
@@ -40,7 +41,7 @@ pub(super) struct ActiveLog {
     pub(super) cluster: Mutex<Uuid>,
     pub(super) store: Arc<dyn Store>,
     pub(super) writer: Writer,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<NodeClock>,
     /// Disk space that archives leave free, in bytes.
     reserve: u64,
     pub(super) data_dir: PathBuf,
@@ -73,10 +74,9 @@ impl ActiveLog {
         identity: &Identity,
         store: &Arc<dyn Store>,
         writer: &Writer,
-        clock: &Arc<dyn Clock>,
+        clock: &Arc<NodeClock>,
     ) -> Result<Self, StoreError> {
         let head = last_head(&**store)?;
-        let last_signed = head.as_ref().map(|signed| signed.head.time);
         // Without this row, only proofs from deleted entries fail.
         let sent = store.get(Column::Local, layout::SENT)?.unwrap_or_default();
         Ok(Self {
@@ -89,7 +89,7 @@ impl ActiveLog {
             reserve: settings.disk_reserve.as_len() as u64,
             data_dir: settings.data_dir.clone(),
             segment: settings.audit_segment.into(),
-            retention: Retention::of(settings, last_signed, &**clock),
+            retention: Retention::of(settings),
             tampered: AtomicBool::new(is_broken(&**store, &settings.data_dir, head.as_ref())?),
             head: Mutex::new(head),
             peers: Mutex::new(observed_logs(&**store)?),

@@ -2,8 +2,6 @@
 //!
 //! By default nothing is deleted, since the log is evidence that only its owner may give up.
 
-mod age_clock;
-
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -13,9 +11,8 @@ use std::time::Duration;
 use kvs_config::Settings;
 use kvs_core::UnixMillis;
 use kvs_core::audit::TreeHead;
-use kvs_system::time::Clock;
+use kvs_core::timekeeper::Now;
 
-use self::age_clock::AgeClock;
 use super::AuditError;
 use super::active::{ActiveLog, lock};
 use crate::storage::audit_log::archive::{Archive, AuditArchives};
@@ -30,7 +27,6 @@ const WARN_EVERY: Duration = Duration::from_hours(1);
 pub(super) struct Retention {
     max_age: Option<Duration>,
     max_bytes: Option<u64>,
-    clock: Mutex<AgeClock>,
     check: Interval,
     warning: Interval,
     /// As of the last check.
@@ -49,18 +45,11 @@ pub struct ArchiveUsage {
 type File = (PathBuf, u64);
 
 impl Retention {
-    /// `last_signed` is when the node signed its last head before this start.
-    pub(super) fn of(
-        settings: &Settings,
-        last_signed: Option<UnixMillis>,
-        clock: &dyn Clock,
-    ) -> Self {
-        let known = last_signed.unwrap_or_else(|| clock.now());
+    pub(super) fn of(settings: &Settings) -> Self {
         let max_age = settings.audit_retention.map(Duration::from);
         Self {
             max_age,
             max_bytes: settings.audit_max_size.map(kvs_config::Size::as_bytes),
-            clock: Mutex::new(AgeClock::new(known, clock.monotonic())),
             check: Interval::new(max_age.map_or(CHECK_EVERY, |age| age.min(CHECK_EVERY))),
             warning: Interval::new(WARN_EVERY),
             usage: Mutex::default(),
@@ -71,12 +60,12 @@ impl Retention {
 impl ActiveLog {
     /// Deletes archives and measures the rest, if there is a new one or the last check is some time ago.
     pub(super) fn apply_retention(&self, has_new_archive: bool) -> Result<(), AuditError> {
-        let now = self.clock.now();
+        let Now { time: now, safe, .. } = self.clock.read();
         if !self.retention.check.is_due(now) && !has_new_archive {
             return Ok(());
         }
         let archives = AuditArchives::of(&self.data_dir);
-        let deleted = self.delete_archives(&archives.sizes()?, now);
+        let deleted = self.delete_archives(&archives.sizes()?, safe);
         self.measure(total(&archives.sizes()?), now);
         deleted
     }
@@ -87,7 +76,6 @@ impl ActiveLog {
         if self.tampered.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let now = lock(&self.retention.clock).read(now, self.clock.monotonic());
         let excess = self.excess(files, now)?;
         let Some(end) = excess.iter().map(|(_, end)| *end).max() else { return Ok(()) };
         // First the record: after a crash, no file may be missing without it.

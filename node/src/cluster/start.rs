@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvs_client::ClusterFile;
 use kvs_config::{Seed, Settings};
 use kvs_core::digest::DigestKey;
-use kvs_core::engine::{Config, Engine, Now};
+use kvs_core::engine::{Config, Engine};
 use kvs_core::failure_detector::{BootId, Incarnation, NodeInfo};
 use kvs_core::wire::PROTOCOL;
 use kvs_network::failure_detector;
@@ -255,7 +255,7 @@ fn engine(
         founding_key: DigestKey::new(file.digest_key()),
         log_epoch: database.log_epoch(),
     };
-    let now = Now { wall: database.now(), uptime: database.uptime() };
+    let now = database.times();
     Ok((Engine::new(config, resumed, now, &host)?, host))
 }
 

@@ -12,7 +12,7 @@ use kvs_core::engine::{
     DiskFault, LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus,
 };
 use kvs_core::members::{Member, MemberState};
-use kvs_core::watermarks;
+use kvs_core::timekeeper::Now;
 use kvs_core::{NodeId, Timestamp};
 use kvs_network::failure_detector::{KnownNode, TCP_ONLY};
 
@@ -38,7 +38,8 @@ impl Cluster {
         let counting = {
             let database = database.clone();
             tokio::task::spawn_blocking(move || {
-                let unpurged = count_unpurged(database.store(), Timestamp::at(database.now()));
+                let unpurged =
+                    count_unpurged(database.store(), Timestamp::at(database.times().timestamp));
                 (unpurged, kept::list(&database.settings().data_dir))
             })
         };
@@ -56,7 +57,7 @@ impl Cluster {
         kept_stores: Vec<KeptStore>,
     ) -> ClusterStatus {
         let me = database.identity().node;
-        let running = database.uptime();
+        let now = database.times();
         let view = self.failure_detector.view();
         let is_due_to_disk = |peer: &PeerReplication| {
             peer.reachable && database.disk().fault.or(peer.disk_fault).is_some()
@@ -64,7 +65,7 @@ impl Cluster {
         let met = status.peers.iter().map(|peer| PeerStatus {
             note: format_note(peer, database)
                 .or_else(|| self.note(peer, &view.nodes).filter(|_| !is_due_to_disk(peer))),
-            ..met_peer(peer, &self.replication, running)
+            ..met_peer(peer, &self.replication, now)
         });
         let met_ids: BTreeSet<NodeId> = status.peers.iter().map(|peer| peer.node).collect();
         let is_unmet = |member: &&Member| member.node != me && !met_ids.contains(&member.node);
@@ -88,9 +89,9 @@ impl Cluster {
             newest_format: database.newest_format().number(),
             root: root.map(|root| root.to_string()),
             records: root.map(|root| root.count.into()),
-            now: database.now().0,
+            now: now.time.0,
             held: held.millis().0,
-            held_age: millis(watermarks::lag(held, database.now())),
+            held_age: millis(now.age_of(held)),
             horizon: status.purge_horizon.millis().0,
             horizon_held_by: status.purge_blocker.map(NodeId::uuid),
             dead_waiting,
@@ -187,7 +188,7 @@ fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, running: Duration) -> PeerStatus {
+fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, now: Now) -> PeerStatus {
     let activity = metrics.peer(peer.node);
     let (stream, suspended) = match &peer.stream {
         LogStream::Off => ("off", None),
@@ -206,10 +207,11 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, running: Durat
         note: None,
         versions_behind: peer.positions_behind,
         bytes_behind: peer.bytes_behind,
-        complete_age: activity.log_complete_at.map(|at| millis(running.saturating_sub(at))),
-        compared: activity.last_sync.map(|at| at.0),
-        last_repair: activity.last_repair,
-        agreed: peer.synced_up_to.map(|timestamp| timestamp.millis().0),
+        complete_age: activity.log_complete_at.map(|at| millis(now.uptime.saturating_sub(at))),
+        // Callers compare these three with `now`, also after the clock was set back.
+        compared: activity.last_sync.filter(|at| *at <= now.time).map(|at| at.0),
+        last_repair: activity.last_repair.filter(|repair| repair.at <= now.time.0),
+        agreed: peer.synced_up_to.map(|timestamp| now.time_of(timestamp).0),
         agreed_age: peer.sync_age.map(millis),
         clock_offset: peer.clock_offset,
         founded_apart: peer.is_founded_apart,

@@ -1,23 +1,24 @@
-//! `kvs clock repair` and `kvs reset-identity`: commands that change the data of a stopped node.
+//! `kvs clock repair` and `kvs reset-identity`: commands that work on the data of a stopped node.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::format::counted;
 use kvs_cli::{CommandResult, Failure, output, terminal};
 use kvs_config::Settings;
 use kvs_core::Timestamp;
 use kvs_core::engine::{Cause, StartOver};
+use kvs_core::timekeeper::LEAP;
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock};
 
-use crate::storage::restamp::{Restamped, restamp};
+use crate::node::problems::describe_lead;
+use crate::storage::local;
 use crate::storage::store::{RocksOptions, RocksStore};
-use crate::storage::{digest, local};
 
-/// Repair the timestamps of a node whose clock was wrong.
+/// Check the timestamps of a node whose clock was wrong.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -32,11 +33,10 @@ enum Action {
     Repair(Repair),
 }
 
-/// Re-timestamp the future-dated writes of a stopped node.
+/// Check whether the timestamps of a stopped node need a repair.
 ///
-/// Other nodes refuse writes that are dated more than `max_clock_drift` ahead of their clocks. This command gives such
-/// writes of the node the present time, in their order, so that other nodes accept them once it starts. It does not
-/// change writes of other nodes. Correct the clock of the machine first.
+/// Changes nothing, since timestamps return to the time by themselves once the clock is right. The exit code is 1 if they
+/// are more than 26 hours ahead, which other nodes refuse; the command then prints what to do.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -91,20 +91,15 @@ impl Clock {
 impl Repair {
     fn run(self, environment: Environment) -> CommandResult {
         let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
-        let StoppedNode { settings, store, .. } = &node;
-        let dir = &settings.data_dir;
-        digest::delete_saved(dir);
-        let Restamped { own, foreign } =
-            restamp(store, dir, SystemClock.now(), settings.max_clock_drift.into())?;
-        output::line(format_args!(
-            "gave the present time to {} of this node",
-            counted(own, "write")
-        ))?;
-        if foreign > 0 {
-            let writes = counted(foreign, "future-dated write");
-            output::line(format_args!("did not change {writes} of other nodes"))?;
+        let lead = local::clock_floor(&node.store)?.millis().since(SystemClock.now());
+        if lead <= Duration::from(node.settings.max_clock_drift) {
+            return output::line("no repair is needed: the timestamps of this node are not ahead");
         }
-        Ok(())
+        let (cause, next_step) = describe_lead(lead);
+        if lead > LEAP {
+            return Err(Failure::new(format!("nothing was changed: {cause}; {next_step}")));
+        }
+        output::line(format_args!("no repair is needed: {cause}; {next_step}"))
     }
 }
 

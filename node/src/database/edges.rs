@@ -168,7 +168,9 @@ impl Edges {
                     .insert(machine, Received { report, at, expires: version.expires_at })
                     .is_none()
                 {
-                    reports.retain(|_, received| received.is_valid(at));
+                    reports.retain(|machine, other| {
+                        machine.is_none() || at.since(other.at) < SHARED_REPORT_LIFETIME
+                    });
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::thread;
 
 use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
-use kvs_core::{Format, UnixMillis};
+use kvs_core::{Format, UnixMillis, timekeeper};
 use kvs_system::time::{Clock, monotonic};
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
@@ -20,10 +20,11 @@ use crate::audit::Audit;
 use crate::auth::Authenticator;
 use crate::database::admin::AdminState;
 use crate::storage::audit_log::Appender;
+use crate::storage::clock::NodeClock;
 use crate::storage::digest::{self, Digest};
 use crate::storage::local::{self, Identity, LocalState};
 use crate::storage::records::MetaKeys;
-use crate::storage::store::{OpenError, Store, StoreError};
+use crate::storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
 use crate::storage::writer::{
     self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
 };
@@ -69,8 +70,9 @@ impl Opened {
         clock: Arc<dyn Clock>,
     ) -> Result<(Arc<Database>, WriterThread), StartDatabaseError> {
         let Self { store, digest, state, newest } = self;
+        let clock = Arc::new(NodeClock::new(clock, clock_start(&state, &settings, &*store)?));
         let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
-        let authenticator = Arc::new(authenticator(&settings, &*store, clock.now())?);
+        let authenticator = Arc::new(authenticator(&settings, &*store, clock.clone())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let schemas = Arc::new(Schemas::load(&*store)?);
         let edges = Arc::new(Edges::load(&*store)?);
@@ -125,6 +127,7 @@ impl Opened {
             failure: SetOnce::new(),
             tasks: TaskTracker::new(),
         });
+        database.spawn(tasks::save_time(database.clone()));
         database.spawn(tasks::prune(database.clone()));
         database.spawn(tasks::scrub(database.clone()));
         database.spawn(disk_monitor::run(database.clone()));
@@ -140,6 +143,20 @@ pub enum StartDatabaseError {
     Store(#[from] StoreError),
     #[error("cannot start a thread")]
     Thread(#[from] io::Error),
+}
+
+fn clock_start(
+    state: &LocalState,
+    settings: &Settings,
+    store: &dyn Store,
+) -> Result<timekeeper::Start, StoreError> {
+    Ok(timekeeper::Start {
+        max_clock_drift: settings.max_clock_drift.into(),
+        is_edge: settings.edge_file.is_some(),
+        last_timestamp: state.clock_floor,
+        purge_horizon: state.purge_horizon,
+        saved: local::saved_time(store)?,
+    })
 }
 
 fn applier(
@@ -172,11 +189,11 @@ fn durability(settings: &Settings) -> Durability {
 fn authenticator(
     settings: &Settings,
     store: &dyn Store,
-    now: UnixMillis,
+    clock: Arc<NodeClock>,
 ) -> Result<Authenticator, StoreError> {
     let lifetimes =
         Lifetimes { default: settings.token_ttl.into(), max: settings.token_max_ttl.into() };
-    Authenticator::load(store, lifetimes, settings.max_clock_drift.into(), now)
+    Authenticator::load(store, lifetimes, settings.max_clock_drift.into(), clock)
 }
 
 /// Starts to build a digest tree that was not saved, from a snapshot that is taken before the first write.
@@ -197,7 +214,15 @@ fn rebuild(store: &Arc<dyn Store>, digest: &Arc<Digest>, state: &LocalState) -> 
     })?;
     snapshot_taken.recv().map_err(io::Error::other)
 }
+
 impl Database {
+    /// Saves what the node has learned about its clock. Blocks.
+    pub(super) fn save_time(&self) -> Result<(), StoreError> {
+        let ((name, value), mut batch) = (self.clock.to_row(), Batch::default());
+        batch.put(Column::Local, &name, &value);
+        self.store.write(&batch, Flush::Later)
+    }
+
     /// Closes the store after all tasks have ended. If that fails, the next start recovers it as after a crash.
     pub fn close(&self, writer: WriterThread) -> Result<(), StoreError> {
         let applier = writer
@@ -210,6 +235,7 @@ impl Database {
             return Ok(());
         }
         self.audit.close()?;
+        self.save_time()?;
         local::close(&*self.store, applier.last_sequence() + 1, applier.last_timestamp())?;
         if let Err(error) = self.digest.save(&self.settings.data_dir, self.store.sequence()) {
             tracing::warn!(%error, "cannot save the digest tree; the next start rebuilds it");

@@ -146,7 +146,10 @@ impl Database {
     /// Older revisions are hidden.
     pub fn oldest_revision(&self) -> UnixMillis {
         let age = self.settings.revision_max_age;
-        age.map_or(UnixMillis(0), |age| self.now().before(age.into()))
+        age.map_or(UnixMillis(0), |age| {
+            let now = self.times();
+            now.time.min(now.timestamp).before(age.into())
+        })
     }
 
     /// The position of a reader that has seen all changes.

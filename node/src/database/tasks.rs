@@ -85,6 +85,17 @@ async fn scrub_part(
     }
 }
 
+/// Saves the running time, so that a crash does not delay deletion.
+pub(crate) async fn save_time(database: Arc<Database>) {
+    while database.ending_tasks.run_until_cancelled(tokio::time::sleep(PURGE_EVERY)).await.is_some()
+    {
+        let saving = database.clone();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || saving.save_time()).await {
+            tracing::debug!(%error, "cannot save the running time");
+        }
+    }
+}
+
 /// Deletes versions whose retention period has ended.
 pub(crate) async fn prune(database: Arc<Database>) {
     let passes = async {
@@ -129,11 +140,7 @@ pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
             () = database.ending_tasks.cancelled() => return,
             _ = ticks.tick() => {}
         }
-        let confirmed = database.now().min(database.edges.purge_limit().millis());
-        let horizon = Timestamp::at(confirmed.before(database.settings.tombstone_retention.into()));
-        database.advance_purge_horizon(horizon);
-        let purged =
-            database.ending_tasks.run_until_cancelled(database.writer.purge(horizon)).await;
+        let purged = database.ending_tasks.run_until_cancelled(purge_alone(&database)).await;
         match purged.unwrap_or(Ok(0)) {
             Ok(0) => {}
             Ok(count) => tracing::debug!(count, "purged deleted and expired records"),
@@ -145,4 +152,14 @@ pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
             }
         }
     }
+}
+
+async fn purge_alone(database: &Database) -> Result<u64, SubmitError> {
+    // First, so that no later write is dated before the horizon.
+    let now = Timestamp::at(database.times().timestamp);
+    database.writer.advance_clock(now).await?;
+    let confirmed = database.purge_limit().min(now).millis();
+    let horizon = Timestamp::at(confirmed.before(database.settings.tombstone_retention.into()));
+    database.advance_purge_horizon(horizon);
+    database.writer.purge(horizon).await
 }

@@ -87,8 +87,12 @@ pub(super) async fn check_delete(
     }
     let acl = context(call, key).await?;
     let actions = if needs.read { &[Action::Delete, Action::Read][..] } else { &[Action::Delete] };
-    check(call, key, &acl, actions).map_err(|problem| hide_key(call, key, &acl, problem))?;
-    Ok(Some(PermissionGuard::of(acl.head.as_ref(), call.node.database().now())))
+    // A value that may only seem expired is deleted too, so its permissions still count.
+    let now = call.node.database().times();
+    let decision = call.caller.decide_all(actions, &acl.to_write(key, now.safe), now.time);
+    check_decision(call, key, &acl, &decision)
+        .map_err(|problem| hide_key(call, key, &acl, problem))?;
+    Ok(Some(PermissionGuard::of(acl.head.as_ref(), now.time)))
 }
 
 /// Checks whether the caller may do all of `actions` with `key`.

@@ -49,7 +49,7 @@ pub(super) async fn read(mut call: Call, key: Key) -> HandlerResult {
     let shape = if call.query.take_switch("raw")? { Shape::Raw } else { Shape::Envelope };
     let revision = call.query.take("revision");
     let moment = past::take_moment(&mut call, "at")?;
-    call.query.finish(&["raw", "revision", "at"])?;
+    call.query.finish(&["raw", "revision", "at", "by_timestamp"])?;
     // Boxed: the rare cases would otherwise enlarge the future of every read.
     let version = match (revision, moment) {
         (None, None) => current(&call, &key).await?,

@@ -31,7 +31,8 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
     let time = ListTime::take(&mut call)?;
-    let known = ["limit", "after", "metadata", "match", "recurse", "at", "skip_unknown"];
+    let known =
+        ["limit", "after", "metadata", "match", "recurse", "at", "by_timestamp", "skip_unknown"];
     let body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish(&known)?;

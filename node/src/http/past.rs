@@ -1,27 +1,32 @@
 //! `?at=`: reads of an earlier time.
 
+use kvs_core::timekeeper::Now;
 use kvs_core::{Absence, Format, Key, Prefix, RecordId, UnixMillis, Version};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::openapi::describe::{Describe as _, switch, text_like};
 use super::{Call, Problem, denial, history};
+use crate::database::Database;
 use crate::storage::records::{Gaps, Moment, View};
 use crate::storage::store::StoreError;
 
 /// A time in the OpenAPI document. RFC 3339 is accepted, too.
 pub(super) const TIME: &str = "^[0-9]{1,15}$";
+pub(super) const BY_TIMESTAMP: &str = "The time is the timestamp of a version. This is required for times at which a wrong clock misdated writes.";
 /// The most unknown keys that an error names.
 const NAMED_KEYS: usize = 10;
 
 /// Takes a parameter with a time that has passed.
 pub(super) fn take_moment(call: &mut Call, name: &str) -> Result<Option<Moment>, Problem> {
+    let is_timestamp = call.query.take_switch("by_timestamp")?;
     let Some(at) = call.query.take_time(name)? else { return Ok(None) };
     history::check_enabled(call)?;
     let database = call.node.database();
     if database.writer().format() < Format::Four {
         return Err(Problem::NeedsUpgrade("reads of the past"));
     }
-    let present = present(call);
+    let now = database.times();
+    let present = now.time.max(now.timestamp);
     if at > present {
         return Err(Problem::PastUnknown(format!(
             "{} is in the future; this node's time is {}",
@@ -29,13 +34,23 @@ pub(super) fn take_moment(call: &mut Call, name: &str) -> Result<Option<Moment>,
             utc(present)
         )));
     }
+    if !is_timestamp {
+        check_dated(database, at, now)?;
+    }
     Ok(Some(Moment { at, oldest: database.oldest_revision() }))
 }
 
-/// No version on this node is later, also if it comes from a node whose clock is ahead.
-pub(super) fn present(call: &Call) -> UnixMillis {
-    let database = call.node.database();
-    database.now().max(database.writer().last_timestamp().millis())
+/// Refuses a time at which timestamps were not dates. One that is yet to come can only be a timestamp.
+fn check_dated(database: &Database, at: UnixMillis, now: Now) -> Result<(), Problem> {
+    let has_passed = at <= now.time.after(database.settings().max_clock_drift.into());
+    if has_passed && database.clock().with_keeper(|keeper, _| keeper.is_misdated(at)) {
+        return Err(Problem::PastUnknown(format!(
+            "writes around {} have wrong dates, because a clock was wrong; take a timestamp from the \
+             history instead, and add `by_timestamp` (`kvs rollback --by-timestamp`)",
+            utc(at)
+        )));
+    }
+    Ok(())
 }
 
 /// The value that a key had.
@@ -109,7 +124,10 @@ fn utc(time: UnixMillis) -> String {
 
 pub(super) fn describe_value(operation: OperationBuilder) -> OperationBuilder {
     let about = "Read as of this time, in Unix milliseconds or RFC 3339. 409 names the keys that this node cannot know.";
-    operation.query("at", text_like(TIME), about).refuses(&[404, 409])
+    operation
+        .query("at", text_like(TIME), about)
+        .query("by_timestamp", switch(), BY_TIMESTAMP)
+        .refuses(&[404, 409])
 }
 
 pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {

@@ -426,9 +426,6 @@ impl Problem {
             Self::SiteStays(_) => info(S::CONFLICT, "site-stays", "Site cannot leave"),
             Self::NotUpgraded(_) => info(S::CONFLICT, "not-upgraded", "Not upgraded"),
             Self::Syncing => info(S::SERVICE_UNAVAILABLE, "syncing", "Not caught up"),
-            Self::Unwritable(Unwritable::Clock(_)) => {
-                info(S::SERVICE_UNAVAILABLE, "clock-ahead", "Clock ahead")
-            }
             Self::Unwritable(Unwritable::DuplicateNode) => {
                 info(S::SERVICE_UNAVAILABLE, "twin", "Two processes of one node")
             }

@@ -107,7 +107,15 @@ async fn compare(
         .take("after")
         .map_or(Ok(RecordPosition::first(first)), |text| cursors.read(&text))?;
     let until = call.query.take_time("until")?;
-    call.query.finish(&["to", "backup", "metadata", "allow_wider_access", "until", "after"])?;
+    call.query.finish(&[
+        "to",
+        "by_timestamp",
+        "backup",
+        "metadata",
+        "allow_wider_access",
+        "until",
+        "after",
+    ])?;
     let source = match (moment, backup) {
         (Some(moment), None) => Source::History(moment),
         (None, Some(name)) => open_backup(call, name).await?,
@@ -157,8 +165,8 @@ async fn notes(call: &Call, source: &Source) -> Result<Vec<String>, Problem> {
 
 /// Returns a time that separates the writes so far from all further ones of this node.
 async fn begin(call: &Call) -> Result<UnixMillis, Problem> {
-    let (database, present) = (call.node.database(), past::present(call));
-    // A wall clock that is wrong must not reach the timestamps.
+    let database = call.node.database();
+    let present = database.times().timestamp;
     if super::dispatch::check_writable(&call.node).is_ok() {
         database.writer().advance_clock(Timestamp::at(UnixMillis(present.0 + 1)).before()).await?;
     }
@@ -182,6 +190,7 @@ pub(super) fn describe_preview(operation: OperationBuilder) -> OperationBuilder 
     operation
         .summary(Some("Lists what a rollback of a prefix would do"))
         .query("to", text_like(past::TIME), "The time to return to, in Unix milliseconds or RFC 3339.")
+        .query("by_timestamp", switch(), past::BY_TIMESTAMP)
         .query("backup", text(), backup)
         .query("metadata", switch(), "Also roll back owners, groups, modes and defaults.")
         .query("until", text_like(past::TIME), "Leave keys alone that were written after this time: the `until` of the first response.")

@@ -6,6 +6,7 @@
 
 mod audit;
 mod backups;
+mod clock;
 mod code;
 pub(crate) mod credentials;
 mod disk;
@@ -20,6 +21,7 @@ mod sites;
 use kvs_client::full::NodeProblem;
 use kvs_core::NodeId;
 
+pub(crate) use self::clock::describe_lead;
 pub use self::code::{Code, Severity, Stops};
 use self::facts::Facts;
 pub(super) use self::facts::Probes;
@@ -31,6 +33,7 @@ use crate::node::Node;
 const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     audit::problems,
     backups::problems,
+    clock::problems,
     credentials::problems,
     disk::problems,
     edges::problems,

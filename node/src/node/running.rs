@@ -9,6 +9,7 @@ use std::time::Duration;
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_core::members::MemberState;
+use kvs_core::timekeeper::OtherClocks;
 use kvs_system::data_dir::DataLock;
 use kvs_system::open_files::OpenFiles;
 use kvs_system::time::Clock;
@@ -121,10 +122,14 @@ impl Running {
         if members.get(me).is_some_and(|member| member.state == MemberState::Left) {
             database.finish_leaving();
         }
+        if is_only_node {
+            database.clock().note_other_clocks(&OtherClocks::default());
+        }
+        let clock: Arc<dyn Clock> = database.clock();
         let slot = Arc::new(ClusterSlot::default());
         let node = Arc::new(Node {
-            identities: Identities::new(database.settings(), &database.clock()),
-            rate_limiter: RateLimiter::new(database.settings(), database.clock()),
+            identities: Identities::new(database.settings(), &clock),
+            rate_limiter: RateLimiter::new(database.settings(), clock),
             backups: Arc::new(backups),
             is_clustered: plan.is_some(),
             cluster: slot.clone(),

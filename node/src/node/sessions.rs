@@ -195,8 +195,8 @@ impl Node {
 
     /// Whether a write after `session` would be dated so far ahead that other nodes refuse it.
     pub fn is_behind_clock_of(&self, session: &Session) -> bool {
-        session.latest().millis()
-            > self.database.now().after(self.database.settings().max_clock_drift.into())
+        let latest = session.latest();
+        latest > self.database.writer().last_timestamp() && self.database.times().is_leap(latest)
     }
 
     /// Waits for the `needed` copies of everything that this node has accepted so far. Returns how many there are.

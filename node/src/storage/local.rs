@@ -12,6 +12,7 @@ use std::path::Path;
 use kvs_core::digest::DigestKey;
 use kvs_core::retention::Retentions;
 use kvs_core::seen::{Interval, Seen};
+use kvs_core::timekeeper::SavedTime;
 use kvs_core::{Format, NodeId, Origin, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -201,6 +202,19 @@ pub fn retentions_row(retentions: &Retentions) -> OwnedRow {
     json_row(local::RETENTIONS.to_vec(), retentions)
 }
 
+pub fn saved_time(store: &dyn Read) -> Result<Option<SavedTime>, StoreError> {
+    read_json(store, local::TIME)
+}
+
+pub fn time_row(saved: &SavedTime) -> OwnedRow {
+    json_row(local::TIME.to_vec(), saved)
+}
+
+/// An upper bound of all timestamps in the store.
+pub fn clock_floor(store: &dyn Read) -> Result<Timestamp, StoreError> {
+    Ok(read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits))
+}
+
 pub fn purge_horizon_row(horizon: Timestamp) -> OwnedRow {
     (local::PURGE_HORIZON.to_vec(), horizon.bits().to_be_bytes().to_vec())
 }
@@ -227,7 +241,7 @@ fn read_or_create(
     let logged = last_sequence(store)?.max(LogFloor::read(store)?.sequence);
     let survived =
         logged.max(clean.as_ref().map_or(0, |clean| clean.next_sequence.saturating_sub(1)));
-    let floor = read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits);
+    let floor = clock_floor(store)?;
     let identity = read_or_create_identity(store, now, &mut batch)?;
     let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));
     let seen = save_accepted(store, identity.node, clock_floor, &mut batch)?;

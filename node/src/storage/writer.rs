@@ -23,11 +23,10 @@ pub use apply::{
 };
 pub use recent::{LogPart, RecentWrites};
 
-use kvs_system::time::Clock;
-
 use self::pacing::{Pacer, SYNC_INTERVAL};
 use self::worker::{Request, Submission, Worker, WriteReply};
 use crate::storage::audit_log::AuditEvent;
+use crate::storage::clock::NodeClock;
 use crate::storage::digest::Digest;
 use crate::storage::local::InitialState;
 use crate::storage::store::{Batch, Flush, OwnedRow, Store, StoreError};
@@ -115,7 +114,7 @@ pub struct WriterParts {
     pub tail: Arc<RecentWrites>,
     pub observers: Vec<Arc<dyn CommitObserver>>,
     pub applier: Applier,
-    pub clock: Arc<dyn Clock>,
+    pub clock: Arc<NodeClock>,
     pub durability: Durability,
     /// Limit for the size of the clients' writes that wait.
     pub queue_bytes: usize,

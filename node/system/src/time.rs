@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -37,14 +38,25 @@ impl Clock for SystemClock {
 
 /// The machine's clock, wrong by as many milliseconds as a file says, which is read each time: for
 /// trying what a node does whose clock is wrong, and is put right again. Without the file it is right.
+/// A second number in the file moves the monotonic clock, as if that time had passed.
 #[derive(Clone, Debug)]
 pub struct WrongClock(pub PathBuf);
 
+impl WrongClock {
+    fn number<T: FromStr + Default>(&self, index: usize) -> T {
+        let text = std::fs::read_to_string(&self.0).unwrap_or_default();
+        text.split_whitespace().nth(index).and_then(|word| word.parse().ok()).unwrap_or_default()
+    }
+}
+
 impl Clock for WrongClock {
     fn now(&self) -> UnixMillis {
-        let text = std::fs::read_to_string(&self.0).unwrap_or_default();
-        let offset: i64 = text.trim().parse().unwrap_or(0);
+        let offset = self.number(0);
         UnixMillis(SystemClock.now().0.saturating_add_signed(offset))
+    }
+
+    fn monotonic(&self) -> Duration {
+        Duration::from_millis(self.number(1)) + SystemClock.monotonic()
     }
 }
 

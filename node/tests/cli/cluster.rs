@@ -303,7 +303,7 @@ fn a_clock_repair_changes_nothing_after_a_correct_clock() {
     one_line(&running, ["in use by process"]);
     machine.run(["stop", "node1"]);
     let output = machine.run(["clock", "repair", "node1"]);
-    assert!(output.contains("gave the present time to 0 writes"), "{output}");
+    assert!(output.contains("no repair is needed"), "{output}");
     let url = machine.start("node1");
     assert_eq!(machine.get(&url, "a"), "1");
     machine.config("node2");

@@ -97,10 +97,10 @@ async fn a_delete_and_an_expiry_that_are_purged_on_arrival_reach_polls_and_strea
     second.client().put_with("expired", json("2"), &brief).await.unwrap();
     second.stop().await;
 
-    for clock in &clocks {
-        clock.set(3_600_000);
-    }
     let first = start_alone(&clocks[0].home).await;
+    for clock in &clocks {
+        clock.pass(3_600_000);
+    }
     let mut polling = Reader::at(&first).await;
     assert!(polling.has(&["deleted", "expired", "kept"]), "{polling:?}");
     let (mut streaming, mut watch) = (polling.clone(), polling.watch(&first).await);

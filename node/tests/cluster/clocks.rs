@@ -1,124 +1,249 @@
-//! Nodes with wrong clocks.
+//! Nodes with wrong clocks. `edges/clocks.rs` has hubs and edges, and the simulation has the laws.
 
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::{ChangeOp, Client, PutOptions, WatchEvent};
+use kvs_system::time::{Clock as _, SystemClock};
+use serde_json::Value;
 
+use super::accounts::AUTH;
+use super::edges::administrator;
 use crate::support::{
-    Process, Site, TestClock, all_connected, all_converged, all_ready, json, problem, wait,
+    Home, Process, Site, TestClock, TwoSites, all_connected, all_converged, json, kvs, problem,
+    wait,
 };
 
 /// In milliseconds.
-const HOUR: i64 = 3_600_000;
+pub(super) const HOUR: i64 = 3_600_000;
+pub(super) const DAY: i64 = 24 * HOUR;
 
-async fn refuses_writes(node: &Process) {
-    let refused = async || {
-        let written = node.client().put("poison", json("\"later\"")).await;
-        (problem(written)? == (503, "clock-ahead".to_owned())).then_some(())
-    };
-    wait::until("a write is refused because of the clock", refused).await;
+/// Waits until these are all of a node's problems with clocks, and returns their causes.
+pub(super) async fn until_clock_problems(node: &Client, codes: &[&str]) -> String {
+    wait::until(&format!("the problems are {codes:?}"), async || {
+        let all = node.full().health().await.unwrap().problems;
+        let all = all.iter().flatten().map(|one| (one.code.as_str(), one.cause.as_str()));
+        let (found, causes): (Vec<_>, String) = all
+            .filter(|(code, _)| code.starts_with("clock") || code.starts_with("timestamps"))
+            .unzip();
+        if found == codes { Ok(causes) } else { Err(format!("{found:?}: {causes}")) }
+    })
+    .await
+}
+
+pub(super) async fn put_lease(client: &Client, key: &str, ttl: &str) {
+    let options = PutOptions { ttl: Some(ttl.to_owned()), ..PutOptions::default() };
+    client.put_with(key, json("1"), &options).await.unwrap();
+}
+
+/// A client with a new token, and the id of that token.
+pub(super) fn token(home: &Home, ttl: &str) -> (Client, String) {
+    let created = home.run(["token", "create", "--user", "root", "--ttl", ttl, "--json"]);
+    let created: Value = serde_json::from_str(&created).unwrap();
+    let url = format!("http://{}", home.address());
+    let client = Client::with_http(&url, created["token"].as_str(), crate::support::http());
+    (client.unwrap(), created["id"].as_str().unwrap().to_owned())
+}
+
+async fn is_dated_correctly(node: &Process) -> bool {
+    let before = SystemClock.now().0;
+    let written = node.client().put("dated", json("1")).await.unwrap();
+    (before - 5_000..SystemClock.now().0 + 5_000).contains(&written.timestamp)
+}
+
+fn offline(home: &Home, command: &str) -> std::process::Output {
+    let mut kvs = kvs();
+    kvs.args(command.split(' ')).arg(home.write_config()).current_dir(home.folder());
+    kvs.env("HOME", home.folder()).output().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_clock_jumps_ahead_refuses_writes_until_it_is_corrected() {
+async fn one_wrong_clock_of_three_causes_only_a_warning_that_names_its_node() {
     let site = Site::new();
     let [first, second, third] = site.cluster::<3>("");
     let clock = TestClock::new(third);
-    clock.set(0);
-    let (first, second, third) = (first.start(), second.start(), clock.home.start());
-    all_connected(&[&first, &second, &third]).await;
-    third.put("before", "1").await;
-    first.wait_for_value("before", "1").await;
-
-    clock.set(HOUR);
-    let refused = third.client().put("poison", json("\"later\"")).await;
-    assert_eq!(
-        problem(refused),
-        Some((503, "clock-ahead".to_owned())),
-        "before any peer reports it"
-    );
-    let ahead = |status: &ClusterStatus| status.clock_ahead > HOUR - 60_000;
-    third.wait_for_status("its wrong clock", ahead).await;
-    let reason = third.client().full().health().await.unwrap().reason.unwrap_or_default();
-    assert!(reason.contains("it refuses writes") && reason.contains("clock"), "{reason}");
-    let peer_ahead = |status: &ClusterStatus| {
-        status.peers.iter().any(|peer| peer.clock_offset.is_some_and(|ms| ms > HOUR - 60_000))
-    };
-    first.wait_for_status("the wrong clock of a peer", peer_ahead).await;
-    // The others accept writes, and this node receives them.
-    first.put("meanwhile", "1").await;
-    for node in [&second, &third] {
-        node.wait_for_value("meanwhile", "1").await;
-    }
-    refuses_writes(&third).await;
-
-    clock.set(0);
-    third.wait_until_writable("after").await;
-    first.wait_for_value("after", "1").await;
-    assert_eq!(first.text("poison").await, None);
-    all_converged(&[&first, &second, &third]).await;
-    let now = first.get("after").await.unwrap().timestamp;
-    let before = first.get("before").await.unwrap().timestamp;
-    assert!(now - before < HOUR.unsigned_abs() / 2, "timestamps did not jump ahead");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_starts_an_hour_ahead_moves_no_other_clock_and_works_after_a_restart() {
-    let site = Site::new();
-    let [first, second, third] = site.cluster::<3>("");
     let (first, second) = (first.start(), second.start());
     all_connected(&[&first, &second]).await;
-    first.put("a", "1").await;
-    let clock = TestClock::new(third);
+    put_lease(&first.client(), "lease", "30m").await;
     clock.set(HOUR);
-    let ahead = clock.home.start();
-    let clock_ahead = |status: &ClusterStatus| status.clock_ahead > HOUR - 60_000;
-    ahead.wait_for_status("its wrong clock", clock_ahead).await;
-    let written = ahead.client().put("poison", json("1")).await;
-    assert!(written.is_err());
-    first.put("b", "1").await;
-    let before = first.get("b").await.unwrap().timestamp;
-    ahead.kill();
-    clock.set(0);
     let third = clock.home.start();
-    third.wait_until_ready().await;
-    third.wait_until_writable("c").await;
-    for node in [&first, &second] {
-        node.wait_for_value("c", "1").await;
+    all_connected(&[&first, &second, &third]).await;
+    for error in [HOUR, -20_000, -300_000, 3_000 * DAY] {
+        clock.set(error);
+        until_clock_problems(&third.client(), &["clock-wrong"]).await;
+        assert!(until_clock_problems(&first.client(), &["clocks-differ"]).await.contains("node3"));
+        for node in [&third, &first, &second] {
+            assert!(is_dated_correctly(node).await && node.get("lease").await.is_some(), "{error}");
+        }
+        assert!(first.status().await.unwrap().clock_ahead.abs() < 5_000);
+        all_converged(&[&first, &second, &third]).await;
+        clock.set(0);
+        for node in [&first, &third] {
+            until_clock_problems(&node.client(), &[]).await;
+        }
     }
-    let after = first.get("c").await.unwrap().timestamp;
-    assert!(after - before < HOUR.unsigned_abs() / 2, "timestamps did not jump ahead");
-    all_converged(&[&first, &second, &third]).await;
 }
 
-/// An isolated node cannot detect that its clock is ahead. Its peers refuse what it wrote meanwhile
-/// until their clocks reach these timestamps. Until then it refuses writes, since its own clock must
-/// not go back.
 #[tokio::test(flavor = "multi_thread")]
-async fn versions_from_the_future_are_refused_and_the_status_shows_it() {
+async fn after_a_correction_leases_end_on_time_and_the_past_is_not_guessed() {
+    for settings in ["", "clustering_enabled: false\n"] {
+        let site = Site::new();
+        let clock = TestClock::new(site.home(1, settings));
+        let node = clock.home.start_ready().await;
+        let client = node.client();
+        let first = client.put("lamp", json("1")).await.unwrap().timestamp;
+        clock.set(2 * HOUR);
+        node.put("lamp", "2").await;
+        clock.set(0);
+        node.put("lamp", "3").await;
+        until_clock_problems(&client, &["timestamps-ahead"]).await;
+
+        let mut watch = client.watch("lease", None).await.unwrap();
+        put_lease(&client, "lease", "1s").await;
+        let expiry = async {
+            while !matches!(watch.next().await.unwrap().unwrap(), WatchEvent::Change(change) if change.op == ChangeOp::Expire)
+            {
+            }
+        };
+        tokio::time::timeout(wait::DEADLINE, expiry).await.unwrap();
+        assert_eq!(node.text("lease").await, None);
+
+        let lately = client.at(SystemClock.now().0).get("lamp").await;
+        assert_eq!(
+            problem(lately).unwrap().0,
+            409,
+            "by its timestamp, the first value would be current"
+        );
+        clock.home.run(["rollback", "lamp", "--to", &first.to_string(), "--by-timestamp", "--yes"]);
+        assert_eq!(node.text("lamp").await.unwrap(), "1");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_was_ahead_replicates_after_a_clock_repair() {
+    let site = Site::new();
+    let clocks = site.cluster::<3>("").map(TestClock::new);
+    for (error, value) in [(2 * HOUR, "1"), (0, "2")] {
+        let nodes = clocks.each_ref().map(|clock| {
+            clock.set(error);
+            clock.home.start()
+        });
+        all_connected(&nodes.each_ref()).await;
+        nodes[0].put("lamp", value).await;
+        clocks[0].home.run(["cluster", "sync", "--wait"]);
+        let status = nodes[0].status().await.unwrap();
+        assert!(status.peers.iter().all(|peer| peer.agreed <= Some(status.now)), "{status:?}");
+        for (node, clock) in nodes.into_iter().zip(&clocks) {
+            assert_eq!(node.text("lamp").await.unwrap(), value);
+            node.stop().await;
+            assert!(offline(&clock.home, "clock repair").status.success());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_site_replicates_while_its_clocks_are_ahead_and_after_their_correction() {
+    let mut sites = TwoSites::<1, 2>::new("");
+    let clocks = sites.iad.clone().map(TestClock::new);
+    sites.iad = clocks.each_ref().map(|clock| clock.home.clone());
+    let ([fra], iad) = sites.start().await;
+    for (error, problems) in [
+        (20 * DAY, &["clocks-differ"][..]),
+        (0, &[]),
+        (2 * HOUR, &["clocks-differ", "timestamps-ahead"]),
+        (0, &["timestamps-ahead"]),
+    ] {
+        for clock in &clocks {
+            clock.set(error);
+        }
+        until_clock_problems(&fra.client(), problems).await;
+        for (from, to, value) in [(&iad[0], &fra, "1"), (&fra, &iad[1], "2")] {
+            from.put("lamp", value).await;
+            to.wait_for_value("lamp", value).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_jump_of_forty_days_erases_nothing_and_revives_nothing() {
+    for settings in ["", "clustering_enabled: false\n"] {
+        let site = Site::new();
+        let home = site.home(1, AUTH).with_settings("tombstone_retention: 1s\n");
+        let clock = TestClock::new(home.with_settings(settings));
+        let (home, node) = (&clock.home, clock.home.start_ready().await);
+        node.wait_until_ready().await;
+        let root = administrator(home);
+        for key in ["lease", "released", "marker"] {
+            put_lease(&root, key, "30d").await;
+        }
+        let backups = [(); 2].map(|()| home.run(["backup", "create"]));
+        let [(valid, _), (revoked, id)] = [(); 2].map(|()| token(home, "30d"));
+        home.run(["token", "revoke", &id]);
+
+        clock.set(40 * DAY);
+        until_clock_problems(&root, &["clock-jumped"]).await;
+        assert_eq!(root.delete("released").await.unwrap_err().status(), Some(404));
+        home.run(["backup", "create"]);
+        root.put("marker", json("1")).await.unwrap();
+        root.delete("marker").await.unwrap();
+        let is_purged =
+            async || root.get("marker").await.unwrap_err().to_string().contains("never");
+        wait::until("a purge has run", is_purged).await;
+        node.stop().await;
+
+        clock.set(0);
+        let node = home.start_ready().await;
+        node.wait_until_ready().await;
+        valid.get("lease").await.unwrap();
+        assert_eq!(valid.get("released").await.unwrap_err().status(), Some(404));
+        assert_eq!(revoked.get("lease").await.unwrap_err().status(), Some(401));
+        let listed = home.run(["backup", "list"]);
+        for backup in backups {
+            assert!(listed.contains(backup.split(':').next().unwrap()), "{backup}: {listed}");
+        }
+        until_clock_problems(&administrator(home), &[]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_with_its_writes() {
     let site = Site::new();
     let [home, other] = site.cluster::<2>("");
     let clock = TestClock::new(other);
-    clock.set(0);
     let (first, second) = (home.start(), clock.home.start());
     all_connected(&[&first, &second]).await;
-    all_converged(&[&first, &second]).await;
     second.stop().await;
-    first.stop().await;
-    clock.set(HOUR);
-    let ahead = clock.home.with_settings("serve_while_syncing: true\n").start();
-    ahead.wait_until_writable("ahead").await;
-    ahead.stop().await;
+    // Release 0.2 left such stores. This one does only if the years seem to have passed.
+    let second = clock.home.with_settings("clustering_enabled: false\n").start_ready().await;
+    clock.pass(1_000 * DAY);
+    second.put("ahead", "1").await;
+    second.stop().await;
     clock.set(0);
-    let (first, second) = (home.start(), clock.home.start());
-    let refused = |status: &ClusterStatus| {
-        let refusal = |peer: &PeerStatus| peer.refusal.clone().unwrap_or_default();
-        status.peers.iter().any(|peer| refusal(peer).contains("ahead of the refusing node's clock"))
+
+    let second = clock.home.start();
+    let refuses = |status: &kvs_client::full::ClusterStatus| {
+        status
+            .peers
+            .iter()
+            .filter_map(|peer| peer.refusal.as_ref())
+            .any(|why| why.contains("ahead"))
     };
-    first.wait_for_status("that the peer's versions are refused", refused).await;
-    // Both become ready although they cannot converge yet.
-    all_ready(&[&first, &second]).await;
-    assert_eq!(first.text("ahead").await, None);
-    refuses_writes(&second).await;
-    let written = first.client().put("b", json("1")).await.unwrap();
-    let other = second.get("ahead").await.unwrap();
-    assert!(other.timestamp > written.timestamp + HOUR.unsigned_abs() / 2);
+    first.wait_for_status("that the peer's versions are refused", refuses).await;
+    assert!(is_dated_correctly(&first).await && first.get("ahead").await.is_none());
+    second.stop().await;
+    let repair = offline(&clock.home, "clock repair");
+    assert!(
+        !repair.status.success()
+            && String::from_utf8_lossy(&repair.stderr).contains("reset-identity")
+    );
+
+    assert!(offline(&clock.home, "reset-identity --yes").status.success());
+    let second = clock.home.start_ready().await;
+    let old = first.status().await.unwrap().peers.into_iter().map(|peer| peer.id);
+    let new = second.status().await.unwrap().node;
+    for id in old.filter(|id| *id != new) {
+        let forget =
+            async || home.attempt(["member", "forget", &id.to_string(), "--yes"]).status.success();
+        wait::until("the old identity is forgotten", forget).await;
+    }
+    clock.home.run(["cluster", "kept", "--merge", "--yes"]);
+    first.wait_for_value("ahead", "1").await;
+    assert!(is_dated_correctly(&second).await);
 }

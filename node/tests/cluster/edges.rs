@@ -1,5 +1,6 @@
 //! Hubs and their edges. `node/edge/tests` simulates the mirror under faults, and `cli/edges.rs` has the commands.
 
+mod clocks;
 mod disks;
 mod losses;
 mod rules;
@@ -13,12 +14,12 @@ use kvs_load::proxy::{Line, Proxy};
 use reqwest::Method;
 
 use super::accounts::{AUTH, root_token};
+use super::clocks::DAY;
 use crate::support::{
     Home, Process, Site, TestClock, all_connected, all_converged, json, problem, wait,
 };
 
 const SHOP: &str = "shop --pull catalog --push state";
-const DAY: i64 = 86_400_000;
 
 /// A hub of one node, which its edges reach through a proxy.
 pub(super) struct Hub {
@@ -70,7 +71,7 @@ impl Hub {
     }
 }
 
-fn administrator(home: &Home) -> Client {
+pub(super) fn administrator(home: &Home) -> Client {
     kvs_cli::remote::connect_socket(&home.data().join("admin.sock"), wait::DEADLINE).unwrap()
 }
 
@@ -157,7 +158,7 @@ async fn after_thirty_days_only_differences_travel_and_the_token_is_renewed() {
     for (days, changed, most) in [(31, 0, 20_000), (380, 100, 238_400)] {
         edge.stop().await;
         fill((0..changed).map(|at| at * 100).collect(), "b").await;
-        hub.clock.set(days * DAY);
+        hub.clock.pass(days * DAY);
         clock.set(days * DAY);
         hub.until_listed(|edge| edge.state == "silent").await;
         let before = hub.proxy.bytes();

@@ -127,10 +127,9 @@ impl Worker {
     }
 }
 
-/// Whether a write was refused for good reason: the key to delete is absent, or the machine's clock was set back by
-/// more than the node tolerates, as happens on test machines.
+/// Whether a write was refused for good reason: the key to delete is absent.
 fn did_nothing(problem: &Problem) -> bool {
-    problem.status == 404 || problem.kind.ends_with("clock-ahead")
+    problem.status == 404
 }
 
 /// A reader of `_changes` that continues after restarts.

@@ -20,8 +20,6 @@ use crate::world::{Machine, World};
 
 /// Keys that clients write; few, so that writes conflict.
 const KEYS: u32 = 24;
-/// A clock skew far above what peers accept, in milliseconds.
-const HOUR: i64 = 3_600_000;
 /// After this time, a person looks at a cluster that does not converge.
 const ALERT_TIME: Duration = Duration::from_secs(12);
 
@@ -44,10 +42,10 @@ impl World {
 
     /// Writes on a node, and records the write in the ledger if it is acknowledged.
     pub(crate) fn write(&mut self, at: usize, record: &RecordId, command: Command) {
-        let wall = self.wall(at);
+        let now = self.clock(at);
         let Some(node) = &mut self.machines[at].node else { return };
         let write = Write { record: record.clone(), command };
-        if let Ok(Applied::Committed(_)) = node.write(write, wall) {
+        if let Ok(Applied::Committed(_)) = node.write(write, now) {
             let disk = self.machines[at].disk.clone();
             self.ledger.record(record, &*disk);
             self.send_to_followers(at);
@@ -56,9 +54,9 @@ impl World {
 
     /// Writes in one batch, without the ledger.
     pub(crate) fn write_all(&mut self, at: usize, writes: Vec<Write>) {
-        let wall = self.wall(at);
+        let now = self.clock(at);
         let Some(node) = &mut self.machines[at].node else { return };
-        node.write_all(writes, wall);
+        node.write_all(writes, now);
         self.send_to_followers(at);
     }
 
@@ -90,14 +88,10 @@ impl World {
         Command::Put { body, expiry, condition: Condition::Always, uuid, author: None }
     }
 
-    /// Whether a real node would refuse writes: it is leaving, its clock is ahead, or it runs twice.
+    /// Whether a real node would refuse writes: it is leaving, or it runs twice.
     pub(crate) fn refuses_writes(&self, at: usize) -> bool {
         let machine = &self.machines[at];
-        let is_clock_ahead = machine
-            .node
-            .as_ref()
-            .is_none_or(|node| node.engine.clock_monitor().check(self.clock(at)).is_err());
-        machine.has_duplicate || machine.is_leaving || is_clock_ahead
+        machine.node.is_none() || machine.has_duplicate || machine.is_leaving
     }
 }
 
@@ -124,7 +118,6 @@ impl World {
         match self.rng.random_range(0..6) {
             0 | 1 => {
                 self.crash(at);
-                self.set_clock_skew(at, self.machines[at].clock_skew % HOUR);
                 self.start_within(at, Duration::from_secs(8));
             }
             2 => {
@@ -142,33 +135,6 @@ impl World {
                 self.network.max_delay = Duration::from_millis(max_delay);
             }
         }
-    }
-
-    /// Sets a clock up to an hour ahead, if the node can find out: it runs, knows other members, and
-    /// all other clocks are right.
-    fn change_clock(&mut self, at: usize) {
-        let others_are_right = self.now > self.wrong_clock_until
-            && self.machines.iter().all(|machine| machine.clock_skew < HOUR);
-        let is_known_member = |other: &usize| {
-            let state = self.member_state(at, self.machines[*other].disk_id());
-            self.phase(*other) == Some(Phase::Serving) && state == Some(MemberState::Joined)
-        };
-        let others = (0..self.machines.len()).filter(|other| *other != at).filter(is_known_member);
-        let can_compare = self.is_up(at) && self.machines.len() >= 3 && others.count() > 0;
-        let skew: i64 = if others_are_right && can_compare && self.rng.random_bool(0.3) {
-            HOUR
-        } else {
-            self.rng.random_range(-10_000..10_000)
-        };
-        self.set_clock_skew(at, skew);
-        self.note(at, format_args!("clock {skew} ms ahead"));
-    }
-
-    pub(crate) fn set_clock_skew(&mut self, at: usize, skew: i64) {
-        if self.machines[at].clock_skew >= HOUR {
-            self.wrong_clock_until = self.now + Duration::from_secs(5);
-        }
-        self.machines[at].clock_skew = skew;
     }
 
     /// Ends all faults and runs until the nodes have converged. A person resolves what nodes must not decide.
@@ -234,8 +200,6 @@ impl World {
         let others: Vec<Arc<Disk>> = others.map(|(_, machine)| machine.disk.clone()).collect();
         let lost = self.machines[at].disk.clone();
         self.ledger.write_off(&lost, &others);
-        // An operator who restores a node corrects its clock.
-        self.set_clock_skew(at, 0);
     }
 
     /// Starts a copy of a node's disk on a machine of its own, so that two nodes have one id.

@@ -119,10 +119,10 @@ impl World {
         };
         let command =
             field.map(|field| Edited::of(vec![field])).into_iter().fold(command, Command::editing);
-        let (before, wall) = (self.body(at, record), self.wall(at));
+        let (before, now) = (self.body(at, record), self.clock(at));
         let node = self.machines[at].node.as_mut().unwrap();
         let origin_started = node.origin().first_started;
-        let result = node.write(Write { record: record.clone(), command }, wall);
+        let result = node.write(Write { record: record.clone(), command }, now);
         if let Ok(Applied::Committed(receipt)) = result {
             let rank = Rank { timestamp: receipt.timestamp, origin_started, uuid };
             let written = field.as_ref().map_or(Field::of(record), std::slice::from_ref);
@@ -232,8 +232,6 @@ impl World {
 fn trial(seed: u64, format: Format) -> Result<String, String> {
     let count = 2 + usize::try_from(seed % 3).unwrap();
     let mut world = World::new(seed, count, TOMBSTONE_RETENTION);
-    // No clocks that are an hour ahead: an isolated node would not find out.
-    world.wrong_clock_until = Duration::MAX;
     for at in 0..count {
         world.machines[at].newest_format = format;
         world.start_within(at, Duration::from_millis(500));

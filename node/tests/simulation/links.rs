@@ -83,8 +83,6 @@ impl World {
         let mut world = Self::new(seed, sizes.iter().sum(), retention);
         world.note(0, format_args!("sites of {sizes:?} machines: {shape:?}"));
         world.links.delay = Duration::from_millis(50);
-        // No clocks that are an hour ahead: the only node of a site would not find out.
-        world.wrong_clock_until = Duration::MAX;
         let sites = sizes.iter().enumerate().flat_map(|(site, size)| vec![site; *size]);
         for (machine, site) in world.machines.iter_mut().zip(sites) {
             machine.site = Some(site);

@@ -12,6 +12,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod acks;
 mod away;
+mod clocks;
 mod conflicts;
 mod disk;
 mod disk_faults;

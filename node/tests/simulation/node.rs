@@ -13,6 +13,7 @@ use kvs_core::engine::{Config, Effect, Engine, Input, Now, PeerCheck, ServedRequ
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Interval;
 use kvs_core::session::Holdings;
+use kvs_core::timekeeper::{self, Reading, Timekeeper};
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
 use kvs_core::{Format, NodeId, Timestamp, UnixMillis};
 use kvs_node::cluster::replication::log_stream::read_log;
@@ -32,7 +33,7 @@ use crate::world::Machine;
 
 const CLUSTER: Uuid = Uuid::from_u128(0xc1);
 const DEPTH: u32 = 2;
-pub(crate) const MAX_CLOCK_DRIFT: Duration = Duration::from_mins(1);
+const MAX_CLOCK_DRIFT: Duration = Duration::from_mins(1);
 pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 /// Shorter than in a real node, so that faults of some seconds make nodes found clusters apart.
 pub(crate) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,11 +47,27 @@ pub(crate) struct Inline {
     pub(crate) digest: Arc<Digest>,
     tail: Arc<RecentWrites>,
     applier: Rc<RefCell<Applier>>,
-    wall: Rc<Cell<UnixMillis>>,
+    keeper: Rc<RefCell<Timekeeper>>,
+    /// The machine's clocks during the present step.
+    reading: Rc<Cell<Reading>>,
+    tombstone_retention: Duration,
 }
 
 impl Inline {
+    fn now(&self) -> Now {
+        self.keeper.borrow_mut().read(self.reading.get())
+    }
+
+    fn note_timestamp(&self, has_written: bool) {
+        self.keeper.borrow_mut().note_timestamp(
+            self.last_timestamp(),
+            has_written,
+            self.reading.get(),
+        );
+    }
+
     fn publish(&self, mut outcome: Outcome) -> Vec<WriteResult> {
+        self.note_timestamp(!outcome.accepted.is_empty());
         self.digest.update(&outcome.removed, &outcome.added);
         self.tail.extend(&mut outcome, self.last_sequence());
         outcome.results
@@ -58,8 +75,7 @@ impl Inline {
 
     pub(crate) fn write(&self, writes: Vec<Write>) -> Vec<WriteResult> {
         let mut applier = self.applier.borrow_mut();
-        let outcome =
-            applier.apply(&*self.store, writes, &[], self.wall.get(), Flush::Synced).unwrap();
+        let outcome = applier.apply(&*self.store, writes, &[], self.now(), Flush::Synced).unwrap();
         drop(applier);
         self.publish(outcome)
     }
@@ -72,17 +88,29 @@ impl Commit for Inline {
         rows: Vec<OwnedRow>,
         flush: Flush,
     ) -> Result<Vec<WriteResult>, SubmitError> {
-        let mut applier = self.applier.borrow_mut();
         let (store, space) = (&*self.store, self.store.disk_space()?);
-        let versions = versions.into_iter().map(|version| (version, Subject::Node));
-        let outcome =
-            applier.apply_for(store, space, versions, (&rows, &[]), self.wall.get(), flush)?;
-        drop(applier);
-        Ok(self.publish(outcome))
+        let versions = &mut versions.into_iter().map(|version| (version, Subject::Node)).peekable();
+        let mut results = Vec::new();
+        loop {
+            let mut applier = self.applier.borrow_mut();
+            let part =
+                applier.apply_part(store, space, versions, (&rows, &[]), self.now(), flush)?;
+            drop(applier);
+            results.extend(self.publish(part));
+            if versions.peek().is_none() {
+                return Ok(results);
+            }
+        }
     }
 
     fn raise_clock(&mut self, to: Timestamp) -> Result<Timestamp, SubmitError> {
-        Ok(self.applier.borrow_mut().raise_clock(&*self.store, to, self.wall.get())?)
+        let raised = self.applier.borrow_mut().raise_clock(&*self.store, to, self.now().time)?;
+        self.note_timestamp(false);
+        Ok(raised)
+    }
+
+    fn purge_limit(&self) -> Timestamp {
+        self.keeper.borrow().purge_limit(self.tombstone_retention)
     }
 
     fn sync(&mut self) -> Result<(), SubmitError> {
@@ -90,6 +118,7 @@ impl Commit for Inline {
     }
 
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {
+        self.keeper.borrow_mut().note_purge_horizon(horizon);
         let mut from = Vec::new();
         loop {
             let step = self.applier.borrow_mut().purge(&*self.store, horizon, &from, 7)?;
@@ -101,6 +130,7 @@ impl Commit for Inline {
 
     fn adopt(&mut self, state: InitialState) -> Result<(), SubmitError> {
         self.applier.borrow_mut().adopt(&state);
+        self.note_timestamp(false);
         Ok(())
     }
 
@@ -128,7 +158,8 @@ pub(crate) struct Running {
     pub(crate) host: NodeHost<Inline>,
     pub(crate) engine: Engine,
     log_epochs: LogEpochs,
-    wall: Rc<Cell<UnixMillis>>,
+    /// The uptime at which the timekeeper was last saved.
+    saved_at: Duration,
     /// When the scheduler steps the engine next.
     pub(crate) wakes: Duration,
 }
@@ -179,14 +210,22 @@ impl Running {
         digest.rebuild(&**disk, &state.identity.digest_key).unwrap();
         let history = RevisionLimits { count: 2, max_age: None };
         let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
-        let wall = Rc::new(Cell::new(wall));
+        let clock_start = timekeeper::Start {
+            max_clock_drift: MAX_CLOCK_DRIFT,
+            is_edge: false,
+            last_timestamp: state.clock_floor,
+            purge_horizon: state.purge_horizon,
+            saved: local::saved_time(&**disk).unwrap(),
+        };
         let applier = Rc::new(RefCell::new(Applier::new(&state, history)));
         let commit = Inline {
             store: disk.clone(),
             digest: digest.clone(),
             tail,
             applier,
-            wall: wall.clone(),
+            keeper: Rc::new(RefCell::new(Timekeeper::new(clock_start, wall))),
+            reading: Rc::new(Cell::new(Reading { wall, uptime: Duration::ZERO })),
+            tombstone_retention,
         };
         let id = state.identity.node;
         let config = Config {
@@ -217,16 +256,38 @@ impl Running {
             founding_key: DigestKey::new([8; 32]),
             log_epoch: state.log_epochs.current,
         };
-        let engine =
-            Engine::new(config, resumed, Now { wall: wall.get(), uptime: Duration::ZERO }, &host)
-                .unwrap();
+        let engine = Engine::new(config, resumed, host.commit.now(), &host).unwrap();
         let log_epochs = state.log_epochs;
-        Self { id, boot, started: at, host, engine, log_epochs, wall, wakes: Duration::MAX }
+        Self {
+            id,
+            boot,
+            started: at,
+            host,
+            engine,
+            log_epochs,
+            saved_at: Duration::ZERO,
+            wakes: Duration::MAX,
+        }
     }
 
     pub(crate) fn step(&mut self, input: Input, now: Now, random: u64) -> Vec<Effect> {
-        self.wall.set(now.wall);
-        self.engine.step(input, now, random, &mut self.host)
+        let effects = self.engine.step(input, now, random, &mut self.host);
+        let mut keeper = self.host.commit.keeper.borrow_mut();
+        keeper.note_other_clocks(&self.engine.other_clocks(now.uptime), now.uptime);
+        if now.uptime >= self.saved_at + SYNC_INTERVAL {
+            let ((name, value), mut batch) =
+                (local::time_row(&keeper.to_saved()), Batch::default());
+            batch.put(Column::Local, &name, &value);
+            self.host.store.write(&batch, Flush::Later).unwrap();
+            self.saved_at = now.uptime;
+        }
+        effects
+    }
+
+    /// The node uses this reading of the machine's clocks until the next one.
+    pub(crate) fn read_clock(&self, reading: Reading) -> Now {
+        self.host.commit.reading.set(reading);
+        self.host.commit.now()
     }
 
     /// Serves a request without the engine.
@@ -260,13 +321,13 @@ impl Running {
         read_log(&commit.tail, &*commit.store, self.id, position, 2_000).unwrap()
     }
 
-    pub(crate) fn write(&mut self, write: Write, wall: UnixMillis) -> WriteResult {
-        self.wall.set(wall);
+    pub(crate) fn write(&mut self, write: Write, now: Now) -> WriteResult {
+        self.host.commit.reading.set(Reading { wall: now.wall, uptime: now.uptime });
         self.host.commit.write(vec![write]).remove(0)
     }
 
-    pub(crate) fn write_all(&mut self, writes: Vec<Write>, wall: UnixMillis) {
-        self.wall.set(wall);
+    pub(crate) fn write_all(&mut self, writes: Vec<Write>, now: Now) {
+        self.host.commit.reading.set(Reading { wall: now.wall, uptime: now.uptime });
         drop(self.host.commit.write(writes));
     }
 

@@ -74,8 +74,7 @@ impl World {
         at: usize,
         record: &RecordId,
     ) -> Result<(), String> {
-        let is_ahead = client.session.known.latest().millis()
-            > self.wall(at).after(crate::node::MAX_CLOCK_DRIFT);
+        let is_ahead = self.clock(at).is_leap(client.session.known.latest());
         if self.refuses_writes(at) || is_ahead {
             return Ok(());
         }

@@ -459,8 +459,15 @@ fn the_wrong_clocks_of_one_site_do_not_stop_the_writes_of_another() {
             world
                 .expect(!world.refuses_writes(0) && !world.refuses_writes(1), "it takes writes")?;
         }
-        let is_told = world.link_errors(2).iter().any(|error| error.contains("clock"));
-        world.expect(is_told, "the link shows the reason")?;
+        let rows = [0, 4].map(|at| world.write_new_value(at));
+        world.run(3 * SECOND);
+        world.expect(rows.iter().all(|row| world.is_everywhere(row)), "writes cross the link")?;
+        for at in 0..5 {
+            let sites = world.status(at).unwrap().sites;
+            let lag = sites.iter().find_map(|site| site.lag);
+            world
+                .expect(lag.is_some_and(|lag| lag < 5 * SECOND), "the error is not shown as lag")?;
+        }
         check(&mut world, HEALING_TIME).map(|()| String::new())
     });
 }

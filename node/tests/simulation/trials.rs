@@ -99,9 +99,6 @@ impl World {
 
     fn upgrade(&mut self, at: usize) {
         self.crash(at);
-        // An operator who upgrades a node checks its clock: an isolated node cannot find out that it
-        // is wrong.
-        self.set_clock_skew(at, 0);
         self.machines[at].newest_format = Format::NEWEST;
         self.start_within(at, Duration::from_secs(1));
     }
@@ -144,8 +141,6 @@ impl World {
 fn a_cluster_is_upgraded_during_faults() {
     each_seed("updated", 30, |seed| {
         let mut world = World::new(seed, 3, TOMBSTONE_RETENTION);
-        // No clocks that are an hour ahead: an isolated node would not find out.
-        world.wrong_clock_until = Duration::MAX;
         for at in 0..3 {
             world.machines[at].newest_format = Format::ALL[world.rng.random_range(0..3)];
             world.start_within(at, Duration::from_secs(3));

@@ -120,7 +120,7 @@ impl World {
         if self.phase(at) != Some(Phase::Serving) {
             return false;
         }
-        let (now, disk) = (self.wall(at), self.machines[at].disk.clone());
+        let (now, disk) = (self.clock(at).time, self.machines[at].disk.clone());
         let node = self.machines[at].node.as_ref().unwrap();
         let present = node.present(now);
         let (caller, metadata, shown) =
@@ -207,7 +207,7 @@ impl World {
             for row in self.ledger.records() {
                 let key = RecordId::decode(&row).unwrap().key;
                 let stored = ledger::head(&*self.machines[at].disk, &row);
-                let stored = stored.filter(|head| head.absence(self.wall(at)).is_none());
+                let stored = stored.filter(|head| head.absence(self.clock(at).time).is_none());
                 let known = watcher.value(key.as_str());
                 if known.map(Head::rank) != stored.as_ref().map(Head::rank) {
                     let (log, position) = (self.log.join("\n"), &watcher.position);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::{Effect, Input, Now, Phase, ReplicationStatus, Report, RequestId};
+use kvs_core::timekeeper::Reading;
 use kvs_core::wire::{PeerResponse, PeerRoute};
 use kvs_core::{Format, Key, NodeId, RecordId, UnixMillis};
 use kvs_node::storage::store::Store as _;
@@ -20,7 +21,7 @@ use crate::node::{self, Running, Start};
 use crate::stores::{Occasion, Stores};
 
 /// When the simulation begins, in Unix milliseconds.
-const EPOCH: u64 = 1_700_000_000_000;
+pub(crate) const EPOCH: u64 = 1_800_000_000_000;
 
 pub(crate) struct World {
     pub(crate) rng: StdRng,
@@ -41,8 +42,10 @@ pub(crate) struct World {
     pub(crate) bytes: BTreeMap<&'static str, usize>,
     pub(crate) log: Vec<String>,
     tombstone_retention: Duration,
-    /// Until when a peer may still trust a clock that was wrong.
-    pub(crate) wrong_clock_until: Duration,
+    /// Whether faults set clocks to any time. Otherwise they are wrong by seconds, so that tombstones are purged.
+    pub(crate) has_wild_clocks: bool,
+    /// Time that has passed while no machine ran. It is not a part of `now`.
+    pub(crate) skipped: Duration,
     trace: Option<Trace>,
 }
 
@@ -172,7 +175,8 @@ impl World {
             bytes: BTreeMap::new(),
             log: Vec::new(),
             tombstone_retention,
-            wrong_clock_until: Duration::ZERO,
+            has_wild_clocks: false,
+            skipped: Duration::ZERO,
             trace: std::env::var("KVS_TRACE").ok().map(|key| Trace {
                 row: RecordId::value(Key::client(&key).unwrap()).encode(),
                 last: BTreeMap::new(),
@@ -195,14 +199,18 @@ impl World {
         self.machines[at].disk = disk;
     }
 
+    pub(crate) fn true_time(&self) -> UnixMillis {
+        UnixMillis(EPOCH).after(self.skipped + self.now)
+    }
+
     pub(crate) fn wall(&self, at: usize) -> UnixMillis {
-        let millis = EPOCH + u64::try_from(self.now.as_millis()).unwrap();
-        UnixMillis(millis.saturating_add_signed(self.machines[at].clock_skew))
+        UnixMillis(self.true_time().0.saturating_add_signed(self.machines[at].clock_skew))
     }
 
     pub(crate) fn clock(&self, at: usize) -> Now {
-        let started = self.machines[at].node.as_ref().map_or(self.now, |node| node.started);
-        Now { wall: self.wall(at), uptime: self.now.saturating_sub(started) }
+        let wall = self.wall(at);
+        let Some(node) = &self.machines[at].node else { return wall.into() };
+        node.read_clock(Reading { wall, uptime: self.now.saturating_sub(node.started) })
     }
 
     pub(crate) fn start_within(&mut self, at: usize, limit: Duration) {

@@ -213,11 +213,20 @@ impl TestClock {
         Self { home, file }
     }
 
-    /// The offset is in milliseconds. The file is replaced as a whole, because the node may read it at
-    /// any time.
+    /// The offset is in milliseconds.
     pub(crate) fn set(&self, offset: i64) {
+        self.write(&offset.to_string());
+    }
+
+    /// Moves the monotonic clock too, so that a running node takes this for time that has passed, and not for an error.
+    pub(crate) fn pass(&self, offset: i64) {
+        self.write(&format!("{offset} {offset}"));
+    }
+
+    /// The file is replaced as a whole, because the node may read it at any time.
+    fn write(&self, text: &str) {
         let new = self.file.with_extension("new");
-        fs::write(&new, offset.to_string()).unwrap();
+        fs::write(&new, text).unwrap();
         fs::rename(new, &self.file).unwrap();
     }
 }

@@ -96,16 +96,9 @@ impl Machine {
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
-    /// Writes JSON. Tries again while the node refuses writes because the clock of a virtual machine jumped.
+    /// Writes JSON.
     pub(crate) fn put(&self, url: &str, key: &str, json: &str) {
-        wait::block_until(&format!("{url} accepts {key}"), || {
-            let put = self.kvs(["put", key, json, "--server", url]).assert();
-            let clock_jumped = stderr(&put).contains("503 Clock ahead");
-            if !clock_jumped {
-                put.success();
-            }
-            !clock_jumped
-        });
+        self.run(["put", key, json, "--server", url]);
     }
 
     /// Returns the value of a key; empty if it is absent.

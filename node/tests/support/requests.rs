@@ -1,7 +1,7 @@
 //! Requests to running nodes, and waits for their state.
 
 use kvs_client::full::{ClusterStatus, NodeProblem};
-use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Problem, Stored, Value};
+use kvs_client::{BatchItem, Client, ClientError, Stored, Value};
 use serde_json::value::RawValue;
 
 use super::{DEADLINE, Process, wait};
@@ -18,8 +18,7 @@ pub(crate) async fn fetch(url: &str) -> Option<Vec<u8>> {
     response.bytes().await.ok().map(Vec::from)
 }
 
-/// Requests that a test makes often. Writes are repeated while the node refuses them because of its
-/// clock: that of a virtual machine jumps now and then.
+/// Requests that a test makes often.
 impl Process {
     /// A client with a new session and new connections.
     pub(crate) fn client(&self) -> Client {
@@ -84,13 +83,11 @@ impl Process {
     }
 
     pub(crate) async fn put(&self, key: &str, json: &str) {
-        let put = async || unless_clock_ahead(self.client().put(key, self::json(json)).await);
-        wait::until(&format!("{key} is written"), put).await;
+        self.client().put(key, self::json(json)).await.unwrap();
     }
 
     pub(crate) async fn delete(&self, key: &str) {
-        let delete = async || unless_clock_ahead(self.client().delete(key).await);
-        wait::until(&format!("{key} is deleted"), delete).await;
+        self.client().delete(key).await.unwrap();
     }
 
     /// Writes `count` keys in batches.
@@ -99,21 +96,9 @@ impl Process {
             |index: usize| BatchItem::put(format!("{folder}/{index:06}"), json(&text(index)));
         let items: Vec<BatchItem> = (0..count).map(item).collect();
         for items in items.chunks(200) {
-            let mut left = items.to_vec();
-            let put = async || {
-                let results = unless_clock_ahead(self.client().batch(left.clone()).await)?;
-                let mut refused = results.iter().map(|result| {
-                    let clock_ahead = matches!(
-                        &result.outcome,
-                        BatchOutcome::Failed { problem } if is_clock_ahead(problem)
-                    );
-                    assert!(clock_ahead || result.status < 300, "{result:?}");
-                    clock_ahead
-                });
-                left.retain(|_| refused.next().unwrap());
-                left.is_empty().then_some(())
-            };
-            wait::until(&format!("{folder} is filled"), put).await;
+            for result in self.client().batch(items.to_vec()).await.unwrap() {
+                assert!(result.status < 300, "{result:?}");
+            }
         }
     }
 
@@ -141,23 +126,11 @@ impl Process {
         wait::until(&what, async || self.get(key).await.is_none()).await;
     }
 
-    /// Waits until any write is accepted, also after other errors than that of the clock.
+    /// Waits until any write is accepted.
     pub(crate) async fn wait_until_writable(&self, key: &str) {
         let what = format!("{} accepts writes", self.address());
         wait::until(&what, async || self.client().put(key, json("1")).await).await;
     }
-}
-
-/// Nothing if the node refused because of its clock. Panics on any other error.
-fn unless_clock_ahead<T>(result: Result<T, ClientError>) -> Option<T> {
-    match result {
-        Err(error) if error.problem().is_some_and(is_clock_ahead) => None,
-        result => Some(result.unwrap()),
-    }
-}
-
-fn is_clock_ahead(problem: &Problem) -> bool {
-    problem.kind.ends_with("clock-ahead")
 }
 
 /// The status and problem type of an error response, without the type's prefix.

@@ -26,9 +26,12 @@ pub enum RollbackTarget {
 /// Options of `_rollback`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a parameter of the request")]
 pub struct RollbackOptions {
     /// What to return to.
     pub target: RollbackTarget,
+    /// The time is the timestamp of a version. This is required for times at which a wrong clock misdated writes.
+    pub by_timestamp: bool,
     /// Only returns what would be done.
     pub preview: bool,
     /// Also rolls back owners, groups, modes and defaults.
@@ -46,6 +49,7 @@ impl RollbackOptions {
     pub const fn preview(target: RollbackTarget) -> Self {
         Self {
             target,
+            by_timestamp: false,
             preview: true,
             metadata: false,
             allow_wider_access: false,
@@ -99,6 +103,7 @@ impl Client {
             RollbackTarget::Time(millis) => add_parameter(&mut url, "to", Some(millis)),
             RollbackTarget::Backup(name) => add_parameter(&mut url, "backup", Some(name)),
         }
+        add_parameter(&mut url, "by_timestamp", options.by_timestamp.then_some(true));
         add_parameter(&mut url, "metadata", options.metadata.then_some(true));
         add_parameter(&mut url, "allow_wider_access", options.allow_wider_access.then_some(true));
         add_parameter(&mut url, "until", options.until);

@@ -1,13 +1,11 @@
 //! The keys of the records of accounts, and revocations, which consist of nothing else.
 
 use std::str::FromStr;
-use std::time::Duration;
 
 use super::{KeyId, Name};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, TokenId, UserId};
 use crate::key::{Key, KeyError};
-use crate::token::UnixSeconds;
 
 /// The key of a record of accounts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -109,14 +107,9 @@ impl Revocation {
     /// The end of revocations without an end: the greatest time that a timestamp can have.
     const NEVER: UnixMillis = UnixMillis(Timestamp::MAX_MILLIS);
 
-    /// Revokes a token that expires at `exp`. Another node's clock may be behind by `drift`, so it
-    /// accepts the token for that much longer.
-    pub fn token(token: TokenId, exp: UnixSeconds, drift: Duration) -> Self {
-        Self { what: Revoked::Token(token), until: exp.millis().after(drift) }
-    }
-
-    /// Revokes a token whose end is unknown, for ever: the node that issued it may allow any lifetime.
-    pub const fn unknown_token(token: TokenId) -> Self {
+    /// Revokes a token for ever, since a clock that is set back undoes its expiry. Earlier releases wrote revocations
+    /// that end.
+    pub const fn token(token: TokenId) -> Self {
         Self { what: Revoked::Token(token), until: Self::NEVER }
     }
 

@@ -71,11 +71,11 @@ fn claims(sub: u128, jti: u128, scopes: &[&str]) -> Claims {
 
 fn revocations() -> Vec<Revocation> {
     vec![
-        Revocation::token(
-            TokenId::new(Uuid::from_u128(5)),
-            UnixSeconds(2_000),
-            Duration::from_mins(1),
-        ),
+        // As earlier releases wrote it.
+        Revocation {
+            until: UnixMillis(2_060_000),
+            ..Revocation::token(TokenId::new(Uuid::from_u128(5)))
+        },
         Revocation::user(user(1)),
         Revocation::key(kid("k1")),
     ]

@@ -18,6 +18,7 @@ fn context(now: u64) -> WriteContext<'static> {
     WriteContext {
         user: None,
         now: UnixMillis(now),
+        safe_time: UnixMillis(now),
         timestamp: Timestamp::at(UnixMillis(now)),
         origin,
         purge_horizon: Timestamp::MIN,

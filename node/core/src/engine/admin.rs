@@ -82,15 +82,11 @@ impl Engine {
         Ok(())
     }
 
-    pub(super) fn member_to_forget(
-        &self,
-        node: NodeId,
-        now: Now,
-    ) -> Result<Vec<NodeId>, ForgetError> {
+    pub(super) fn member_to_forget(&self, node: NodeId) -> Result<Vec<NodeId>, ForgetError> {
         if node == self.config.node {
             return Err(ForgetError::Itself);
         }
-        self.check_forget(now)?;
+        self.check_forget()?;
         self.members.get(node).map(|_| vec![node]).ok_or(ForgetError::Unknown)
     }
 
@@ -102,7 +98,7 @@ impl Engine {
         if self.site() == Some(site) {
             return Err(ForgetError::OwnSite);
         }
-        self.check_forget(now)?;
+        self.check_forget()?;
         if self.is_site_reachable(site, now) {
             return Err(ForgetError::ReachableSite);
         }
@@ -111,11 +107,11 @@ impl Engine {
         if ids.is_empty() { Err(ForgetError::UnknownSite) } else { Ok(ids) }
     }
 
-    fn check_forget(&self, now: Now) -> Result<(), ForgetError> {
+    fn check_forget(&self) -> Result<(), ForgetError> {
         if !self.members.is_joined(self.config.node) || self.leaving.is_some() {
             return Err(ForgetError::NotAMember);
         }
-        Ok(self.clock_monitor.check(now)?)
+        Ok(())
     }
 
     /// Starts to leave: everything written so far must reach other members first.
@@ -176,7 +172,7 @@ impl Engine {
         if self.leaving.as_ref().is_none_or(|leave| leave.is_finished) {
             return Ok(());
         }
-        if !self.has_left() && self.has_handed_over() && self.clock_monitor.check(now).is_ok() {
+        if !self.has_left() && self.has_handed_over() {
             self.record_leave(now, host)?;
         }
         if self.has_left() {
@@ -347,7 +343,6 @@ impl Engine {
         if !self.members.is_joined(me) || self.leaving.is_some() {
             return Err(UpgradeError::NotAMember);
         }
-        self.clock_monitor.check(now)?;
         let mut others = self.members.joined().filter(|member| member.node != me);
         others.try_for_each(|member| self.check_member_format(member, next, now))
     }

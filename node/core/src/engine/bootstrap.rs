@@ -80,7 +80,7 @@ impl Engine {
         if let Some(refusal) = self.incompatibility(hello, host) {
             return Ok(PeerResponse::Refused(refusal));
         }
-        if self.phase != Phase::Serving || self.trusted_time(now).is_none() {
+        if self.phase != Phase::Serving {
             return Ok(PeerResponse::Refused(Refusal::NotReady));
         }
         if let Some(refusal) = self.check_remote_join(hello.node, now) {
@@ -151,7 +151,7 @@ impl Engine {
         let request = progress.request(
             self.peers_in(can_scan).contains(&peer),
             self.tracker.watermarks(host.clock()),
-            now.wall.before(self.config.bootstrap_revision_age),
+            now.safe.before(self.config.bootstrap_revision_age),
         );
         let request_id = self.send_request(peer, request);
         self.bootstrap_request = Some((peer, request_id));
@@ -215,7 +215,7 @@ impl Engine {
         }
         match response {
             Ok(PeerResponse::Admitted(admission)) if self.phase == Phase::Uninitialized => {
-                self.accept_admission(peer, &admission, now, host)
+                self.accept_admission(&admission, now, host)
             }
             Ok(PeerResponse::FetchedAll(watermarks, batch, next))
                 if self.phase == Phase::Bootstrapping =>
@@ -271,17 +271,10 @@ impl Engine {
 
     fn accept_admission<H: Host>(
         &mut self,
-        peer: NodeId,
         admission: &Admission,
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let limit = self.config.max_clock_drift;
-        if let Err(refusal) = super::check_timestamp(admission.watermarks.clock, now.wall, limit) {
-            self.next_page_at = now.uptime + self.config.catchup_interval;
-            self.report_refusal(peer, refusal, RefusedBy::ThisNode);
-            return Ok(());
-        }
         let members = admission.members.iter().cloned().collect();
         self.tracker.start_from_admission(&members, admission);
         self.members = members;
@@ -317,7 +310,7 @@ impl Engine {
         }
         // The page lacks what the peer has not received yet.
         self.tracker.lower_replicated(watermarks.replicated_up_to);
-        let versions = match super::decode_versions(batch, now.wall, self.config.max_clock_drift) {
+        let versions = match super::decode_versions(batch, now) {
             Ok(versions) => versions,
             Err(refusal) => {
                 self.next_page_at = now.uptime + self.config.catchup_interval;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{Engine, Now, Peer};
 use crate::clock::Timestamp;
-use crate::watermarks;
 
 /// When a node that is cut off last heard from another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +19,9 @@ impl LastContact {
         match self {
             Self::At(uptime) => now.uptime.saturating_sub(uptime),
             Self::BeforeStart(None) => now.uptime,
-            Self::BeforeStart(Some(sync)) => watermarks::lag(sync, now.wall).max(now.uptime),
+            Self::BeforeStart(Some(sync)) => {
+                now.age_of(sync).max(now.time.since(sync.millis())).max(now.uptime)
+            }
         }
     }
 }
@@ -53,7 +54,7 @@ mod tests {
 
     #[test]
     fn the_time_without_contact_includes_that_before_the_start() {
-        let now = Now { wall: UnixMillis(100_000), uptime: Duration::from_secs(9) };
+        let now = Now::exactly(UnixMillis(100_000), Duration::from_secs(9));
         let synced_at = |millis| LastContact::BeforeStart(Some(Timestamp::at(UnixMillis(millis))));
         assert_eq!(LastContact::At(Duration::from_secs(2)).age(now).as_secs(), 7);
         assert_eq!(synced_at(40_000).age(now).as_secs(), 60);

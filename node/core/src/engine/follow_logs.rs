@@ -48,6 +48,9 @@ impl Engine {
             return Ok(());
         }
         self.note_success(id, Exchange::Log);
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.record_frame_clock(frame.wall, frame.versions.is_empty(), now);
+        }
         if let Some(refusal) = self.accept_watermarks(id, frame.watermarks, now, host)? {
             self.suspend_log(id, refusal, now);
             return Ok(());
@@ -58,7 +61,6 @@ impl Engine {
             return Ok(());
         }
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.record_frame_clock(frame.wall, frame.versions.is_empty(), now);
             peer.last_frame_at = Some(now.uptime);
             peer.slow_log.take_if(|_| frame.position >= frame.log_end);
             peer.log_end = frame.log_end;

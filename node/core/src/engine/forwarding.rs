@@ -75,8 +75,12 @@ impl Engine {
         let Frame { interval, bytes_behind, wall, .. } = *frame;
         let seen = &self.coverage.seen;
         let has_all = interval.is_some_and(|part| seen.covers(NodeTag::of(origin), part.last()));
-        if has_all && bytes_behind == 0 {
-            self.sites.current_at.insert(origin, wall);
+        if has_all
+            && bytes_behind == 0
+            && let Some(peer) = self.peers.get(&origin)
+            && let Some(sent_at) = peer.uptime_at(wall, now, self.config.max_clock_drift)
+        {
+            self.sites.current_at.insert(origin, sent_at);
         }
         if !frame.versions.is_empty() {
             let versions = frame.versions.clone();
@@ -143,12 +147,13 @@ impl Engine {
     fn handle_gateway_report(&mut self, from: NodeId, report: GatewayReport, now: Now) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
         for beat in report.heartbeats.iter().filter(|beat| beat.origin != self.config.node) {
-            if self.coverage.seen.covers(NodeTag::of(beat.origin), beat.last_write) {
-                let known = self.sites.current_at.entry(beat.origin).or_default();
-                // The origin's clock may have been ahead.
-                *known = beat.current_at.max(*known).min(now.wall);
-            } else {
+            if !self.coverage.seen.covers(NodeTag::of(beat.origin), beat.last_write) {
                 peer.wants_seen = true;
+            } else if let Some(at) =
+                peer.uptime_at(beat.current_at, now, self.config.max_clock_drift)
+            {
+                let known = self.sites.current_at.entry(beat.origin).or_default();
+                *known = at.max(*known);
             }
         }
         if peer.gateway_report(now.uptime).is_none_or(|last| last.links != report.links) {
@@ -179,7 +184,10 @@ impl Engine {
             origin,
             links_crossed,
             last_write: self.coverage.seen.last_of(origin).unwrap_or_default(),
-            current_at: self.sites.current_at.get(&origin).copied().unwrap_or_default(),
+            current_at: self
+                .streamed_lag(origin, now)
+                .map(|lag| now.wall.before(lag))
+                .unwrap_or_default(),
         };
         let forwarded = arrivals.iter().filter(|arrival| self.forwards(**arrival, peer, now));
         let heartbeats = forwarded.map(heartbeat).collect();

@@ -80,10 +80,7 @@ impl Engine {
         }
         let seeds_answered = self.silent_seeds.as_ref().is_some_and(Vec::is_empty);
         let delay = if self.config.has_seeds && seeds_answered { FOUND_AFTER } else { delay };
-        if self.time_in_phase(now) >= delay
-            && self.is_founder()
-            && self.clock_monitor.check(now).is_ok()
-        {
+        if self.time_in_phase(now) >= delay && self.is_founder() {
             return self.found(now, host);
         }
         self.report_waiting(now);
@@ -177,8 +174,7 @@ impl Engine {
     ) -> Result<(), H::Error> {
         let is_possible = self.phase == Phase::Uninitialized
             && self.bootstrap_request.is_none()
-            && self.are_all_peers_empty()
-            && self.clock_monitor.check(now).is_ok();
+            && self.are_all_peers_empty();
         if is_possible { self.found(now, host) } else { Ok(()) }
     }
 
@@ -206,7 +202,7 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         let known = self.members.get(self.config.node).is_some();
-        if known || self.phase != Phase::Serving || self.trusted_time(now).is_none() {
+        if known || self.phase != Phase::Serving || !self.has_compared_clock {
             return Ok(());
         }
         host.write_members(&[self.own_member()], &[])?;

@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use super::failures::{Exchange, Failures};
 use super::peer::{ReportedIssue, SyncPriority};
+use super::received::clock_ahead;
 use super::{
     Cause, Effect, Engine, Host, Now, Peer, Phase, RETRY, RefusedBy, Report, RequestId, StartOver,
-    check_timestamp,
 };
 use crate::format::Format;
 use crate::id::NodeId;
@@ -49,6 +49,7 @@ impl Engine {
         }
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.reachable = false;
+            peer.clock = None;
             peer.failures = Failures::default();
             peer.reset_handshake();
             self.effects.push(Effect::Unfollow { peer: id });
@@ -179,7 +180,7 @@ impl Engine {
         let is_remote = self.is_remote(id);
         let both_have_data = self.has_data() && hello.phase.has_data();
         let refusal = match self.incompatibility(&hello, host) {
-            None if both_have_data && is_remote => self.check_remote_store(&hello, now, host),
+            None if both_have_data && is_remote => self.check_remote_store(&hello, host),
             None if both_have_data => self.check_relation(&hello, now, host),
             refusal => refusal,
         };
@@ -260,10 +261,10 @@ impl Engine {
                 Some(Refusal::RefusedNodeIsStale)
             }
             (ClusterRelation::Same, Staleness::ThisNode | Staleness::Both) if theirs.lists(me) => {
-                let limit = self.config.max_clock_drift;
-                if let Err(ahead) = check_timestamp(hello.watermarks.purge_horizon, now.wall, limit)
-                {
-                    return Some(ahead);
+                // A horizon in the future is no reason to give up a store.
+                let ahead = hello.watermarks.purge_horizon.millis().since(now.time);
+                if ahead > self.config.max_clock_drift {
+                    return Some(clock_ahead(ahead, self.config.max_clock_drift));
                 }
                 self.start_over(StartOver::new(Cause::Stale, self.tracker.saved().shared_up_to()));
                 Some(Refusal::RefusingNodeIsStale)

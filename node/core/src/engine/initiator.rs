@@ -26,7 +26,7 @@ use super::{
     Engine, Host, LINK_MESSAGE_BYTES, MESSAGE_BYTES, Now, Peer, RefusedBy, Report, RequestId,
     check_timestamp,
 };
-use crate::clock::{Timestamp, UnixMillis};
+use crate::clock::{IN_FLIGHT, Timestamp, UnixMillis};
 use crate::digest::TreePosition;
 use crate::id::NodeId;
 use crate::reconciliation::{
@@ -50,7 +50,6 @@ pub(super) struct RunningSync {
     pub(super) request_id: RequestId,
     /// When that request was sent.
     pub(super) sent_at: Duration,
-    /// By this node's wall clock.
     started_at: UnixMillis,
     /// The clock of both nodes when the sync began.
     clock: Timestamp,
@@ -175,7 +174,7 @@ impl Engine {
             is_over_link: self.link_with(peer).is_some(),
             request_id,
             sent_at: now.uptime,
-            started_at: now.wall,
+            started_at: start_time(now),
             clock: watermarks.clock,
             run: RunId::of(0),
             seen: None,
@@ -267,7 +266,7 @@ impl Engine {
             // A purged tombstone is no difference. Start again: what was exchanged stays.
             (_, PeerResponse::Refused(Refusal::HorizonChanged)) => {
                 sync.steps = [SyncStep::Begin].into();
-                sync.started_at = now.wall;
+                sync.started_at = start_time(now);
             }
             (_, PeerResponse::Refused(Refusal::Busy)) => return Err(SyncError::NotReady),
             (_, PeerResponse::Refused(refusal)) => {
@@ -275,7 +274,7 @@ impl Engine {
             }
             (PendingStep::Begin, PeerResponse::Begun(watermarks, run)) => {
                 sync.run = run;
-                check_timestamp(watermarks.clock, now.wall, self.config.max_clock_drift)?;
+                check_timestamp(watermarks.clock, now)?;
                 self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
                 host.advance_clock(watermarks.clock).map_err(SyncError::Store)?;
                 sync.clock = watermarks.clock;
@@ -432,6 +431,11 @@ fn pack<H: Host>(
     }
     let rest = records.split_off(taken);
     Ok((VersionBatch::pack(&sent), rest))
+}
+
+/// Callers expect a sync to cover the writes up to [`IN_FLIGHT`] before this time. During a lead, that takes twice as long.
+fn start_time(now: Now) -> UnixMillis {
+    if now.lead() > IN_FLIGHT { now.time.before(IN_FLIGHT) } else { now.time }
 }
 
 fn unexpected_response<E>() -> SyncError<E> {

@@ -6,9 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{
-    BootstrapProgress, ClockAhead, DiskFault, LinkEvent, Rejoining, Stall, StartOver, Waiting,
-};
+use super::{BootstrapProgress, DiskFault, LinkEvent, Rejoining, Stall, StartOver, Waiting};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
 use crate::format::Format;
@@ -47,7 +45,7 @@ pub struct Config {
     pub sync_interval: Duration,
     /// The same while the last sync found differences.
     pub catchup_interval: Duration,
-    /// How far ahead of the wall clock a timestamp may be.
+    /// How far correct clocks may differ.
     pub max_clock_drift: Duration,
     /// How long tombstones are kept after all members have them.
     pub tombstone_retention: Duration,
@@ -80,13 +78,6 @@ pub struct PersistedState {
 
 /// Versions of consecutive records, and the key of the next record if there is one.
 pub type ScannedPage = (Vec<EncodedVersion>, Option<Vec<u8>>);
-
-#[derive(Clone, Copy, Debug)]
-pub struct Now {
-    pub wall: UnixMillis,
-    /// Time since the engine was made. Setting the clock does not move it.
-    pub uptime: Duration,
-}
 
 /// Matches a response to its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -194,9 +185,6 @@ pub enum ForgetError {
     ReachableSite,
     #[error("this node is not a member of a cluster")]
     NotAMember,
-    /// Other members would refuse the record that this node writes.
-    #[error(transparent)]
-    Clock(#[from] ClockAhead),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -211,9 +199,6 @@ pub enum UpgradeError {
     },
     #[error("this node is not a member of a cluster")]
     NotAMember,
-    /// Other members would refuse the record that this node writes.
-    #[error(transparent)]
-    Clock(#[from] ClockAhead),
 }
 
 #[derive(Debug)]
@@ -283,7 +268,7 @@ pub enum Report {
     /// This node completed a sync, which repaired the differences in `counts`.
     Synced {
         peer: NodeId,
-        /// By this node's wall clock.
+        /// By this node's time.
         started_at: UnixMillis,
         counts: RepairCounts,
     },
@@ -369,7 +354,8 @@ pub trait Host: Replica {
     /// Syncs everything applied so far to disk, with these updates.
     fn persist(&mut self, updates: &[LocalStateUpdate<'_>]) -> Result<(), Self::Error>;
 
-    /// Later tombstones are still needed outside the cluster: an edge has yet to push them to its hub.
+    /// The purge horizon stays `tombstone_retention` behind this: the clock may be ahead, or an edge has yet to push
+    /// later tombstones to its hub.
     fn purge_limit(&self) -> Timestamp {
         Timestamp::MAX
     }

@@ -15,15 +15,7 @@ use crate::wire::{Hello, Refusal};
 
 impl Engine {
     /// Why two gateways with data must not replicate. Both decide from the same facts.
-    pub(super) fn check_remote_store<H: Host>(
-        &self,
-        hello: &Hello,
-        now: Now,
-        host: &H,
-    ) -> Option<Refusal> {
-        if u128::from(hello.wall.0.abs_diff(now.wall.0)) > self.config.max_clock_drift.as_millis() {
-            return Some(Refusal::ClocksDiffer);
-        }
+    pub(super) fn check_remote_store<H: Host>(&self, hello: &Hello, host: &H) -> Option<Refusal> {
         let (mine, theirs) = (&self.members.summary(), &hello.membership);
         let their_site = self.link_with(hello.node).map(|link| &link.site);
         match ClusterRelation::between((self.config.node, mine), (hello.node, theirs)) {

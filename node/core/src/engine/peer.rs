@@ -7,10 +7,10 @@ use std::time::Duration;
 use super::RefusedBy;
 use super::failures::{Exchange, Failures};
 use super::links::Link;
+use super::peer_clocks::ClockEstimate;
 use super::slow_links::SlowLog;
-use crate::clock::UnixMillis;
+use crate::engine::RequestId;
 use crate::engine::status::LogStream;
-use crate::engine::{Now, RequestId};
 use crate::wire::{GatewayReport, Hello, Refusal, SEEN_PROTOCOL, SITES_PROTOCOL};
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
@@ -70,11 +70,7 @@ pub(super) struct Peer {
     pub(super) log_end: u64,
     /// Of versions in its log that have not arrived: a lower bound.
     pub(super) bytes_behind: u64,
-    /// What its wall clock showed when this engine was made: independent of changes to this node's
-    /// clock.
-    pub(super) wall_at_start: Option<UnixMillis>,
-    /// The wall clock in the last frame of its log.
-    pub(super) frame_wall: Option<UnixMillis>,
+    pub(super) clock: Option<ClockEstimate>,
 }
 
 /// How a peer was last reached.
@@ -177,29 +173,6 @@ impl Peer {
         let since = self.last_frame_at.unwrap_or_default().max(self.followed_at);
         let silence = now.saturating_sub(since);
         (self.stream == LogStream::Open && silence >= SILENT).then_some(silence)
-    }
-
-    pub(super) fn record_clock(&mut self, wall: UnixMillis, now: Now) {
-        self.wall_at_start = Some(wall.before(now.uptime));
-    }
-
-    /// A frame that has waited on a slow link shows an earlier time, and this node would stop accepting writes because it
-    /// seems to be ahead. So unless the peer's clock was set back, the estimate falls only as fast as clocks drift, or
-    /// as they are slewed if the log is idle.
-    pub(super) fn record_frame_clock(&mut self, wall: UnixMillis, is_idle: bool, now: Now) {
-        let was_set_back = self.frame_wall.replace(wall).is_some_and(|before| wall < before);
-        // In whole seconds of uptime, so that the fall is not rounded away between frequent frames.
-        let before = self.last_frame_at.unwrap_or(self.followed_at);
-        let seconds = now.uptime.as_secs().saturating_sub(before.as_secs());
-        let fall = Duration::from_millis(seconds * if is_idle { 100 } else { 1 });
-        let least = self.wall_at_start.filter(|_| !was_set_back).map(|known| known.before(fall));
-        self.wall_at_start = least.max(Some(wall.before(now.uptime)));
-    }
-
-    /// How far the peer's clock is ahead of this node's, in milliseconds.
-    pub(super) fn clock_offset(&self, now: Now) -> Option<i64> {
-        let shows = self.wall_at_start?.after(now.uptime);
-        i64::try_from(i128::from(shows.0) - i128::from(now.wall.0)).ok()
     }
 
     pub(super) fn has_data(&self) -> bool {

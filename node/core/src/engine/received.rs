@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::{Engine, Host, Now, origins};
-use crate::clock::{Timestamp, UnixMillis};
+use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::members;
+use crate::timekeeper::LEAP;
 use crate::version::Version;
 use crate::wire::{EncodedVersion, Refusal, VersionBatch};
 
@@ -18,7 +19,7 @@ impl Engine {
         batch: &VersionBatch,
         now: Now,
     ) -> Result<Vec<(RecordId, Version)>, Refusal> {
-        let versions = decode_versions(batch, now.wall, self.config.max_clock_drift)?;
+        let versions = decode_versions(batch, now)?;
         if self.is_remote(peer) && contains_members(&versions) {
             self.check_remote_versions(&versions)?;
         }
@@ -53,31 +54,30 @@ impl Engine {
 /// Decodes versions from a peer: all of them, or none if one is malformed or dated too far ahead.
 pub(super) fn decode_versions(
     batch: &VersionBatch,
-    wall: UnixMillis,
-    max_clock_drift: Duration,
+    now: Now,
 ) -> Result<Vec<(RecordId, Version)>, Refusal> {
     let unreadable = |why: String| Refusal::Unreadable(why);
     let sent = batch.unpack().map_err(|error| unreadable(error.to_string()))?;
     let open = |sent: &EncodedVersion| {
         let (record, version) = sent.decode().map_err(|error| unreadable(error.to_string()))?;
-        check_timestamp(version.timestamp, wall, max_clock_drift)?;
+        check_timestamp(version.timestamp, now)?;
         Ok((record, version))
     };
     sent.iter().map(open).collect()
 }
 
-/// Refuses a timestamp that no node with a correct clock could have given.
-pub(super) fn check_timestamp(
-    timestamp: Timestamp,
-    wall: UnixMillis,
-    max_clock_drift: Duration,
-) -> Result<(), Refusal> {
-    let ahead_millis = timestamp.millis().0.saturating_sub(wall.0);
-    let limit_millis = u64::try_from(max_clock_drift.as_millis()).unwrap_or(u64::MAX);
-    if ahead_millis > limit_millis {
-        return Err(Refusal::ClockAhead { ahead_millis, limit_millis });
+/// Refuses a leap, which would disturb the dates of all nodes for days or years.
+pub(super) fn check_timestamp(timestamp: Timestamp, now: Now) -> Result<(), Refusal> {
+    if now.is_leap(timestamp) {
+        Err(clock_ahead(timestamp.millis().since(now.time), LEAP))
+    } else {
+        Ok(())
     }
-    Ok(())
+}
+
+pub(super) fn clock_ahead(ahead: Duration, limit: Duration) -> Refusal {
+    let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+    Refusal::ClockAhead { ahead_millis: millis(ahead), limit_millis: millis(limit) }
 }
 
 pub(super) fn contains_members(versions: &[(RecordId, Version)]) -> bool {

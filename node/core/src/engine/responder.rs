@@ -46,7 +46,6 @@ impl Engine {
             _ if is_refused => PeerResponse::Refused(Refusal::NotReady),
             PeerRequest::Join(hello) if hello.node == id => {
                 self.handle_hello((*hello).clone(), now, host)?;
-                self.compare_clock_with_peers(now);
                 self.admit_node(&hello, now, host)?
             }
             PeerRequest::Begin(watermarks) => self.answer_begin(id, watermarks, now, host)?,
@@ -83,15 +82,13 @@ impl Engine {
         if let Some(refusal) = self.check_peer(id, watermarks, now, host)? {
             return Ok(PeerResponse::Refused(refusal));
         }
-        let limit = self.config.max_clock_drift;
-        if let Err(refusal) = check_timestamp(watermarks.clock, now.wall, limit) {
+        if let Err(refusal) = check_timestamp(watermarks.clock, now) {
             return Ok(PeerResponse::Refused(refusal));
         }
         if self.is_link_busy(id, now) {
             return Ok(PeerResponse::Refused(Refusal::Busy));
         }
-        let clock =
-            host.advance_clock(watermarks.clock.max(self.trusted_time(now).unwrap_or_default()))?;
+        let clock = host.advance_clock(watermarks.clock.max(self.compared_timestamp(now)))?;
         self.defer_sync_with(id, now);
         if self.next_sync_at <= now.uptime && self.receives_every_log() && !self.is_remote(id) {
             // This sync takes the place of the periodic one.

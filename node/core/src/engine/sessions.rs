@@ -56,7 +56,7 @@ impl Engine {
             return Ok(());
         }
         // It is later than every version here, so a node that has everything up to this time has the checkpoint, too.
-        let time = host.clock().next().max(self.trusted_time(now).unwrap_or_default());
+        let time = host.clock().next().max(self.compared_timestamp(now));
         let up_to = host.advance_clock(time)?;
         // Each run has an interval of its own, since the disk may be an earlier copy.
         let first = self.checkpoints.as_ref().map_or(Interval::of(up_to), |made| made.interval);

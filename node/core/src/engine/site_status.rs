@@ -102,9 +102,19 @@ impl Engine {
 
     fn lag_behind(&self, id: NodeId, now: Now) -> Option<Duration> {
         let proven = self.tracker.received_up_to(id).unwrap_or(self.tracker.replicated_up_to());
-        let streamed = self.sites.current_at.get(&id).copied().unwrap_or_default();
-        let current_at = proven.millis().max(streamed).max(self.members.get(id)?.first_started);
-        Some(Duration::from_millis(now.wall.0.saturating_sub(current_at.0)))
+        // A first start in the future was dated by a wrong clock, and says nothing.
+        let started = Some(self.members.get(id)?.first_started).filter(|at| *at <= now.time);
+        let bounds = [
+            Some(now.age_of(proven)),
+            self.streamed_lag(id, now),
+            started.map(|at| now.time.since(at)),
+        ];
+        bounds.into_iter().flatten().min()
+    }
+
+    /// This node has all writes of another one that are older, by its heartbeats.
+    pub(super) fn streamed_lag(&self, id: NodeId, now: Now) -> Option<Duration> {
+        self.sites.current_at.get(&id).map(|at| now.uptime.saturating_sub(*at))
     }
 }
 

@@ -16,7 +16,6 @@ use std::time::Duration;
 use super::links::Address;
 use super::peer::Path;
 use super::{Engine, Host, Now, Peer, Phase};
-use crate::clock::UnixMillis;
 use crate::id::NodeId;
 use crate::members::NodeRecord;
 use crate::site::SiteName;
@@ -35,8 +34,8 @@ pub(super) struct Sites {
     pub(super) refused_by: BTreeMap<SiteName, Duration>,
     /// The links of this node, as its peers were last told.
     pub(super) reported: Vec<LinkReport>,
-    /// This node has all that another one had accepted at this time of its clock.
-    pub(super) current_at: BTreeMap<NodeId, UnixMillis>,
+    /// This node has all writes that each node had accepted at this uptime.
+    pub(super) current_at: BTreeMap<NodeId, Duration>,
     /// See [`Input::Secrets`](super::Input::Secrets).
     pub(super) secrets: Option<Vec<String>>,
     pub(super) announced_backlog: u8,
@@ -106,9 +105,8 @@ impl Engine {
     }
 
     fn update_node_records<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
-        let may_write = self.phase == Phase::Serving
-            && self.leaving.is_none()
-            && self.trusted_time(now).is_some();
+        let may_write =
+            self.phase == Phase::Serving && self.leaving.is_none() && self.has_compared_clock;
         let Some(site) = self.site().filter(|_| may_write).cloned() else { return Ok(()) };
         let node = self.config.node;
         let stored = self.members.node(node);

@@ -7,7 +7,7 @@ use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::members::{MemberListId, MemberRecords, MemberState};
 use crate::site::SiteName;
-use crate::watermarks::{self, SavedWatermarks};
+use crate::watermarks::SavedWatermarks;
 use crate::wire::{LinkReport, Refusal};
 
 /// Whether the log of a peer is followed.
@@ -135,7 +135,7 @@ impl Engine {
             site: self.site().cloned(),
             sites: self.site_status(&links, now),
             links,
-            clock_ahead: self.clock_monitor.ahead(now),
+            clock_ahead: self.clock_ahead(now),
         }
     }
 
@@ -150,7 +150,8 @@ impl Engine {
             newest_format: self.members.node(id).map(|record| record.newest_format),
             stream: if is_arriving { LogStream::Open } else { LogStream::Off },
             synced_up_to: self.tracker.exchanged_up_to(id),
-            sync_age: received_up_to.map(|timestamp| watermarks::lag(timestamp, now.wall)),
+            sync_age: received_up_to.map(|timestamp| now.age_of(timestamp)),
+            clock_offset: self.peers.get(&id).and_then(|gateway| gateway.clock_offset(now)),
             ..self.peer_status(id, &Peer::default(), now)
         }
     }
@@ -182,7 +183,7 @@ impl Engine {
             positions_behind: peer.log_end.saturating_sub(position),
             bytes_behind: peer.bytes_behind,
             synced_up_to,
-            sync_age: synced_up_to.map(|timestamp| watermarks::lag(timestamp, now.wall)),
+            sync_age: synced_up_to.map(|timestamp| now.age_of(timestamp)),
             clock_offset: peer.clock_offset(now),
         }
     }

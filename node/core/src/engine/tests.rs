@@ -174,7 +174,7 @@ fn node(id: u8) -> NodeId {
 }
 
 fn at(seconds: u64) -> Now {
-    Now { wall: UnixMillis(NOON + seconds * 1_000), uptime: Duration::from_secs(seconds) }
+    Now::exactly(UnixMillis(NOON + seconds * 1_000), Duration::from_secs(seconds))
 }
 
 fn engine(host: &Empty, has_seeds: bool, born: bool) -> Engine {
@@ -217,7 +217,7 @@ fn founder() -> (Engine, Empty) {
 fn run_until(engine: &mut Engine, host: &mut Empty, seconds: u64) {
     while engine.wake_at() <= at(seconds).uptime {
         let uptime = engine.wake_at();
-        let now = Now { wall: at(0).wall.after(uptime), uptime };
+        let now = Now::exactly(at(0).wall.after(uptime), uptime);
         engine.step(Input::Tick, now, 0, host);
     }
 }

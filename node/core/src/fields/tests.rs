@@ -61,6 +61,7 @@ impl Replicas {
         let context = WriteContext {
             user: None,
             now: UnixMillis(self.now),
+            safe_time: UnixMillis(self.now),
             timestamp: after.max(Timestamp::at(UnixMillis(self.now))),
             origin: Origin { node: NodeId::from_bytes([number; 16]), first_started: UnixMillis(0) },
             purge_horizon: Timestamp::MIN,

@@ -47,7 +47,7 @@ pub struct Heartbeat {
     pub links_crossed: u8,
     /// The sender has all writes of the origin up to this one.
     pub last_write: Timestamp,
-    /// The origin had no later write at this time of its clock.
+    /// The origin had no later write at this time of the sender's clock.
     pub current_at: UnixMillis,
 }
 

@@ -18,6 +18,11 @@ use crate::status::EdgeStatus;
 pub trait Host {
     fn now(&self) -> UnixMillis;
 
+    /// What a write at the edge would be dated now. After a wrong clock, that is not the time.
+    fn timestamp(&self) -> UnixMillis {
+        self.now()
+    }
+
     fn uptime(&self) -> Duration;
 
     /// A random time between half of `longest` and all of it, so that edges do not act in step.

@@ -7,6 +7,8 @@ use crate::message::{Report, Request, Response};
 use crate::status::{Direction, REPORT_INTERVAL};
 
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(5);
+/// Between reports while the clocks differ, so that the status shows their correction soon.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 const REPLACED: &str = "another store has joined under this name, so this one only pulls; give each store a \
                         name of its own, or run `kvs edge leave` and join again to take the name back";
 
@@ -64,14 +66,16 @@ impl<H: Host> Mirror<H> {
         // Only after the first, since a hub that cannot save reports would repeat its news without end.
         let has_news = is_first && status.events != report.events;
         self.state.contact = Some(hub.contact);
+        let is_clock_wrong = now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE;
+        let interval = if is_clock_wrong { CLOCK_CHECK_INTERVAL } else { REPORT_INTERVAL };
         self.reported = Some(Reported {
-            due: if has_news { uptime } else { uptime + REPORT_INTERVAL },
+            due: if has_news { uptime } else { uptime + interval },
             max_value: hub.max_value,
             has_backlog: report.pending_writes > 0
                 && (is_first || !self.is_pushing_all() || self.has_backlog()),
             is_replaced: hub.is_replaced,
             error: report.error,
-            is_clock_wrong: now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE,
+            is_clock_wrong,
         });
         self.save().await
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
-    Cause, ClockMonitor, Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent,
-    LogPosition, Now, PeerCheck, Phase, ReplicationStatus, StartOver, UpgradeError,
+    Cause, Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent, LogPosition,
+    PeerCheck, Phase, ReplicationStatus, StartOver, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::session::Session;
@@ -74,7 +74,6 @@ pub struct EngineHandle {
 pub struct EngineSnapshot {
     pub phase: Phase,
     pub peer_check: PeerCheck,
-    pub clock_monitor: ClockMonitor,
     pub cut_off: Option<LastContact>,
     pub digest_key: DigestKey,
     pub coverage: Arc<Coverage>,
@@ -200,7 +199,7 @@ pub fn start(
     let (requests, waiting) = mpsc::channel(QUEUE);
     let (snapshot, latest) = watch::channel(take_snapshot(&engine, &host));
     let (wake_at, wake_times) = watch::channel(Duration::ZERO);
-    let now = Now { wall: database.now(), uptime: database.uptime() };
+    let now = database.times();
     let handle = EngineHandle {
         requests,
         snapshot: latest,
@@ -232,6 +231,7 @@ pub fn start(
 impl Driver {
     /// A reply may fail because its receiver is gone. The request is carried out all the same.
     fn run(mut self, mut waiting: mpsc::Receiver<Request>) {
+        self.compare_clocks();
         let mut next = None;
         while let Some(request) = next.take().or_else(|| waiting.blocking_recv()) {
             match request {
@@ -276,7 +276,9 @@ impl Driver {
                     self.step(Input::Checkpoint { writes: writes.clone(), earlier });
                     let _ = reply.send(self.engine.checkpoint_with(&writes, earlier));
                 }
-                Request::Status(reply) => drop(reply.send(self.engine.status(self.now()))),
+                Request::Status(reply) => {
+                    drop(reply.send(self.engine.status(self.database.times())))
+                }
                 Request::Stop => return,
             }
         }
@@ -290,7 +292,7 @@ impl Driver {
     }
 
     fn step(&mut self, input: Input) -> Results {
-        let now = self.now();
+        let now = self.database.times();
         if let Input::Frame { peer, frame } = &input {
             self.metrics.record_frame(*peer, frame, now);
         }
@@ -304,6 +306,7 @@ impl Driver {
                 effect => self.carry_out(effect),
             }
         }
+        self.compare_clocks();
         self.snapshot.send_replace(take_snapshot(&self.engine, &self.host));
         if now.uptime >= self.handle.saved_status.borrow().1 + SAVE_STATUS_EVERY {
             self.handle.saved_status.send_replace((self.engine.status(now), now.uptime));
@@ -397,8 +400,8 @@ impl Driver {
         self.database.spawn_on(&self.runtime, shutdown.run_until_cancelled_owned(task));
     }
 
-    fn now(&self) -> Now {
-        Now { wall: self.database.now(), uptime: self.database.uptime() }
+    fn compare_clocks(&self) {
+        self.database.clock().note_other_clocks(&self.engine.other_clocks(self.database.uptime()));
     }
 }
 
@@ -406,7 +409,6 @@ fn take_snapshot(engine: &Engine, host: &NodeHost<Arc<Database>>) -> EngineSnaps
     EngineSnapshot {
         phase: engine.phase(),
         peer_check: engine.peer_check(host),
-        clock_monitor: engine.clock_monitor(),
         cut_off: engine.cut_off(),
         digest_key: host.identity.digest_key.clone(),
         coverage: Arc::new(engine.coverage()),

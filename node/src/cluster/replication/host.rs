@@ -88,7 +88,7 @@ impl Commit for Arc<Database> {
     }
 
     fn purge_limit(&self) -> Timestamp {
-        self.edges().purge_limit()
+        Database::purge_limit(self)
     }
 
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {

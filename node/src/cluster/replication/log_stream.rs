@@ -235,7 +235,7 @@ impl LogSender {
                 }
                 let frame = Frame {
                     watermarks: check.watermarks,
-                    wall: self.database.now(),
+                    wall: self.database.clock().wall(),
                     log_epoch: self.database.log_epoch(),
                     position: reached,
                     log_end: *self.committed.borrow(),

@@ -155,6 +155,7 @@ mod tests {
         let context = WriteContext {
             user: None,
             now: UnixMillis(millis),
+            safe_time: UnixMillis(millis),
             timestamp: kvs_core::Timestamp::at(UnixMillis(millis)),
             origin: Origin { node: NodeId::new(Uuid::new_v4()), first_started: UnixMillis(0) },
             purge_horizon: kvs_core::Timestamp::MIN,

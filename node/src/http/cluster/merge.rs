@@ -129,12 +129,13 @@ async fn check_lag(node: &Node, began: UnixMillis) -> Result<(), Problem> {
     }
     let Some(cluster) = node.cluster() else { return Ok(()) };
     let status = cluster.engine.status().await.ok_or(Problem::Stopping)?;
+    let now = node.database().times();
     let is_recent = |id| {
         let peer = status.peers.iter().find(|peer| peer.node == id);
         peer.is_some_and(|peer| {
             peer.reachable
                 && has_recent_proof(peer, MAX_LAG)
-                && peer.synced_up_to.is_some_and(|synced| synced.millis() > began)
+                && peer.synced_up_to.is_some_and(|synced| now.time_of(synced) > began)
         })
     };
     let mut others =

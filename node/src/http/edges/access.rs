@@ -75,6 +75,6 @@ impl EdgeCall {
         if let Some(version) = &newest {
             self.call.session.show(version);
         }
-        Ok(mirrored::entry(key, newest.as_ref(), database.now())?)
+        Ok(mirrored::entry(key, newest.as_ref(), database.safe_time())?)
     }
 }

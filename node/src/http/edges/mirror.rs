@@ -75,8 +75,9 @@ async fn compare(edge: &EdgeCall, range: &Range, digest: Digest) -> Result<Diffe
     let (reader, rows) =
         (edge.reader(&edge.check(&range.prefix).await?), RowRange::try_from(range)?);
     let _turn = turn(&edge.call).await?;
+    let now = edge.call.node.database().safe_time();
     let comparing = edge.call.node.database().view_and_note(&reader, move |view| {
-        Ok(view.fingerprints(&rows, ScanLimit::HUB)?.differences(&digest))
+        Ok(view.fingerprints(&rows, ScanLimit::HUB, now)?.differences(&digest))
     });
     let (differences, shown) = comparing.await?;
     edge.check(&range.prefix).await?;
@@ -140,8 +141,12 @@ async fn prepare(edge: &EdgeCall, key: &Key, wanted: Entry) -> Result<Option<Com
     let (database, current) = (edge.call.node.database(), edge.entry(key).await?);
     let build =
         |kind: &str, bytes| value::build(database.settings(), ContentType::parse(kind)?, bytes);
-    let command =
-        mirrored::command(&current, wanted.content, (Some(edge.user), database.now()), build)?;
+    let command = mirrored::command(
+        &current,
+        wanted.content,
+        (Some(edge.user), database.safe_time()),
+        build,
+    )?;
     if let Some(Command::Put { body, .. }) = &command {
         schemas::enforce(&edge.call, key, body).await?;
     }

@@ -18,7 +18,7 @@ pub(super) async fn accept(edge: &EdgeCall, mut report: Report) -> Result<Welcom
     let (node, database) = (&edge.call.node, edge.call.node.database());
     let machine = edge.grant.shared.then(|| report.machine.clone());
     let earlier = report.contact;
-    let joined = earlier.map_or(database.now(), |earlier| earlier.joined);
+    let joined = earlier.map_or(database.times().timestamp, |earlier| earlier.joined);
     let contact =
         *report.contact.insert(Contact { user: edge.user, node: database.identity().node, joined });
     let (other, has_room) = {

@@ -46,7 +46,16 @@ pub(in crate::http) async fn read(mut call: Call, prefix: Prefix) -> HandlerResu
     let lines = call.accepts(LINES)?;
     let format = take_format(&mut call.query, lines)?;
     let time = ListTime::take(&mut call)?;
-    call.query.finish(&["limit", "after", "depth", "self", "format", "at", "skip_unknown"])?;
+    call.query.finish(&[
+        "limit",
+        "after",
+        "depth",
+        "self",
+        "format",
+        "at",
+        "by_timestamp",
+        "skip_unknown",
+    ])?;
     let bytes = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);

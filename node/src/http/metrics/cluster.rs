@@ -48,7 +48,7 @@ impl Scrape {
         status: &ClusterStatus,
         encoder: &mut MetricsEncoder<'_, '_>,
     ) -> fmt::Result {
-        let now = self.node.database().now().0;
+        let now = self.node.database().times().timestamp.0;
         for (name, help, timestamp) in [
             (
                 "held_age",

@@ -9,7 +9,6 @@ use crate::cluster::{ForgetMemberError, UpgradeFormatError};
 use crate::database::admin::Departure;
 use crate::database::{Contended, ReadError, SetModeError};
 use crate::http::denial::Denial;
-use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
 use crate::storage::store::StoreError;
 use crate::storage::writer::{SubmitError, WriteError};
@@ -77,9 +76,6 @@ impl From<ForgetMemberError> for Problem {
     fn from(error: ForgetMemberError) -> Self {
         match error {
             ForgetMemberError::Refused(ForgetError::Itself) => NotForgotten::Itself.into(),
-            ForgetMemberError::Refused(ForgetError::Clock(ahead)) => {
-                Unwritable::Clock(ahead).into()
-            }
             ForgetMemberError::Refused(ForgetError::NotAMember) => NotForgotten::NotMember.into(),
             ForgetMemberError::Refused(
                 why
@@ -97,9 +93,6 @@ impl From<UpgradeFormatError> for Problem {
     fn from(error: UpgradeFormatError) -> Self {
         match error {
             UpgradeFormatError::Refused(UpgradeError::NotAMember) => Self::NotMember,
-            UpgradeFormatError::Refused(UpgradeError::Clock(ahead)) => {
-                Unwritable::Clock(ahead).into()
-            }
             UpgradeFormatError::Refused(refused) => Self::NotUpgraded(refused),
             UpgradeFormatError::NoResponse => Self::Internal(error.to_string()),
         }

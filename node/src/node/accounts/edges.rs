@@ -54,7 +54,9 @@ impl AccountAdmin<'_> {
         let is_of_edge = edge.external.is_none()
             && expires.since(issued) == TOKEN_LIFETIME
             && edge.claims.scopes == token_scopes();
-        if !is_of_edge || node.database().now().since(issued) < RENEW_AFTER {
+        // A token with a date that is taken back would lock the edge out.
+        let now = node.database().times();
+        if !is_of_edge || !now.doubted_step().is_zero() || now.time.since(issued) < RENEW_AFTER {
             return Ok(None);
         }
         AccountAdmin::for_node(node).edge_token(edge.name.clone()).await.map(Some)

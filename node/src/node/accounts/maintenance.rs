@@ -47,7 +47,7 @@ pub async fn maintain(node: Arc<Node>) {
             _ = ticks.tick() => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
-        node.database().authenticator().purge_expired(node.database().now());
+        node.database().authenticator().purge_expired(node.database().safe_time());
         if let Err(error) = reseal_keys(&node).await {
             tracing::warn!(%error, "maintenance of accounts failed; trying again");
         }

@@ -137,14 +137,14 @@ impl AccountAdmin<'_> {
             return Err(AccountError::NoToken(id));
         }
         let recorded = directory.token(id, now);
-        let recorded = recorded.map(|token| (token.user, token.scopes.clone(), token.expires_at));
+        let recorded = recorded.map(|token| (token.user, token.scopes.clone()));
         let verified = || {
             let claims = authenticator.verified_claims(id)?;
-            Some((claims.sub, claims.scopes, claims.exp))
+            Some((claims.sub, claims.scopes))
         };
-        let Some((user, scopes, expires_at)) = recorded.or_else(verified) else {
+        let Some((user, scopes)) = recorded.or_else(verified) else {
             let may_revoke_any = Right::all().all(|right| self.scopes.covers(&Scope::of(right)));
-            let revocation = may_revoke_any.then(|| Revocation::unknown_token(id));
+            let revocation = may_revoke_any.then(|| Revocation::token(id));
             return revocation.ok_or(AccountError::UnknownToken(id));
         };
         if self.user != Some(user) {
@@ -152,7 +152,7 @@ impl AccountAdmin<'_> {
             let permits = scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
             may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
         }
-        Ok(Revocation::token(id, expires_at, authenticator.drift()))
+        Ok(Revocation::token(id))
     }
 
     /// Creates a signing key, which signs tokens once every member has it. With `revoke_old`, revokes all other keys,
@@ -171,7 +171,9 @@ impl AccountAdmin<'_> {
         let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
         let kid: KeyId =
             Uuid::new_v4().simple().to_string().parse().map_err(|_name| AccountError::NoKey)?;
-        let key = cluster_keys.seal(kid.clone(), &seed, now).ok_or(AccountError::NoKey)?;
+        // The newest key signs, so its date must be later than those of all others.
+        let created_at = self.node.database().times().timestamp;
+        let key = cluster_keys.seal(kid.clone(), &seed, created_at).ok_or(AccountError::NoKey)?;
         let mut writes = vec![put(&AccountRecord::SigningKey(key), Condition::Absent, now)?];
         let mut revoked = Vec::new();
         if revoke_old {

@@ -62,11 +62,20 @@ impl MirrorHost {
         self.node.database.view(&Caller::local_admin(), read).await.map_err(failed)
     }
 
+    /// A time that has passed by the clocks of both stores. The safe time alone would do, but on a device that is mostly
+    /// off it is weeks behind, and each comparison would push the values that have expired since.
+    fn passed_time(&self) -> UnixMillis {
+        self.node.database.clock().with_keeper(|keeper, reading| {
+            let now = keeper.read(reading);
+            keeper.hub_time(now.uptime).map_or(now.safe, |hub| hub.min(now.time))
+        })
+    }
+
     async fn local(&self, key: &Key) -> Result<Local, Fault> {
         let newest =
             self.node.database.version(&RecordId::value(key.clone())).await.map_err(failed)?;
         Ok(Local {
-            entry: mirrored::entry(key, newest.as_ref(), self.now()).map_err(failed)?,
+            entry: mirrored::entry(key, newest.as_ref(), self.passed_time()).map_err(failed)?,
             version: newest.as_ref().map(|version| version.uuid),
             is_restored: newest.is_some_and(|version| !self.node.knows_member(version.origin.node)),
         })
@@ -81,15 +90,19 @@ impl MirrorHost {
         let (key, settings) =
             (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
         let current = self.local(&key).await?.entry;
-        let command =
-            mirrored::command(&current, entry.content, (None, self.now()), |kind, bytes| {
+        let command = mirrored::command(
+            &current,
+            entry.content,
+            (None, self.passed_time()),
+            |kind, bytes| {
                 let kind = ContentType::parse(kind).map_err(failed)?;
                 Ok(if settings.compression_enabled {
                     Value::compressed(kind, bytes, settings.compression_level)
                 } else {
                     Value::plain(kind, bytes)
                 })
-            })?;
+            },
+        )?;
         let guarded = |command| match expected {
             Some(version) => Command::Return(version, Box::new(command)),
             None => command,
@@ -115,6 +128,10 @@ impl Host for MirrorHost {
         self.node.database.now()
     }
 
+    fn timestamp(&self) -> UnixMillis {
+        self.node.database.times().timestamp
+    }
+
     fn uptime(&self) -> Duration {
         self.node.database.uptime()
     }
@@ -124,7 +141,12 @@ impl Host for MirrorHost {
     }
 
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
-        self.hub.call(request).await
+        let response = self.hub.call(request).await?;
+        if let Response::Report(hub) = &response {
+            let clock = self.node.database.clock();
+            clock.with_keeper(|keeper, reading| keeper.note_hub_time(hub.time, reading.uptime));
+        }
+        Ok(response)
     }
 
     async fn poll(
@@ -170,7 +192,8 @@ impl Host for MirrorHost {
 
     async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
         let rows = RowRange::try_from(range).map_err(failed)?;
-        self.view(move |view| view.fingerprints(&rows, ScanLimit::EDGE)).await
+        let now = self.passed_time();
+        self.view(move |view| view.fingerprints(&rows, ScanLimit::EDGE, now)).await
     }
 
     async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault> {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::Format;
+use kvs_core::{Format, Timestamp};
 use kvs_edge::invitation::Invitation;
 use kvs_edge::mirror::{Fault, Mirror};
 use tokio::time::sleep;
@@ -180,10 +180,11 @@ async fn take_over(
     mut own: Box<OwnMirror>,
 ) -> Result<Mirror<MirrorHost>, Fault> {
     let status = &mut own.state.status;
-    status.follow(
-        invitation,
-        node.database.now().max(node.database.writer().last_timestamp().millis()),
-    );
+    // All later deletes must be dated after this, even if the clock is set back.
+    let since = node.database.times().timestamp;
+    let advanced = node.database.writer().advance_clock(Timestamp::at(since)).await;
+    advanced.map_err(|error| Fault::Unavailable(error.to_string()))?;
+    status.follow(invitation, since);
     status.error = Some(STARTING.to_owned());
     if own.runner.is_some_and(|runner| !node.knows_member(runner)) {
         let text =

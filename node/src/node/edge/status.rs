@@ -1,7 +1,8 @@
 //! The status of this edge, and of the edges of this hub.
 
 use kvs_core::account::User;
-use kvs_core::{Key, Prefix, UnixMillis};
+use kvs_core::timekeeper::Now;
+use kvs_core::{Key, Prefix, Timestamp, UnixMillis};
 use kvs_edge::invitation::Grant;
 use kvs_edge::mirror::State;
 use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
@@ -52,16 +53,16 @@ impl Node {
     /// Sorted by name and machine.
     pub fn edges(&self) -> Vec<Edge> {
         let Some(known) = self.database.edges().read() else { return Vec::new() };
-        let (directory, now) = (self.database.authenticator().directory(), self.database.now());
+        let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         let mut edges = Vec::new();
-        for user in directory.users(now) {
+        for user in directory.users(now.time) {
             let Some(grant) = known.grants.get(&user.id) else { continue };
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == grant.shared)
                 .map(|(_, last)| last);
             let before = edges.len();
-            let valid = reports.clone().filter(|last| last.is_valid(now));
+            let valid = reports.clone().filter(|last| last.is_valid(now.time));
             edges.extend(valid.map(|last| describe(user, grant, Some(last), now)));
             if edges.len() == before {
                 // The last machine of a shared invitation stays silent.
@@ -80,11 +81,11 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
         .collect()
 }
 
-fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: UnixMillis) -> Edge {
+fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: Now) -> Edge {
     let state = match last {
         _ if user.disabled => "disabled",
         None => "invited",
-        Some(last) if now.since(last.at) > SILENT_AFTER => "silent",
+        Some(last) if now.timestamp.since(last.at) > SILENT_AFTER => "silent",
         Some(last) if last.report.error.is_some() => "failing",
         Some(_) => "ok",
     };
@@ -95,7 +96,7 @@ fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: UnixMillis
         state: state.to_owned(),
         pull: grant.pull.clone(),
         push: grant.push.clone(),
-        last_contact: last.map(|last| last.at.0),
+        last_contact: last.map(|last| now.time_of(Timestamp::at(last.at)).0),
         pending_writes: report.pending_writes,
         error: report.error,
         events: report.events,

@@ -43,6 +43,11 @@ codes! {
     StoreKept = "store-kept", Warning, Nothing;
     BackupFailed = "backup-failed", Warning, Nothing;
 
+    ClockWrong = "clock-wrong", Warning, Nothing;
+    ClockJumped = "clock-jumped", Warning, Nothing;
+    ClocksDiffer = "clocks-differ", Warning, Nothing;
+    TimestampsAhead = "timestamps-ahead", Warning, Nothing;
+
     CutOff = "cut-off", Critical, Replication;
     FoundedApart = "founded-apart", Critical, Replication;
     PeerRefused = "peer-refused", Critical, Replication;

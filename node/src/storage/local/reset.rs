@@ -61,6 +61,9 @@ fn reset(store: &dyn Store, path: &Path) -> Result<(), StoreError> {
     }
     if let Some(row) = kept {
         put_json(&mut batch, local::IDENTITY, &IdentityRow { cluster: None, ..*row })?;
+    } else {
+        // A new node has assigned no timestamp. This is the way out for one whose timestamps are far in the future.
+        batch.delete(Column::Local, local::CLOCK);
     }
     store.write(&batch, Flush::Synced)
 }

@@ -83,9 +83,11 @@ impl<P> Change<P> {
 
     /// Turns the write of a value that expired before `position` into its expiry: the value arrived late, so its expiry is
     /// not among those that follow `position`.
-    pub(super) fn into_expiry_if_before(self, position: Timestamp) -> Self {
+    pub(super) fn into_expiry_if_before(self, position: Timestamp, now: UnixMillis) -> Self {
+        // A position is never before the purge horizon, which the time may be.
+        let early = self.head.early_expiry().filter(|expiry| expiry.millis() <= now);
         let is_expired = self.operation == Operation::Put
-            && self.head.absent_from().is_some_and(|expiry| expiry < position);
+            && early.or(self.head.absent_from()).is_some_and(|expiry| expiry < position);
         if is_expired { Self { operation: Operation::Expire, ..self } } else { self }
     }
 }
@@ -179,7 +181,7 @@ impl View<'_> {
             at.sequence = rows::log_sequence(row_key).unwrap_or(at.sequence);
             let change = self.change(keys, record, at, None)?;
             budget = budget.saturating_sub(change.as_ref().map_or(1, Change::cost));
-            items.extend(change.map(|change| change.into_expiry_if_before(at.expired)));
+            items.extend(change.map(|change| change.into_expiry_if_before(at.expired, self.now)));
             if items.len() >= limit || budget == 0 {
                 return Ok((Page { items, next: Some(at) }, true));
             }
@@ -250,9 +252,10 @@ impl View<'_> {
             return Ok(None);
         }
         self.note(&head);
-        let is_expired = head.body != BodyKind::Tombstone && head.absent_from() == expiry;
         let operation = match (record.kind, head.body, expiry) {
-            (Kind::Value, _, Some(_)) if is_expired => Operation::Expire,
+            (Kind::Value, _, Some(at)) if self.reports_expiry_at(row_key, &head, at)? => {
+                Operation::Expire
+            }
             (_, _, Some(_)) => return Ok(None),
             (Kind::Meta, _, None) => Operation::Metadata,
             (Kind::Value, BodyKind::Tombstone, None) => Operation::Delete,
@@ -260,6 +263,25 @@ impl View<'_> {
         };
         let key = record.key;
         Ok(Some(Change { operation, key, head, conflict: None, position, is_continued: false }))
+    }
+
+    /// Whether a row of [`Column::ByAbsenceTime`] stands for the expiry of this version. Of two rows that is the first,
+    /// unless it was purged, or release 0.2 did not write it.
+    fn reports_expiry_at(
+        &self,
+        record: &[u8],
+        head: &Head,
+        at: Timestamp,
+    ) -> Result<bool, StoreError> {
+        let expiry = match head.early_expiry() {
+            Some(early)
+                if self.read.get(Column::ByAbsenceTime, &rows::timed(early, record))?.is_some() =>
+            {
+                Some(early)
+            }
+            _ => head.absent_from(),
+        };
+        Ok(head.body != BodyKind::Tombstone && expiry == Some(at))
     }
 
     /// The change that a system record stands for, if that is a conflict.

@@ -78,7 +78,8 @@ impl SharedChange {
     fn is_new_at(&self, reader: LocalPosition) -> Option<bool> {
         let Change { operation, head, position, .. } = &self.change;
         let is_later = position.sequence > reader.sequence;
-        let has_passed_expiry = head.absent_from().is_some_and(|at| at < reader.expired);
+        let expiry = head.early_expiry().or(head.absent_from());
+        let has_passed_expiry = expiry.is_some_and(|at| at < reader.expired);
         match operation {
             Operation::Expire => {
                 (!has_passed_expiry && position.sequence >= reader.sequence).then_some(true)

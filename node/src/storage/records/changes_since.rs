@@ -120,7 +120,9 @@ impl View<'_> {
             let is_seen = |(node, timestamp)| seen.covers(NodeTag::of(node), timestamp);
             let is_unseen = |change: &Change<_>| !change.head.writes().all(is_seen);
             let change = change.filter(is_unseen);
-            items.extend(change.map(|change| change.into_expiry_if_before(at.position.expired)));
+            items.extend(
+                change.map(|change| change.into_expiry_if_before(at.position.expired, self.now)),
+            );
         }
         scan.next = Timestamp::MAX;
         at.scan = Some(scan);

@@ -1,4 +1,7 @@
 //! Values as they cross between an edge and its hub.
+//!
+//! An expired value is copied as a delete. So that a clock that is ahead deletes nothing at the other store, each function
+//! takes a time that has certainly passed. Values that expire after it cross with their expiry.
 
 use kvs_core::flags::{flags, has_double_slash, with_double_slash, with_flags};
 use kvs_core::{
@@ -38,6 +41,7 @@ impl View<'_> {
         &self,
         range: &RowRange,
         limit: ScanLimit,
+        now: UnixMillis,
     ) -> Result<Fingerprints, StoreError> {
         let mut rows = self.read.scan(Column::Data, &range.0, &range.1);
         let (mut found, mut access) = (Fingerprints::default(), ListAccess::new(self));
@@ -51,7 +55,7 @@ impl View<'_> {
                 continue;
             }
             self.note(&head);
-            let entry = entry(&key, Some(&version), self.now)?;
+            let entry = entry(&key, Some(&version), now)?;
             bytes += entry.size();
             found.hashes.extend(entry.hash().map(|hash| (entry.key, hash)));
             if records >= limit.records || bytes >= limit.bytes {

@@ -209,7 +209,7 @@ pub fn read_revision(row_key: &[u8], value: Vec<u8>) -> Result<(Superseded, Vers
 pub(crate) fn put_index(batch: &mut Batch, record: &[u8], head: &Head, sequence: u64) {
     batch.put(Column::Log, &log(sequence), record);
     batch.put_parts(Column::ByTime, &[&time(head.timestamp), record], &[]);
-    if let Some(timestamp) = head.absent_from() {
+    for timestamp in absence_times(head) {
         batch.put_parts(Column::ByAbsenceTime, &[&time(timestamp), record], &[]);
     }
 }
@@ -218,9 +218,14 @@ pub(crate) fn put_index(batch: &mut Batch, record: &[u8], head: &Head, sequence:
 pub(crate) fn delete_index(batch: &mut Batch, record: &[u8], head: &Head, sequence: u64) {
     batch.delete(Column::Log, &log(sequence));
     batch.delete_parts(Column::ByTime, &[&time(head.timestamp), record]);
-    if let Some(timestamp) = head.absent_from() {
+    for timestamp in absence_times(head) {
         batch.delete_parts(Column::ByAbsenceTime, &[&time(timestamp), record]);
     }
+}
+
+/// Watchers need the time of an expiry, but no version can be purged before its timestamp. So it may have two rows.
+fn absence_times(head: &Head) -> impl Iterator<Item = Timestamp> {
+    head.absent_from().into_iter().chain(head.early_expiry())
 }
 
 /// Value of [`local::ACCEPTED`].
@@ -248,6 +253,8 @@ pub mod local {
     pub const IDENTITY: &[u8] = b"identity";
     /// Upper bound of all timestamps that the node assigned.
     pub const CLOCK: &[u8] = b"clock";
+    /// What the node has learned about its wall clock.
+    pub const TIME: &[u8] = b"time";
     /// Timestamps of the first and last version that the node accepted since its start.
     pub const ACCEPTED: &[u8] = b"accepted";
     /// What the node has seen of each node's writes.

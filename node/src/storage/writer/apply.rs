@@ -22,10 +22,11 @@ use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
 use kvs_core::retention::Retentions;
 use kvs_core::seen::Interval;
+use kvs_core::timekeeper::Now;
 use kvs_core::version_vector::VersionVector;
 use kvs_core::{
-    Body, BodyKind, Command, Decision, Format, Head, HybridClock, Kind, Origin, RecordId,
-    Timestamp, UnixMillis, Version, decide, format,
+    Absence, Body, BodyKind, Command, Decision, Format, Head, HybridClock, Kind, Origin, RecordId,
+    Rejection, Timestamp, UnixMillis, Version, decide, format,
 };
 
 pub use outcome::{
@@ -82,7 +83,7 @@ pub struct Applier {
 /// A group of writes while it is applied.
 struct Group<'a> {
     store: &'a dyn Read,
-    now: UnixMillis,
+    now: Now,
     space: DiskSpace,
     batch: Batch,
     /// Current versions as earlier writes of this group left them. The store does not have them yet.
@@ -187,11 +188,11 @@ impl Applier {
         store: &dyn Store,
         writes: impl IntoIterator<Item = Write>,
         local: &[OwnedRow],
-        now: UnixMillis,
+        now: impl Into<Now>,
         flush: Flush,
     ) -> Result<Outcome, StoreError> {
         let writes = &mut writes.into_iter().map(|write| (write, Subject::Node)).peekable();
-        let mut outcome = Outcome::default();
+        let (mut outcome, now) = (Outcome::default(), now.into());
         loop {
             let space = DiskSpace::UNLIMITED;
             outcome.append(self.apply_part(store, space, writes, (local, &[]), now, flush)?);
@@ -215,7 +216,7 @@ impl Applier {
         space: DiskSpace,
         writes: &mut Peekable<impl Iterator<Item = (Write, Subject)>>,
         (local_rows, events): (&[OwnedRow], &[AuditEvent]),
-        now: UnixMillis,
+        now: impl Into<Now>,
         flush: Flush,
     ) -> Result<Outcome, StoreError> {
         if !events.is_empty() && !space.allows_writes() {
@@ -256,10 +257,10 @@ impl Applier {
         self.commit(store, group, flush)
     }
 
-    fn group<'a>(&self, store: &'a dyn Read, now: UnixMillis, batch: Batch) -> Group<'a> {
+    fn group<'a>(&self, store: &'a dyn Read, now: impl Into<Now>, batch: Batch) -> Group<'a> {
         Group {
             store,
-            now,
+            now: now.into(),
             space: DiskSpace::UNLIMITED,
             batch,
             overlay: HashMap::new(),
@@ -293,7 +294,7 @@ impl Applier {
         {
             audit.finish(&mut group.batch);
         }
-        let clock_floor = self.raised_clock_floor(&mut group.batch, group.now);
+        let clock_floor = self.raised_clock_floor(&mut group.batch, group.now.time);
         let accepted = group.outcome.accepted_interval;
         if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
             group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
@@ -352,13 +353,14 @@ impl Applier {
         let head = current.as_ref().map(|current| &current.head);
         // The clock itself advances only if the write is committed.
         let mut clock = self.clock.clone();
-        let timestamp = clock.tick(group.now, head.map(|head| head.timestamp));
+        let timestamp = clock.tick(group.now.timestamp, head.map(|head| head.timestamp));
         let (known, command) = match write.command {
             Command::WithContext(known, command) => (known, *command),
             command => (VersionVector::new(), command),
         };
         let context = WriteContext {
-            now: group.now,
+            now: group.now.time,
+            safe_time: group.now.safe,
             timestamp,
             origin: self.origin,
             user: if let Subject::User(user) = group.author { Some(user) } else { None },
@@ -366,7 +368,7 @@ impl Applier {
             known: &known,
             format: self.format,
         };
-        let absent = head.is_none_or(|head| head.absence(group.now).is_some());
+        let absence = head.map_or(Some(Absence::NeverWritten), |head| head.absence(context.now));
         let mut received = None;
         if let Command::Merge(version) = &command {
             received = Some(version.rank());
@@ -392,7 +394,7 @@ impl Applier {
                 // Versions of this node have the new timestamp. Those of peers may have an older one.
                 self.clock = HybridClock::after(self.clock.last().max(version.timestamp));
                 let Version { uuid, timestamp, expires_at, .. } = version;
-                let receipt = Receipt { uuid, timestamp, created: absent, expires_at };
+                let receipt = Receipt { uuid, timestamp, created: absence.is_some(), expires_at };
                 let replaced = current.zip(superseded);
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {
@@ -402,7 +404,15 @@ impl Applier {
                 if conflict::is_record(&write.record) {
                     self.keep_loser(group, &version);
                 }
-                (Ok(Applied::Committed(receipt)), Some(current))
+                // The tombstone of a value that reads as expired is only a precaution, and changes no response.
+                let is_delete = arrival == Arrival::Local && version.body == Body::Tombstone;
+                let result = match absence {
+                    Some(absence @ Absence::ExpiredAt(_)) if is_delete => {
+                        Err(Rejection::Absent(absence).into())
+                    }
+                    _ => Ok(Applied::Committed(receipt)),
+                };
+                (result, Some(current))
             }
             Decision::Lost { version, reason } => {
                 let current = current.map(|current| {

@@ -176,7 +176,7 @@ impl Worker {
     ) -> Self {
         let worker =
             Self { parts, requests, next: None, pacer, metrics, committed, next_sync_at: None };
-        worker.publish_applier();
+        worker.publish_applier(false);
         worker
     }
 
@@ -217,7 +217,7 @@ impl Worker {
             }
             Request::Prune { at, reply } => {
                 let WriterParts { store, applier, clock, .. } = &mut self.parts;
-                let _ = reply.send(applier.prune(&**store, at, clock.now(), PURGE_STEP));
+                let _ = reply.send(applier.prune(&**store, at, clock.read().safe, PURGE_STEP));
             }
             Request::Scrub { at, reply } => {
                 let WriterParts { store, digest, applier, .. } = &self.parts;
@@ -225,13 +225,13 @@ impl Worker {
             }
             Request::RaiseClock { to, reply } => {
                 let WriterParts { store, applier, clock, .. } = &mut self.parts;
-                let raised = applier.raise_clock(&**store, to, clock.now());
-                self.publish_applier();
+                let raised = applier.raise_clock(&**store, to, clock.read().time);
+                self.publish_applier(false);
                 let _ = reply.send(raised);
             }
             Request::Adopt { state, reply } => {
                 self.parts.applier.adopt(&state);
-                self.publish_applier();
+                self.publish_applier(false);
                 let _ = reply.send(());
             }
             Request::WriteBatch { batch, flush, reply } => {
@@ -319,7 +319,7 @@ impl Worker {
             let WriterParts { store, applier, clock, .. } = &mut self.parts;
             let extra = (&pending.local_rows[..], &pending.events[..]);
             let mut outcome =
-                applier.apply_part(&**store, space, writes, extra, clock.now(), flush)?;
+                applier.apply_part(&**store, space, writes, extra, clock.read(), flush)?;
             pending.events.clear();
             self.publish(&mut outcome);
             results.append(&mut outcome.results);
@@ -348,7 +348,7 @@ impl Worker {
                 counters[at].fetch_add(1, Ordering::Relaxed);
             }
         }
-        self.publish_applier();
+        self.publish_applier(!outcome.accepted.is_empty());
         if !outcome.added.is_empty() {
             let last = self.parts.applier.last_sequence();
             self.parts.tail.extend(outcome, last);
@@ -360,8 +360,11 @@ impl Worker {
         }
     }
 
-    fn publish_applier(&self) {
-        let applier = &self.parts.applier;
+    fn publish_applier(&self, has_written: bool) {
+        let WriterParts { applier, clock, .. } = &self.parts;
+        clock.with_keeper(|keeper, reading| {
+            keeper.note_timestamp(applier.last_timestamp(), has_written, reading);
+        });
         self.metrics.last_timestamp.store(applier.last_timestamp().bits(), Ordering::Release);
         self.metrics.format.store(applier.format().number(), Ordering::Release);
     }

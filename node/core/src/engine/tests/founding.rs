@@ -41,20 +41,6 @@ fn an_empty_node_that_is_to_join_founds_no_cluster_with_others() {
 }
 
 #[test]
-fn a_node_whose_clock_has_jumped_founds_no_cluster() {
-    let mut host = Empty::default();
-    let mut engine = engine(&host, true, false);
-    engine.step(Input::Tick, at(0), 0, &mut host);
-    let jumped = |second| Now { wall: UnixMillis(NOON + 3_600_000), ..at(second) };
-    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(5).wall));
-    engine.step(Input::Request { peer: node(2), request }, jumped(5), 0, &mut host);
-    assert_eq!(engine.phase(), Phase::Uninitialized);
-    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(6).wall));
-    engine.step(Input::Request { peer: node(2), request }, at(6), 0, &mut host);
-    assert_eq!(engine.phase(), Phase::Serving, "its clock is right again");
-}
-
-#[test]
 fn a_slow_start_does_not_shorten_the_wait_for_members() {
     let mut host = Empty::default();
     let founding_delay = Some(Duration::from_secs(6));

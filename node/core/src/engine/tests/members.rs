@@ -64,12 +64,12 @@ fn a_forgotten_member_is_reported_once() {
 }
 
 #[test]
-fn a_node_whose_clock_is_ahead_admits_no_node() {
+fn a_node_is_admitted_whatever_its_clock_shows() {
     let (mut engine, mut host) = founder();
     let an_hour_ago = UnixMillis(at(1).wall.0 - 3_600_000);
     let request = PeerRequest::Join(hello(2, Phase::Uninitialized, an_hour_ago));
     engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
-    assert!(!engine.members.is_joined(node(2)));
+    assert!(engine.members.is_joined(node(2)));
 }
 
 #[test]

@@ -134,7 +134,7 @@ fn a_frame_that_was_delayed_is_not_taken_for_a_wrong_clock() {
     meet(&mut engine, &mut host, at(1));
     heartbeat(&mut engine, &mut host, at(2).wall, at(2));
     heartbeat(&mut engine, &mut host, at(3).wall, at(43));
-    assert_eq!(engine.clock_monitor().check(at(43)), Ok(()));
+    assert!(engine.status(at(43)).clock_ahead < 15_000);
     heartbeat(&mut engine, &mut host, at(44).wall, at(44));
     assert_eq!(engine.status(at(44)).clock_ahead, 0);
     heartbeat(&mut engine, &mut host, at(5).wall, at(45));

@@ -46,6 +46,7 @@ impl Applier {
             group.batch.put(Column::Local, rows::local::PURGE_HORIZON, &bits);
         }
         let mut floor = LogFloor::read(store)?;
+        let earlier_floor = floor;
         let mut found = 0;
         let mut last = None;
         let mut expired = store.scan(Column::ByAbsenceTime, from, &horizon.bits().to_be_bytes());
@@ -63,7 +64,7 @@ impl Applier {
             last = Some(row_key.to_vec());
         }
         drop(expired);
-        if !group.outcome.removed.is_empty() {
+        if floor != earlier_floor {
             let (name, value) = floor.row();
             group.batch.put(Column::Local, &name, &value);
         }
@@ -87,7 +88,12 @@ impl Applier {
         let key = record.encode();
         let Some(current) = group.take_current(&key)? else { return Ok(()) };
         if current.head.absent_from() != Some(timestamp) {
-            tracing::error!("the index by absence time has a wrong row; its record is kept");
+            if current.head.early_expiry() == Some(timestamp) {
+                group.batch.delete(Column::ByAbsenceTime, row_key);
+                floor.raise(0, timestamp);
+            } else {
+                tracing::error!("the index by absence time has a wrong row; its record is kept");
+            }
             group.overlay.insert(key, Some(current));
             return Ok(());
         }

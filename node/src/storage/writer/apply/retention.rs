@@ -37,7 +37,7 @@ impl Applier {
         version: &Version,
     ) {
         if RuleKind::of(&record.key) == Some(RuleKind::Retention) {
-            let now = group.now.max(self.purge_horizon.millis());
+            let now = group.now.timestamp.max(self.purge_horizon.millis());
             Arc::make_mut(&mut group.retentions).update(record, version, now);
         }
     }
@@ -82,11 +82,12 @@ impl Applier {
         &mut self,
         store: &dyn Store,
         mut at: Pruning,
-        now: UnixMillis,
+        safe_time: UnixMillis,
         mut limit: usize,
     ) -> Result<Option<Pruning>, StoreError> {
-        // A wall clock that jumps ahead must not erase the history. Nodes of a cluster do not advance this clock then.
-        let mut group = self.group(store, now.min(self.clock.last().millis()), Batch::default());
+        // Later writes must not be dated within the time whose history is deleted.
+        let mut group =
+            self.group(store, safe_time.min(self.clock.last().millis()), Batch::default());
         let (start, end) = at.prefix.range_with_own(at.kind);
         let [start, end] =
             [(&start).max(&at.from), &end].map(|row| rows::revisions_from(at.kind, row));
@@ -129,7 +130,7 @@ impl Group<'_> {
     ) -> Result<usize, StoreError> {
         let record = rows::record_of(key)?;
         let period = self.retentions.period(record.key.as_str()).unwrap_or_default();
-        let cutoff = self.now.before(period);
+        let cutoff = self.now.safe.before(period);
         let up_to = if period.is_zero() { Timestamp::MAX } else { Timestamp::at(cutoff) };
         let (start, (_, end)) =
             (rows::revisions_up_to(&record, up_to), rows::revisions_of(&record));

@@ -161,7 +161,7 @@ impl Applier {
         // A rollback that dropped the version it returns to could not tell, when it is repeated, that the key is done.
         let mut limits = self.revision_limits;
         limits.count += usize::from(group.is_rollback && limits.count > 0);
-        let kept = limits.keeps(revisions, group.now);
+        let kept = limits.keeps(revisions, group.now.safe);
         let is_retained = self.retains(group, record);
         if (at < kept || is_retained)
             && let Some(version) = encoded
@@ -185,7 +185,7 @@ impl Group<'_> {
     /// Adds an entry to the tamper-evident log, if it is enabled.
     pub(super) fn log(&mut self, entry: EntryContent) {
         if let Some(audit) = &mut self.audit {
-            audit.append(&mut self.batch, self.now, entry);
+            audit.append(&mut self.batch, self.now.time, entry);
         }
     }
 

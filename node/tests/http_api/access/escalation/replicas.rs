@@ -42,11 +42,9 @@ async fn replicated_writes_cannot_undo_a_revocation() {
     let ann = node.user("ann", &["read"]).await;
     let ben = node.user("ben", &["read"]).await;
     let (ann_token, ann_id) = (node.id_of(&ann).await, node.user_id("ann").await);
-    let expires = SecuredNode::claims(&ann).exp;
     node.as_root(&format!("DELETE /api/tokens/{ann_token}"), "").await.expect(204);
     let id: TokenId = ann_token.parse().unwrap();
-    let drift = std::time::Duration::from_mins(1);
-    let place = AccountPath::Revocation(Revocation::token(id, expires, drift));
+    let place = AccountPath::Revocation(Revocation::token(id));
     // A node with a later clock deletes the record of the revocation.
     let undo = elsewhere(&place.key().unwrap(), START + 5_000, Body::Tombstone);
     node.running.node.database().write(vec![undo]).await.unwrap()[0].unwrap();
