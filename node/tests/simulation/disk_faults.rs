@@ -60,6 +60,10 @@ fn healthy_nodes_replicate_restart_and_join_beside_a_gateway_with_a_faulty_disk(
         world.lose_disk(neighbour);
         world.start_promptly(neighbour)?;
         world.expect(world.has(neighbour, &row), "a new node has all data")?;
+        world.set_disk_fault(sick, None);
+        world.run_until("the node serves again", SECOND / 100, World::are_all_serving)?;
+        world
+            .expect(fault == DiskFault::Full || world.has(sick, &row), "it has caught up first")?;
         world.heal_disks_and_check()
     });
 }

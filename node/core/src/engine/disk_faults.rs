@@ -66,8 +66,12 @@ impl Engine {
             self.bootstrap_request = None;
             self.restart_all_handshakes(now);
         }
-        if before.is_some() && self.phase == Phase::Syncing {
-            // Its peers have had no chance to answer.
+        // Like a node that was down, it may have missed a revocation. One that is starting begins its wait again.
+        let returns = before.is_some_and(DiskFault::withdraws) && fault.is_none();
+        if returns && self.phase == Phase::Serving && self.leaving.is_none() {
+            self.found_at_start = Some(Vec::new());
+            self.enter_phase(Phase::Syncing, now);
+        } else if before.is_some() && self.phase == Phase::Syncing {
             self.phase_since = now.uptime;
         }
         self.send_new_hellos();

@@ -63,6 +63,7 @@ async fn members_report_metrics_of_their_peers() {
         let samples = scrape(&second).await;
         samples["kvs_comparisons_total"] >= 1.0
             && samples.contains_key(&of(&first, "kvs_peer_agreed_age_seconds"))
+            && samples.contains_key(&of(&first, "kvs_peer_versions_behind"))
     })
     .await;
     let samples = scrape(&second).await;
