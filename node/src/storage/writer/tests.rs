@@ -73,8 +73,8 @@ fn start_on(
     let state = local::open(&*store, Path::new("memory"), kvs_core::UnixMillis(1)).unwrap();
     let digest = Arc::new(Digest::open(Path::new("/nonexistent"), 2, 0));
     let applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
-    let start = kvs_core::timekeeper::Start::default();
-    let clock = Arc::new(NodeClock::new(Arc::new(ManualClock::at(1_000)), start));
+    let new_store = kvs_core::timekeeper::Start::default();
+    let clock = Arc::new(NodeClock::new(Arc::new(ManualClock::at(1_000)), new_store));
     let tail = Arc::new(RecentWrites::after(0, Timestamp::MIN));
     let parts = WriterParts {
         store,
