@@ -364,7 +364,7 @@ pub(crate) fn hash(token: &str) -> [u8; 32] {
 
 /// Reads the records of accounts. Those that have expired are omitted, except for revocations, which are identified by
 /// their keys.
-fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Version)>, StoreError> {
+pub(crate) fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Version)>, StoreError> {
     let malformed = |error: kvs_core::KeyError| StoreError::Failed(error.to_string());
     let prefix = Prefix::Under(Key::system(key::SYSTEM).map_err(malformed)?);
     let (start, end) = prefix.range(Kind::Value);

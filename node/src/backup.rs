@@ -7,7 +7,7 @@
 //! as the disk writes.
 //!
 //! Reading order: [`Manifest`], [`storage`] (where backups are), [`archive`] (files to bytes and back), [`create`],
-//! [`catalog`] (lists, verifies and deletes backups), [`restore`](mod@restore).
+//! [`catalog`] (lists, reads and deletes backups), [`restore`](mod@restore) (also verifies them), [`timetable`].
 
 mod archive;
 mod catalog;
@@ -19,6 +19,7 @@ pub mod start_over;
 pub mod storage;
 #[cfg(test)]
 mod tests;
+mod timetable;
 mod unpacked;
 
 use std::fmt;
@@ -33,12 +34,14 @@ use tokio::runtime::Handle;
 use tokio::time::MissedTickBehavior;
 
 pub use archive::{DamageError, Progress};
-pub use catalog::{CatalogError, Found, find, unpack, verify};
+pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
 use kvs_system::time::monotonic;
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
-pub use restore::{RestoreError, RestoreOptions, Restored, prepare_for_node, restore};
+pub use restore::{
+    RestoreError, RestoreOptions, Restored, check_restore_finished, forget_restore, restore, verify,
+};
 use storage::{BackupStorage, BackupStorageError};
 
 use crate::database::Database;
@@ -59,9 +62,7 @@ pub struct Backups {
 
 #[derive(Default)]
 struct State {
-    schedule: Option<Schedule>,
-    /// When the next backup is due, in Unix milliseconds.
-    next: Option<u64>,
+    timetable: timetable::Timetable,
     running: Option<(BackupName, Arc<Progress>)>,
     last_success: Option<Backup>,
     last_duration: Option<Duration>,
@@ -88,7 +89,8 @@ impl Backups {
         store: Option<Arc<RocksStore>>,
     ) -> Result<Self, BackupStorageError> {
         let storage = storage::of_settings(settings, Handle::current())?;
-        let state = State { schedule: schedule_of(settings), ..State::default() };
+        let mut state = State::default();
+        state.timetable.schedule = schedule_of(settings);
         unpacked::remove_all(&settings.data_dir);
         Ok(Self {
             store,
@@ -104,7 +106,7 @@ impl Backups {
 
     /// Applies a changed schedule.
     pub fn reschedule(&self, settings: &Settings) {
-        self.lock().schedule = schedule_of(settings);
+        self.lock().timetable.schedule = schedule_of(settings);
     }
 
     /// Running, scheduled and past backups.
@@ -117,8 +119,8 @@ impl Backups {
         let millis = |took: Duration| u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         BackupStatus {
             target: self.storage.to_string(),
-            schedule: state.schedule.as_ref().map(ToString::to_string),
-            next: state.next,
+            schedule: state.timetable.schedule.as_ref().map(ToString::to_string),
+            next: state.timetable.next(),
             running,
             last_success: state.last_success.clone(),
             last_duration: state.last_duration.map(millis),
@@ -126,6 +128,16 @@ impl Backups {
             made: state.made,
             failed: state.failed,
         }
+    }
+
+    /// Whether the last backup failed.
+    pub fn is_failing(&self) -> bool {
+        self.lock().timetable.is_failing()
+    }
+
+    /// Whether a scheduled backup has long been unable to begin.
+    pub fn is_overdue(&self, uptime: Duration) -> bool {
+        self.lock().timetable.is_overdue(uptime)
     }
 
     /// Lists the backups. Blocks.
@@ -171,6 +183,7 @@ impl Backups {
             return Err(BeginError::Busy(running.clone()));
         }
         state.running = Some((name.clone(), progress.clone()));
+        state.timetable.began(at);
         drop(state);
         let making = self.clone().make(database.clone(), store, name.clone(), at, progress);
         database.spawn(making);
@@ -202,7 +215,7 @@ impl Backups {
                 };
                 backups.remove_interrupted(&database);
                 let made = create::create(&options)?;
-                backups.delete_old(&database);
+                backups.delete_old(&database, &name)?;
                 Ok::<_, CreateError>(made)
             }
         });
@@ -216,9 +229,9 @@ impl Backups {
             Ok(Err(error)) => {
                 let reason = chain(&error);
                 tracing::error!(backup = %name, reason, "a backup was not made");
-                self.failed(&name, database.now(), reason);
+                self.failed(&name, &database, reason);
             }
-            Err(error) => self.failed(&name, database.now(), error.to_string()),
+            Err(error) => self.failed(&name, &database, error.to_string()),
         }
     }
 
@@ -230,50 +243,43 @@ impl Backups {
         }
     }
 
-    /// Deletes backups older than `backup_retention`. The new backup is complete even if that fails.
-    fn delete_old(&self, database: &Database) {
+    /// Deletes backups older than `backup_retention`. Fails only if the new backup turns out to be damaged.
+    fn delete_old(&self, database: &Database, new: &BackupName) -> Result<(), CreateError> {
+        let (kept, stop) = ((database.identity().node, new), database.ending_tasks());
         let retention = database.settings().backup_retention.into();
         let now = database.safe_time();
-        match catalog::prune(&*self.storage, database.identity().node, retention, now) {
+        match catalog::prune(&*self.storage, kept, retention, now, stop) {
             Ok(old) => {
                 for name in old {
                     tracing::info!(backup = %name, "a backup is older than backup_retention: deleted");
                 }
             }
-            Err(error) => tracing::warn!(reason = chain(&error), "old backups were not deleted"),
+            Err(CatalogError::BackupStorage(error)) => {
+                tracing::warn!(reason = chain(&error), "old backups were not deleted");
+            }
+            Err(_) if stop.is_cancelled() => {}
+            Err(error) => return Err(CreateError::ReadBack(error)),
         }
+        Ok(())
     }
 
-    /// Runs the schedule until the node stops. `begin` starts a backup, and returns whether it did. After missed times,
-    /// one backup is made.
-    pub async fn run_schedule(
-        self: Arc<Self>,
-        database: Arc<Database>,
-        begin: impl Fn() -> bool + Send,
-    ) {
+    /// Runs the schedule until the node stops. `begin` calls [`Self::begin`] if the node may make a backup now.
+    pub async fn run_schedule(self: Arc<Self>, database: Arc<Database>, begin: impl Fn() + Send) {
         let mut ticks = tokio::time::interval(CHECK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut since = self.find_last(&database).await.unwrap_or(database.now().0);
+        let last = self.find_last(&database).await.unwrap_or(database.identity().first_started);
+        self.lock().timetable.resume(last, database.now());
         while database.ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
-            let now = database.now().0;
-            // If the clock was set back, the next backup must not be delayed.
-            since = since.min(now);
-            let due = {
-                let mut state = self.lock();
-                state.next =
-                    state.schedule.as_ref().and_then(|schedule| schedule.next_after(since));
-                // A new schedule has no missed times.
-                since = if state.schedule.is_none() { now } else { since };
-                state.next.is_some_and(|due| due <= now)
-            };
-            if due && begin() {
-                since = now;
+            let (now, uptime) = (database.now(), database.uptime());
+            let is_due = self.lock().timetable.advance(now, uptime);
+            if is_due {
+                begin();
             }
         }
     }
 
-    /// The time of this node's last backup, which also becomes part of the status.
-    async fn find_last(self: &Arc<Self>, database: &Database) -> Option<u64> {
+    /// The time of this node's last backup, which also becomes part of the status. Backups dated in the future are ignored.
+    async fn find_last(self: &Arc<Self>, database: &Database) -> Option<UnixMillis> {
         let backups = self.clone();
         let finding = tokio::task::spawn_blocking(move || backups.find());
         let found = match database.ending_tasks().run_until_cancelled(finding).await?.ok()? {
@@ -285,9 +291,11 @@ impl Backups {
             }
         };
         let node = database.identity().node;
-        let own = found.iter().filter(|found| found.name.is_of(node));
+        let own = found
+            .iter()
+            .filter(|found| found.name.is_of(node) && found.name.time() <= Some(database.now()));
         let last = own.filter(|found| found.manifest.is_ok()).map(Found::view).next()?;
-        let created = last.created;
+        let created = last.created.map(UnixMillis);
         self.lock().last_success.get_or_insert(last);
         created
     }
@@ -300,15 +308,18 @@ impl Backups {
     fn done(&self, manifest: Backup, took: Duration) {
         let mut state = self.lock();
         state.made += 1;
+        state.timetable.succeeded();
         state.last_success = Some(manifest);
         state.last_duration = Some(took);
         state.running = None;
     }
 
-    fn failed(&self, name: &BackupName, at: UnixMillis, reason: String) {
+    fn failed(&self, name: &BackupName, database: &Database, reason: String) {
         let mut state = self.lock();
         state.failed += 1;
-        state.last_failure = Some(BackupFailure { name: name.to_string(), at: at.0, reason });
+        state.timetable.failed(database.uptime());
+        state.last_failure =
+            Some(BackupFailure { name: name.to_string(), at: database.now().0, reason });
         state.running = None;
     }
 }

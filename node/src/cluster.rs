@@ -7,6 +7,7 @@ mod cluster_file;
 mod discovery;
 mod error;
 mod links;
+mod own_file;
 mod peer_api;
 pub mod replication;
 mod search;
@@ -33,6 +34,9 @@ use uuid::Uuid;
 pub use address::{advertised as advertised_address, link_port};
 pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
 pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
+pub use own_file::{
+    UnusableFile, check as check_own_file, load as load_own_file, path as own_file_path,
+};
 pub use site_leave::LeaveSiteError;
 pub use start::{Plan, plan, start};
 pub use status::{convergence, has_recent_proof, phase_name};
@@ -108,7 +112,7 @@ impl Cluster {
     pub async fn reload_credentials(&self, database: &Database) -> Result<bool, ReloadError> {
         let settings = database.settings();
         let path = config::cluster_file(settings);
-        let file = ClusterFile::load(&path)?;
+        let file = own_file::load(settings, true)?;
         if file.cluster() != self.id {
             return Err(ReloadError::OtherCluster { path, found: file.cluster(), wanted: self.id });
         }
@@ -120,6 +124,7 @@ impl Cluster {
         self.credentials.replace(&Trust::of(&settings.peer_tls, &file)?)?;
         self.failure_detector.rotate(key_ring(&file)).await;
         database.authenticator().set_cluster_file(&file);
+        own_file::remember(settings, &file);
         self.file.send_replace(file);
         Ok(true)
     }

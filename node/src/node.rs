@@ -5,6 +5,7 @@ pub mod accounts;
 mod changes;
 pub mod edge;
 pub mod expiry;
+mod file_checks;
 pub mod loaded;
 pub mod problems;
 pub mod running;
@@ -59,6 +60,7 @@ pub struct Node {
     /// Whether the node is or will be part of a cluster; otherwise it is standalone.
     pub(crate) is_clustered: bool,
     pub(crate) backups: Arc<Backups>,
+    file_faults: file_checks::FileFaults,
     pub(crate) identities: Identities,
     pub(crate) rate_limiter: RateLimiter,
     pub(crate) loaded: loaded::LoadedFiles,

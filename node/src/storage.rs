@@ -8,6 +8,7 @@ pub mod caller;
 pub mod clock;
 pub mod digest;
 pub mod local;
+pub mod note;
 pub mod records;
 pub mod store;
 pub mod writer;

@@ -77,7 +77,8 @@ pub fn directory(data_dir: &Path, options: &VerifyOptions) -> Result<Report, Ver
     let ends = Ends::read(&store, data_dir)?;
     let mut archives = Vec::new();
     if !options.without_archives {
-        archives = archives_between(&AuditArchives::of(data_dir), ends.deleted, ends.base.size())?;
+        let (folder, base) = (AuditArchives::of(data_dir), ends.base.size());
+        archives_between(&folder, ends.deleted, base, |archive| archives.push(archive))?;
     }
     let heads = check_heads(node, ends.key, ends.signed_heads(&archives), options)?;
     let begin = if options.without_archives || ends.deleted > 0 {
@@ -165,13 +166,13 @@ fn open(data_dir: &Path) -> Result<RocksStore, VerifyError> {
     Ok(RocksStore::open_read_only(data_dir, &RocksOptions::SMALL)?)
 }
 
-/// The archives with the entries from `first` until before `base`, in their order.
-fn archives_between(
+/// Calls `each` with the archives of the entries from `first` until before `base`, in their order. Fails at a gap.
+pub(crate) fn archives_between(
     archives: &AuditArchives,
     first: u64,
     base: u64,
-) -> Result<Vec<Archive>, VerifyError> {
-    let mut found = Vec::new();
+    mut each: impl FnMut(Archive),
+) -> Result<(), VerifyError> {
     let mut next = first;
     for path in archives.files_from(first)? {
         let archive = Archive::open(&path)?;
@@ -180,13 +181,13 @@ fn archives_between(
             break;
         }
         next = next.saturating_add(archive.header().count);
-        found.push(archive);
+        each(archive);
     }
     if next < base {
         let folder = archives.folder().to_owned();
         return Err(VerifyError::NoArchive { from: next, until: base, folder });
     }
-    Ok(found)
+    Ok(())
 }
 
 /// What [`Column::Local`] has about the log.

@@ -1,13 +1,15 @@
-//! Lists, verifies and deletes backups.
+//! Lists, reads and deletes backups.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use kvs_client::Backup;
 use kvs_core::{NodeId, UnixMillis};
 use thiserror::Error;
+use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, DamageError, Progress};
 use super::storage::{self, BackupStorage, BackupStorageError};
@@ -100,16 +102,7 @@ pub(super) fn read_manifest(
         .map_err(|source| CatalogError::Manifest { name: name.clone(), source })
 }
 
-/// Reads a whole backup and compares every hash.
-pub fn verify(
-    storage: &dyn BackupStorage,
-    name: &BackupName,
-    progress: &Progress,
-) -> Result<Manifest, CatalogError> {
-    unpack(storage, name, None, progress)
-}
-
-/// Like [`verify`]. With a folder, also writes the files of the store there.
+/// Reads a whole backup and compares every hash. With a folder, also writes the files of the store there.
 pub fn unpack(
     storage: &dyn BackupStorage,
     name: &BackupName,
@@ -153,24 +146,39 @@ pub(super) fn remove_interrupted(
     Ok(())
 }
 
-/// Deletes a node's backups that are older than `retention`, except for the newest intact one.
+/// Deletes the backups of a node that are older than both `retention` and `kept`, once `kept` was read back intact.
+///
+/// The caller names that backup because dates cannot tell which one was made last: a clock may have been wrong.
 pub(super) fn prune(
     storage: &dyn BackupStorage,
-    node: NodeId,
+    (node, kept): (NodeId, &BackupName),
     retention: Duration,
     now: UnixMillis,
-) -> Result<Vec<BackupName>, BackupStorageError> {
-    let own: Vec<Found> =
-        find(storage)?.into_iter().filter(|found| found.name.is_of(node)).collect();
-    let Some(newest) = own.iter().position(|found| found.manifest.is_ok()) else {
-        return Ok(Vec::new());
-    };
-    let oldest = BackupName::new(node, now.before(retention));
+    stop: &CancellationToken,
+) -> Result<Vec<BackupName>, CatalogError> {
     // Names of one node sort by time.
-    let old = own.into_iter().skip(newest + 1).map(|found| found.name);
-    let old: Vec<BackupName> = old.filter(|name| *name < oldest).collect();
+    let oldest = BackupName::new(node, now.before(retention)).min(kept.clone());
+    let names =
+        storage.list()?.into_iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
+    let old: Vec<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
+    if !old.is_empty() {
+        let data = UntilStopped(storage.open(&kept.archive())?, stop);
+        archive::unpack(&read_manifest(storage, kept)?, data, None, &Progress::default())
+            .map_err(|source| CatalogError::Damage { name: kept.clone(), source })?;
+    }
     for name in &old {
         delete(storage, name)?;
     }
     Ok(old)
+}
+
+struct UntilStopped<'a, R>(R, &'a CancellationToken);
+
+impl<R: io::Read> io::Read for UntilStopped<'_, R> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        if self.1.is_cancelled() {
+            return Err(io::Error::other("the node is stopping"));
+        }
+        self.0.read(bytes)
+    }
 }

@@ -11,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, Packed, Progress};
 use super::storage::{BackupStorage, BackupStorageError, Folder};
-use super::{BackupName, Manifest, catalog, manifest};
+use super::{BackupName, CatalogError, Manifest, catalog, manifest};
 use crate::storage::digest;
 use crate::storage::local;
-use crate::storage::store::{Column, OpenError, RocksOptions, RocksStore, StoreError};
+use crate::storage::store::{Column, OpenError, RocksStore, Store as _, StoreError};
 
 /// A folder in the data directory for the copy of the store while it is packed.
 const COPY: &str = "backup.tmp";
@@ -24,8 +24,9 @@ const COPY: &str = "backup.tmp";
 pub enum CreateError {
     #[error("the store cannot be copied to {path}", path = .path.display())]
     Copy { path: PathBuf, source: io::Error },
-    #[error(transparent)]
-    Open(#[from] OpenError),
+    /// Its files are kept, since the fault may be that of the network.
+    #[error("it cannot be read back, so no older backup was deleted")]
+    ReadBack(#[source] CatalogError),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
@@ -47,7 +48,7 @@ pub(super) struct CreateOptions<'a> {
 /// Makes a backup while the store is in use. Blocks.
 pub(super) fn create(options: &CreateOptions<'_>) -> Result<Manifest, CreateError> {
     let copy = Copy::make(options)?;
-    let content = copy.strip()?;
+    let content = copy.strip(options)?;
     let packed = options.pack(&copy)?;
     let manifest = options.manifest(content, packed);
     let bytes = manifest.to_bytes().map_err(|error| StoreError::Failed(error.to_string()))?;
@@ -101,15 +102,29 @@ impl Copy {
         Ok(copy)
     }
 
-    /// Deletes what does not belong into a backup, and describes the rest.
-    fn strip(&self) -> Result<Content, CreateError> {
-        let store = RocksStore::open(&self.path, &RocksOptions::SMALL)?;
+    /// Deletes what does not belong into a backup, and checks and describes the rest as a restore will.
+    fn strip(&self, options: &CreateOptions<'_>) -> Result<Content, CreateError> {
+        let store =
+            self.open_verified(options).inspect_err(|error| options.store.note_damage(error))?;
         local::backup::strip(&store)?;
         // Otherwise the deleted rows would still be in the files.
         store.compact(Column::Local)?;
         let state = local::backup::inspect(&store)?;
-        let root = digest::of_index(&store, &state.identity.digest_key)?;
+        let root = digest::derive(&store, &state.identity.digest_key)?;
         Ok(Content { state, root })
+    }
+
+    /// The copy shares its tables with the store, so an error names the store's file.
+    fn open_verified(&self, options: &CreateOptions<'_>) -> Result<RocksStore, StoreError> {
+        let damaged = |reason: String| StoreError::Damaged(reason.replace(&format!("/{COPY}"), ""));
+        let store = RocksStore::open_copy(&self.path).map_err(|error| match error {
+            OpenError::Damaged { path, reason } => damaged(format!("{}: {reason}", path.display())),
+            error => StoreError::Failed(error.to_string()),
+        })?;
+        match store.verify(|| options.stop.is_cancelled()) {
+            Ok(()) => Ok(store),
+            Err(error) => Err(store.damage().map_or(error, damaged)),
+        }
     }
 }
 

@@ -9,7 +9,8 @@ use kvs_client::cluster_file::FileError;
 use kvs_core::members::{Member, MemberState};
 use kvs_core::{Body, Command, ContentType, NodeId, UnixMillis, Value, VersionId};
 use kvs_system::config::CLUSTER_FILE;
-use kvs_system::data_dir::{DataLock, LockError};
+use kvs_system::data_dir::{DataLock, LockError, file_names};
+use tempfile::TempDir;
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -32,7 +33,10 @@ pub(super) const RESTORING: &str = "restoring";
 const RESTORED: &str = "restored";
 
 /// What an empty data directory may contain.
-const IGNORED: [&str; 4] = ["kvs.lock", CLUSTER_FILE, RESTORING, "lost+found"];
+const IGNORED: [&str; 2] = [CLUSTER_FILE, "lost+found"];
+
+/// Each of these shows that a directory is a node's.
+const OF_A_NODE: [&str; 2] = ["kvs.lock", RESTORING];
 
 #[derive(Debug)]
 pub struct RestoreOptions<'a> {
@@ -64,11 +68,21 @@ pub struct Restored {
 #[derive(Debug, Error)]
 pub enum RestoreError {
     #[error(
-        "{dir} has {what} in it: a backup is restored only into an empty directory; choose another, \
-         or empty it first",
+        "{dir} has {what} in it: a backup is restored only into an empty directory, or into that of a node \
+         without its store; choose another",
         dir = .dir.display()
     )]
     NotEmpty { dir: PathBuf, what: String },
+    #[error(
+        "{dir} has a store in it, which a restore never replaces: choose another directory, or stop the node, \
+         rename {dir}/store and repeat this command; keep all other files there, such as backups and the \
+         cluster file",
+        dir = .dir.display()
+    )]
+    HasStore { dir: PathBuf },
+    /// All hashes are right: the store was damaged before it was backed up.
+    #[error("backup {name} has a damaged store: {reason}; use an earlier backup")]
+    Damaged { name: BackupName, reason: String },
     #[error(transparent)]
     Locked(#[from] LockError),
     #[error(transparent)]
@@ -119,7 +133,7 @@ pub fn restore(
     if is_restored(dir, options.name) {
         return options.inspect(manifest);
     }
-    check_empty(dir)?;
+    check_target(dir)?;
     let _lock = DataLock::take(dir)?;
     let cluster = options.cluster_file(&manifest)?;
     remove_interrupted(dir).map_err(failed(dir))?;
@@ -127,23 +141,41 @@ pub fn restore(
     let staging = Staging::create(dir)?;
     staging.unpack(options, &manifest, progress)?;
     let restored = staging.verify_and_convert(options, manifest, &cluster)?;
+    set_archives_aside(dir, options.now)?;
     staging.finish(&cluster.file, options.name)?;
     Ok(restored)
 }
 
-/// Must be called before a node starts on a data directory. From then on, the directory no longer counts as restored.
-///
-/// # Errors
-///
-/// A restore was interrupted.
-pub fn prepare_for_node(data_dir: &Path) -> Result<(), OpenError> {
-    let refused = |reason| OpenError::Failed { path: data_dir.to_owned(), reason };
+/// Restores a backup into a temporary folder below `scratch`, so that exactly those backups pass that can be restored.
+pub fn verify(
+    storage: &dyn BackupStorage,
+    name: &BackupName,
+    scratch: &Path,
+    progress: &Progress,
+) -> Result<Manifest, RestoreError> {
+    let folder = TempDir::with_prefix_in(".kvs-verify-", scratch).map_err(failed(scratch))?;
+    let (data_dir, now) = (&folder.path().join("data"), name.time().unwrap_or(UnixMillis(0)));
+    let options =
+        RestoreOptions { storage, name, data_dir, cluster: None, node_name: "verify", now };
+    Ok(restore(&options, progress)?.manifest)
+}
+
+/// Must be called before a node opens the store of a data directory.
+pub fn check_restore_finished(data_dir: &Path) -> Result<(), OpenError> {
     if is_interrupted(data_dir) {
-        let reason = "a restore into it was interrupted: delete its content and restore again";
-        return Err(refused(reason.into()));
+        let reason =
+            "a restore into it was interrupted or has failed: run `kvs backup restore` again";
+        return Err(OpenError::Failed { path: data_dir.to_owned(), reason: reason.into() });
     }
-    let removed = remove_note(data_dir);
-    removed.map_err(|error| refused(format!("cannot delete {RESTORED} in it: {error}")))
+    Ok(())
+}
+
+/// Must be called before a node writes to its store. From then on, the directory no longer counts as restored.
+pub fn forget_restore(data_dir: &Path) -> Result<(), OpenError> {
+    remove_note(data_dir).map_err(|error| OpenError::Failed {
+        path: data_dir.to_owned(),
+        reason: format!("cannot delete {RESTORED} in it: {error}"),
+    })
 }
 
 fn remove_note(data_dir: &Path) -> io::Result<()> {
@@ -156,24 +188,32 @@ fn remove_note(data_dir: &Path) -> io::Result<()> {
 /// Whether this backup was restored into the directory, and no node has started there since.
 fn is_restored(data_dir: &Path, name: &BackupName) -> bool {
     let note = fs::read_to_string(data_dir.join(RESTORED));
-    note.is_ok_and(|note| note == name.as_str()) && !is_interrupted(data_dir)
+    note.is_ok_and(|note| note == name.as_str())
+        && RocksStore::is_in(data_dir)
+        && !is_interrupted(data_dir)
 }
 
-/// Whether a restore began and did not finish. If only the last step is missing, an empty folder is left beside the
-/// store, and the restore counts as finished.
+/// Whether a restore began, and the directory has no complete store.
 fn is_interrupted(data_dir: &Path) -> bool {
-    let folder = data_dir.join(RESTORING);
-    let is_empty = fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_none());
-    folder.exists() && !(is_empty && RocksStore::directory(data_dir).exists())
+    data_dir.join(RESTORING).exists() && !RocksStore::is_in(data_dir) || is_half_moved(data_dir)
+}
+
+/// Whether a restore has moved its store into place, but not yet its last file. Any other store is complete, or is
+/// the node's own, which a person has put back.
+fn is_half_moved(data_dir: &Path) -> bool {
+    let staging = data_dir.join(RESTORING);
+    RocksStore::is_in(data_dir)
+        && !RocksStore::is_in(&staging)
+        && staging.join(CLUSTER_FILE).exists()
 }
 
 /// Deletes what an interrupted restore left. The folder that marks it is deleted last.
 fn remove_interrupted(data_dir: &Path) -> io::Result<()> {
-    if is_interrupted(data_dir) {
-        remove(&RocksStore::directory(data_dir))?;
+    if is_half_moved(data_dir) {
         remove(AuditArchives::of(data_dir).folder())?;
-        remove_note(data_dir)?;
+        remove(&RocksStore::directory(data_dir))?;
     }
+    remove_note(data_dir)?;
     remove(&data_dir.join(RESTORING))
 }
 
@@ -249,6 +289,18 @@ impl<'a> Staging<'a> {
         sync(&store)
     }
 
+    fn open_verified(&self, name: &BackupName) -> Result<RocksStore, RestoreError> {
+        let damaged = |reason| RestoreError::Damaged { name: name.clone(), reason };
+        let store = match RocksStore::open(&self.path, &RocksOptions::SMALL) {
+            Err(OpenError::Damaged { reason, .. }) => return Err(damaged(reason)),
+            opened => opened?,
+        };
+        match store.verify(|| false) {
+            Err(StoreError::Damaged(reason)) => Err(damaged(reason)),
+            verified => Ok(verified.map(|()| store)?),
+        }
+    }
+
     /// Compares the store with the manifest, and turns it into that of a new node.
     fn verify_and_convert(
         &self,
@@ -256,7 +308,7 @@ impl<'a> Staging<'a> {
         manifest: Manifest,
         cluster: &Cluster,
     ) -> Result<Restored, RestoreError> {
-        let store = RocksStore::open(&self.path, &RocksOptions::SMALL)?;
+        let store = self.open_verified(options.name)?;
         let Identity { node, digest_key: key, .. } = local::backup::inspect(&store)?.identity;
         let root = digest::derive(&store, &key)?;
         if (root.to_string(), u64::from(root.count)) != (manifest.root.clone(), manifest.records) {
@@ -287,6 +339,9 @@ impl<'a> Staging<'a> {
         sync(&self.path)?;
         let (from, to) = (RocksStore::directory(&self.path), RocksStore::directory(self.dir));
         fs::rename(&from, &to).map_err(failed(&to))?;
+        let (from, to) = (RocksStore::state_file(&self.path), RocksStore::state_file(self.dir));
+        fs::rename(&from, &to).map_err(failed(&to))?;
+        digest::delete_saved(self.dir);
         let (from, to) = (AuditArchives::of(&self.path), AuditArchives::of(self.dir));
         if from.folder().exists() {
             fs::rename(from.folder(), to.folder()).map_err(failed(to.folder()))?;
@@ -300,6 +355,16 @@ impl<'a> Staging<'a> {
         fs::remove_dir(&self.path).map_err(failed(&self.path))?;
         sync(self.dir)
     }
+}
+
+/// Keeps the audit archives of the node that had the directory before, which the new node would overwrite.
+fn set_archives_aside(dir: &Path, now: UnixMillis) -> Result<(), RestoreError> {
+    let archives = AuditArchives::of(dir);
+    let aside = archives.folder().with_extension(format!("before-{}", now.0));
+    if archives.folder().exists() {
+        fs::rename(archives.folder(), &aside).map_err(failed(&aside))?;
+    }
+    Ok(())
 }
 
 /// Makes the new node the first member of its cluster.
@@ -327,26 +392,21 @@ fn add_member(
     Ok(identity.node)
 }
 
-fn check_empty(dir: &Path) -> Result<(), RestoreError> {
-    let entries = match fs::read_dir(dir) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(failed(dir)(error)),
-    };
-    // Also what an interrupted restore left.
-    let left = is_interrupted(dir).then(|| {
-        [RocksStore::directory(dir), AuditArchives::of(dir).folder().into(), dir.join(RESTORED)]
-    });
-    for entry in entries {
-        let entry = entry.map_err(failed(dir))?;
-        let name = entry.file_name();
-        let is_left = left.iter().flatten().any(|left| *left == entry.path());
-        if !is_left && !IGNORED.iter().any(|known| name == *known) {
-            let what = name.to_string_lossy().into_owned();
-            return Err(RestoreError::NotEmpty { dir: dir.to_owned(), what });
-        }
+/// Accepts an empty directory, and that of a node whose store is gone.
+fn check_target(dir: &Path) -> Result<(), RestoreError> {
+    if !is_half_moved(dir) && !names(&RocksStore::directory(dir))?.is_empty() {
+        return Err(RestoreError::HasStore { dir: dir.to_owned() });
     }
-    Ok(())
+    let names = names(dir)?;
+    let is_of_node = names.iter().any(|name| OF_A_NODE.contains(&name.as_str()));
+    match names.into_iter().find(|name| !IGNORED.contains(&name.as_str())) {
+        Some(what) if !is_of_node => Err(RestoreError::NotEmpty { dir: dir.to_owned(), what }),
+        _ => Ok(()),
+    }
+}
+
+fn names(dir: &Path) -> Result<Vec<String>, RestoreError> {
+    file_names(dir).map_err(|source| LockError::Io { path: dir.to_owned(), source }.into())
 }
 
 fn check_room(dir: &Path, needed: u64) -> Result<(), RestoreError> {

@@ -21,7 +21,7 @@ use thiserror::Error;
 use crate::backup::{self, CreateError};
 use crate::cluster::replication::stored_members;
 use crate::storage::local::{self, kept};
-use crate::storage::store::{Column, OpenError, Read as _, RocksStore, StoreError};
+use crate::storage::store::{Column, OpenError, Read as _, RocksStore, Store as _, StoreError};
 
 /// The file in the data directory in which `kvs cluster join` leaves the cluster file for the next start. The node then
 /// changes its own files, whichever user ran the command and whether or not the node was running.
@@ -36,9 +36,14 @@ pub enum StartOverError {
         folder = .folder.display()
     )]
     NotKept { folder: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
+    #[error(
+        "this node has to start over, but cannot keep its store first, because that is damaged: {0}; keep this \
+         data directory, and give the node a new one"
+    )]
+    Damaged(String),
     #[error("cannot write {path}", path = .path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error(transparent)]
+    #[error("`kvs cluster join` did not finish; run it again")]
     Invitation(#[from] FileError),
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -81,8 +86,10 @@ pub fn before_start(
         local::start_over::schedule(store, &start_over)?;
     }
     local::start_over::carry_out(store, |start_over| {
-        keep(store, settings, start_over, now)
-            .map_err(|source| StartOverError::NotKept { folder: kept::folder(data_dir), source })?;
+        keep(store, settings, start_over, now).map_err(|source| match store.damage() {
+            Some(damage) => StartOverError::Damaged(damage),
+            None => StartOverError::NotKept { folder: kept::folder(data_dir), source },
+        })?;
         cluster.filter(|_| moves).map_or(Ok(()), |id| keep_cluster_file(data_dir, id))
     })?;
     if invitation.is_some() {

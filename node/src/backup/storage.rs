@@ -1,6 +1,7 @@
 //! Where backups are stored: a folder, or a bucket of S3. Files appear there complete or not at all.
 
 mod bucket;
+mod deferred;
 mod folder;
 
 use std::fmt;
@@ -89,7 +90,7 @@ pub fn of_settings(
     let reserve = settings.disk_reserve.as_len() as u64;
     match target {
         BackupTarget::Folder(path) => Ok(Arc::new(Folder::new(&path, reserve))),
-        BackupTarget::Bucket { .. } => at(&target, settings, runtime),
+        BackupTarget::Bucket { .. } => deferred::open(target, settings, runtime),
     }
 }
 

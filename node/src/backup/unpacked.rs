@@ -16,7 +16,7 @@ use super::{BackupName, CatalogError, Progress, catalog, chain, create};
 use crate::database::Database;
 use crate::storage::local;
 use crate::storage::records::Source;
-use crate::storage::store::{OpenError, RocksOptions, RocksStore, StoreError, free_space};
+use crate::storage::store::{OpenError, RocksStore, StoreError, free_space};
 
 const FOLDER: &str = "rollback";
 /// Time enough to read a preview.
@@ -141,7 +141,7 @@ fn unpack(
         return Err(UnpackError::NoRoom { needed, free });
     }
     let manifest = catalog::unpack(storage, name, Some(&files), &Progress::default())?;
-    let store = RocksStore::open(folder, &RocksOptions::SMALL)?;
+    let store = RocksStore::open_copy(folder)?;
     if local::cluster::is_partial(&store)? {
         return Err(UnpackError::Partial);
     }

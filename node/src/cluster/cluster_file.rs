@@ -15,7 +15,7 @@ use kvs_network::failure_detector::resolve;
 use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics, PeerRoute};
 use kvs_system::config;
 
-use super::{ClusterError, ClusterSlot, waiting};
+use super::{ClusterError, ClusterSlot, own_file, waiting};
 use crate::database::Database;
 use crate::storage::local::{self, Identity};
 use crate::storage::store::{Column, Store};
@@ -65,7 +65,7 @@ pub(super) fn find_or_create(
         }
         (true, true) => {
             let file = ClusterFile::new(rand::random(), rand::random(), rand::random());
-            file.save_new(&path)?;
+            file.save(&path)?;
             local::cluster::allow_sharing_file(store)?;
             Ok(Some(Source::Local(file)))
         }
@@ -85,16 +85,12 @@ pub(super) fn find_or_create(
 /// The secrets of a standalone node with authentication: a cluster file like any other, created if
 /// there is none.
 pub fn standalone(settings: &Settings) -> Result<ClusterFile, ClusterError> {
-    let cluster_file = config::cluster_file(settings);
-    if cluster_file.exists() {
-        return Ok(ClusterFile::load(&cluster_file)?);
+    let path = own_file::path(settings, false);
+    if !path.exists() {
+        ClusterFile::new(rand::random(), rand::random(), rand::random()).save(&path)?;
     }
-    let path = settings.data_dir.join(STANDALONE_CLUSTER_FILE);
-    if path.exists() {
-        return Ok(ClusterFile::load(&path)?);
-    }
-    let file = ClusterFile::new(rand::random(), rand::random(), rand::random());
-    file.save_new(&path)?;
+    let file = ClusterFile::load(&path)?;
+    own_file::remember(settings, &file);
     Ok(file)
 }
 
@@ -162,6 +158,11 @@ async fn request(client: &PeerClient, seed: &Seed) -> Result<ClusterFile, Vec<Se
 
 fn save(database: &Database, file: ClusterFile) -> Option<ClusterFile> {
     let path = config::cluster_file(database.settings());
+    if let Some(found) = database.identity().cluster.filter(|own| *own != file.cluster()) {
+        let data_dir = database.settings().data_dir.clone();
+        database.fail(ClusterError::FileGone { data_dir, found, path }.to_string());
+        return None;
+    }
     let saved = file.save_new(&path).map_err(|error| error.to_string()).and_then(|()| {
         local::cluster::allow_sharing_file(&*database.shared_store())
             .map_err(|error| error.to_string())

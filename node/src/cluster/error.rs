@@ -10,6 +10,7 @@ use kvs_system::listener::BindError;
 use thiserror::Error;
 use uuid::Uuid;
 
+use super::UnusableFile;
 use crate::storage::store::StoreError;
 use crate::storage::writer::SubmitError;
 
@@ -37,6 +38,14 @@ pub enum ClusterError {
         data_dir = .data_dir.display(), path = .path.display()
     )]
     FileGone { data_dir: PathBuf, found: Uuid, path: PathBuf },
+    #[error(
+        "{path} is gone, which has the secrets for the tokens of this node: restore it from a copy, or run `kvs \
+         cluster new --out {path}`, after which all clients need new tokens",
+        path = .path.display()
+    )]
+    SecretsGone { path: PathBuf },
+    #[error(transparent)]
+    UnusableFile(#[from] UnusableFile),
     /// A standalone node with data is to join: its keys may contradict those of the cluster.
     #[error(
         "{data_dir} has data of a standalone node, and `{setting}` forbids founding a cluster with it: \
@@ -80,7 +89,7 @@ pub enum ClusterError {
 #[derive(Debug, Error)]
 pub enum ReloadError {
     #[error(transparent)]
-    File(#[from] kvs_client::cluster_file::FileError),
+    File(#[from] UnusableFile),
     #[error(
         "the cluster file {path} is now of cluster {found}, and this node is of cluster {wanted}",
         path = .path.display()

@@ -22,7 +22,9 @@ use super::cluster_file::{self, Source};
 use super::discovery::Discovery;
 use super::peer_api::PeerApi;
 use super::search::Search;
-use super::{Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring, links, secrets};
+use super::{
+    Cluster, ClusterError, ClusterSlot, address, audit_heads, key_ring, links, own_file, secrets,
+};
 use crate::cluster::replication::{
     Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
 };
@@ -105,6 +107,7 @@ fn start_with(
     let PeerPort { server, socket, advertised, link } = port;
     let settings = database.settings();
     database.authenticator().set_cluster_file(file);
+    own_file::remember(settings, file);
     let boot = BootId(rand::random());
     let trust = Trust::of(&settings.peer_tls, file)?;
     let name = PeerName::Node(database.identity().node);

@@ -165,6 +165,8 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
     if status.phase == Phase::Serving
         && !is_split
         && !is_any_withdrawn
+        // Digests describe what was written, so they also match if it can no longer be read.
+        && database.store().damage().is_none()
         && others.all(|member| is_in_sync(member.node))
     {
         Convergence::Converged

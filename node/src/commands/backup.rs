@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 Examples:
   kvs backup create                                  create a backup now
   kvs backup list                                    list the backups of the node
-  kvs backup verify backups/NAME.tar.zst             check all hashes
+  kvs backup verify backups/NAME.tar.zst             check that it can be restored
   kvs backup restore backups/NAME.tar.zst --data-dir data2
   kvs backup restore s3://bucket/prefix/NAME.tar.zst --data-dir data2 --cluster cluster.kvs")]
 pub(super) struct Backup {

@@ -17,7 +17,7 @@ use super::edges::Edges;
 use super::schemas::Schemas;
 use super::{Database, disk_monitor, tasks};
 use crate::audit::Audit;
-use crate::auth::Authenticator;
+use crate::auth::{self, Authenticator};
 use crate::database::admin::AdminState;
 use crate::storage::audit_log::Appender;
 use crate::storage::clock::NodeClock;
@@ -53,6 +53,18 @@ impl Opened {
         let state = local::open_up_to(&*store, data_dir, now, newest)?;
         digest::delete_saved(data_dir);
         Ok(Self { store, digest, state, newest })
+    }
+
+    /// Reads the rows that a start needs, and writes nothing.
+    pub fn check_readable(store: &dyn Store) -> Result<(), StoreError> {
+        let mut own = store.scan(Column::Local, &[], &[0xff]);
+        while own.next()?.is_some() {}
+        local::last_sequence(store)?;
+        store.last(Column::Data)?;
+        auth::stored(store, UnixMillis(0))?;
+        MetaKeys::load(store)?;
+        Schemas::load(store)?;
+        Edges::load(store).map(drop)
     }
 
     pub fn store(&self) -> &dyn Store {
@@ -237,6 +249,7 @@ impl Database {
         self.audit.close()?;
         self.save_time()?;
         local::close(&*self.store, applier.last_sequence() + 1, applier.last_timestamp())?;
+        self.store.save_state();
         if let Err(error) = self.digest.save(&self.settings.data_dir, self.store.sequence()) {
             tracing::warn!(%error, "cannot save the digest tree; the next start rebuilds it");
         }

@@ -95,7 +95,7 @@ impl Database {
                 reading.await??.map(Bytes::from)
             }
         };
-        Ok(version_of(&row_key, value)?)
+        Ok(version_of(&row_key, value).inspect_err(|error| self.store.note_damage(error))?)
     }
 
     /// Runs longer reads on one snapshot, in a thread that may block.
@@ -122,7 +122,11 @@ impl Database {
             let shown = RefCell::default();
             let view =
                 View { read: &*snapshot, caller: &caller, metadata, now, scan_keys, shown: &shown };
-            let found = read(&view)?;
+            let found = read(&view).inspect_err(|error| {
+                if matches!(error, StoreError::Row { .. }) {
+                    database.store.note_damage(error);
+                }
+            })?;
             Ok::<_, StoreError>((found, shown.into_inner()))
         });
         Ok(reading.await??)

@@ -12,6 +12,7 @@ pub(crate) mod credentials;
 mod disk;
 mod edges;
 mod facts;
+mod files;
 mod lifecycle;
 mod log;
 mod peers;
@@ -38,6 +39,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     disk::problems,
     edges::problems,
     facts::problems,
+    files::problems,
     lifecycle::problems,
     peers::problems,
     progress::problems,

@@ -25,7 +25,8 @@ use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::Node;
 use crate::node::loaded::LoadedFiles;
-use crate::node::{accounts, edge, problems};
+use crate::node::{accounts, edge, file_checks, problems};
+use crate::storage::local;
 use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::storage::writer::WriterThread;
 
@@ -47,6 +48,7 @@ pub enum StartError {
         .room.free >> 20, .room.reserve >> 20, data_dir = .data_dir.display()
     )]
     NoRoom { data_dir: PathBuf, room: DiskSpace },
+    /// Only for a new node, which has nothing to serve, and whose pulled prefixes would look empty.
     #[error("{0}; run `kvs edge join` again, or remove the setting `edge_file`")]
     Invitation(String),
     #[error("cannot start a thread")]
@@ -84,12 +86,13 @@ impl Running {
     ) -> Result<Self, StartError> {
         OpenFiles::raise();
         let lock = DataLock::take(&settings.data_dir).map_err(OpenError::from)?;
-        backup::prepare_for_node(&settings.data_dir)?;
-        check_room(&settings)?;
-        let store = Arc::new(RocksStore::open(&settings.data_dir, &rocks_options(&settings))?);
+        let store = Arc::new(open_store(&settings, newest)?);
         start_over::before_start(&store, &settings, clock.now(), newest)?;
         let backups = Backups::new(&settings, Some(store.clone()))?;
-        Self::start_on(store, backups, lock, settings, clock, client, newest)
+        let running =
+            Self::start_on(store.clone(), backups, lock, settings, clock, client, newest)?;
+        file_checks::start(&running.node, store);
+        Ok(running)
     }
 
     /// Starts with a store that is open, and whose directory is locked.
@@ -103,8 +106,6 @@ impl Running {
         newest: Format,
     ) -> Result<Self, StartError> {
         let data_dir = settings.data_dir.clone();
-        let invitation = settings.edge_file.as_deref().map(edge::load_invitation);
-        let invitation = invitation.transpose().map_err(StartError::Invitation)?;
         let opened = Opened::new(store, &settings, clock.now(), newest)?;
         let plan = cluster::plan(&settings, opened.store(), opened.identity())?;
         let failed = |error: StoreError| OpenError::Failed {
@@ -131,6 +132,7 @@ impl Running {
             identities: Identities::new(database.settings(), &clock),
             rate_limiter: RateLimiter::new(database.settings(), clock),
             backups: Arc::new(backups),
+            file_faults: file_checks::FileFaults::default(),
             is_clustered: plan.is_some(),
             cluster: slot.clone(),
             database: database.clone(),
@@ -147,8 +149,11 @@ impl Running {
         }
         let scheduled = node.clone();
         // The newest backup in a shared target must not be one of old data.
-        let begin =
-            move || !scheduled.database().admin().has_left() && scheduled.begin_backup().is_ok();
+        let begin = move || {
+            if !scheduled.database().admin().has_left() {
+                let _still_due = scheduled.begin_backup();
+            }
+        };
         node.database().spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
@@ -156,7 +161,7 @@ impl Running {
             // With other members, clustering is only switched off: they still have to receive deletes.
             database.spawn(purge_without_cluster(database.clone()));
         }
-        edge::runner::start(&node, invitation);
+        edge::runner::start(&node);
         database.spawn(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })
     }
@@ -196,13 +201,39 @@ async fn with_timeout(part: &'static str, stopping: impl Future<Output = ()>) {
     }
 }
 
+/// Changes no file until the store and its secrets are known to be complete.
+fn open_store(settings: &Settings, newest: Format) -> Result<RocksStore, StartError> {
+    let data_dir = &settings.data_dir;
+    backup::check_restore_finished(data_dir)?;
+    if !RocksStore::is_in(data_dir) {
+        check_room(settings)?;
+        let invitation = settings.edge_file.as_deref().map(edge::load_invitation);
+        invitation.transpose().map_err(StartError::Invitation)?;
+    }
+    let store = RocksStore::open_if(data_dir, &rocks_options(settings), |store| {
+        // The rows of a later release may look damaged.
+        if let Err(newer @ OpenError::Newer { .. }) = local::check_format(store, data_dir, newest) {
+            return Err(newer.into());
+        }
+        if let Some(reason) = store.damage()
+            && Opened::check_readable(store).and(stored_members(store)).is_err()
+        {
+            return Err(OpenError::Damaged { path: RocksStore::directory(data_dir), reason }.into());
+        }
+        // An invitation takes the place of the cluster file.
+        if !data_dir.join(start_over::INVITATION).exists() {
+            cluster::check_own_file(settings, store)?;
+        }
+        Ok::<_, StartError>(())
+    })?;
+    backup::forget_restore(data_dir)?;
+    Ok(store)
+}
+
 /// Refuses to create a store on a disk that is too small for any value.
 fn check_room(settings: &Settings) -> Result<(), StartError> {
     let data_dir = &settings.data_dir;
     let reserve = settings.disk_reserve.as_len() as u64;
-    if RocksStore::is_in(data_dir) {
-        return Ok(());
-    }
     match DiskSpace::of(data_dir, reserve) {
         Ok(room) if !room.allows_writes() => {
             Err(StartError::NoRoom { data_dir: data_dir.clone(), room })

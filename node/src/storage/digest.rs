@@ -16,7 +16,7 @@ use kvs_core::digest::{DigestItem, DigestKey, DigestTree, Summary, TreePosition,
 
 use crate::storage::store::{Column, Read, StoreError, rows};
 
-const FILE: &str = "digest.tree";
+pub(super) const FILE: &str = "digest.tree";
 /// Rows added under one lock, so that a rebuild never delays the writer for long.
 const REBUILD_STEP: usize = 1_024;
 

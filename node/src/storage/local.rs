@@ -167,7 +167,8 @@ pub fn open_up_to(
         .map_err(|error| OpenError::Failed { path: path.to_owned(), reason: error.to_string() })
 }
 
-fn check_format(store: &dyn Store, path: &Path, newest: Format) -> Result<(), OpenError> {
+/// Refuses the store of a later release.
+pub fn check_format(store: &dyn Store, path: &Path, newest: Format) -> Result<(), OpenError> {
     let supported = u64::from(newest.number());
     let failed = |reason| OpenError::Failed { path: path.to_owned(), reason };
     let row = store.get(Column::Local, local::FORMAT).map_err(|error| failed(error.to_string()))?;

@@ -30,7 +30,7 @@ pub(crate) use disk_space::free_space;
 #[cfg(test)]
 pub(crate) use faulty::FaultyStore;
 pub use memory::{MemoryStore, Replaced};
-pub use rocks::{RocksOptions, RocksStore};
+pub use rocks::{RocksOptions, RocksStore, VerifyPosition};
 pub use rows::Column;
 
 /// Key and value of a row.
@@ -123,6 +123,17 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
         Ok(())
     }
 
+    /// Notes outside the store how much of it is on disk, so that the next start notices a loss. Blocks.
+    fn save_state(&self) {}
+
+    /// The first damage that was found, also in an earlier run. It names no key. Does not wait for the disk.
+    fn damage(&self) -> Option<String> {
+        None
+    }
+
+    /// Remembers an error if it is damage. The store does this itself for the errors that it returns.
+    fn note_damage(&self, _error: &StoreError) {}
+
     fn snapshot(&self) -> Box<dyn Read + '_>;
 
     /// Reads a row without waiting for the disk.
@@ -169,6 +180,9 @@ impl StoreError {
     }
 }
 
+const RECOVERY: &str = "nothing was changed; keep this data directory, and give the node a new one, \
+                        restored from a backup or filled by its cluster";
+
 /// Why a store cannot be opened. Nothing was changed.
 #[derive(Debug, Error)]
 pub enum OpenError {
@@ -176,12 +190,29 @@ pub enum OpenError {
     Locked(#[from] LockError),
     #[error("{path} has store format {found}, which is newer than this program, which reads up to {supported}; run the release that wrote it, or a later one", path = .path.display())]
     Newer { path: PathBuf, found: u64, supported: u64 },
-    #[error("{path} is damaged: {reason}; restore it from a backup or a peer, the files were left as they are", path = .path.display())]
+    #[error("{path} is damaged: {reason}; {RECOVERY}", path = .path.display())]
     Damaged {
         /// The damaged file, or the folder of the store.
         path: PathBuf,
         reason: String,
     },
+    /// `traces` are the files that prove it.
+    #[error(
+        "{path} is missing or empty, but this data directory had a store: put it back, or run `kvs backup \
+         restore`; to begin with an empty store, which other members fill, move these elsewhere: {}",
+        list(.traces), path = .path.display()
+    )]
+    Lost { path: PathBuf, traces: Vec<PathBuf> },
+    #[error(
+        "{path} is damaged: its write-ahead log (*.log) is missing or cut short, so acknowledged writes are \
+         lost; {RECOVERY}; to start without these writes instead, move these elsewhere: {}",
+        list(.traces), path = .path.display()
+    )]
+    LostWrites { path: PathBuf, traces: Vec<PathBuf> },
     #[error("cannot open the store in {path}: {reason}", path = .path.display())]
     Failed { path: PathBuf, reason: String },
+}
+
+fn list(paths: &[PathBuf]) -> String {
+    paths.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(", ")
 }

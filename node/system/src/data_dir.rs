@@ -1,5 +1,7 @@
 //! The data directory: locked by one process, and closed to other users.
 
+mod owner;
+
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
@@ -22,15 +24,24 @@ const LOCK_FILE: &str = "kvs.lock";
 const OTHERS: u32 = 0o007;
 
 /// Locks a data directory until dropped. The kernel releases the lock when the process ends, however it ends.
+///
+/// What root writes under the lock belongs to the owner of the directory afterwards.
 #[derive(Debug)]
 pub struct DataLock {
     file: File,
+    data_dir: PathBuf,
 }
 
 #[derive(Debug, Error)]
 pub enum LockError {
     #[error("the data directory {path} is in use by process {pid}; stop that first, or choose another data_dir", path = .path.display())]
     InUse { path: PathBuf, pid: String },
+    #[error(
+        "{path} cannot be used: it belongs to user {owner}, and this process runs as user {user}; if {user} is \
+         the user of the node, run `sudo chown -R {user} {data_dir}`, and otherwise run this as that user",
+        path = .path.display(), data_dir = .data_dir.display()
+    )]
+    OtherOwner { data_dir: PathBuf, path: PathBuf, owner: u32, user: u32 },
     #[error("the data directory {path} cannot be used", path = .path.display())]
     Io {
         path: PathBuf,
@@ -43,6 +54,7 @@ impl DataLock {
     /// Locks the directory, after creating it if it does not exist.
     pub fn take(data_dir: &Path) -> Result<Self, LockError> {
         let failed = |source| LockError::Io { path: data_dir.to_owned(), source };
+        owner::check_access(data_dir)?;
         create_private(data_dir).map_err(failed)?;
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
@@ -55,13 +67,14 @@ impl DataLock {
         }
         locked.map_err(|error| failed(error.into()))?;
         write_pid(&mut file).map_err(failed)?;
-        Ok(Self { file })
+        Ok(Self { file, data_dir: data_dir.to_owned() })
     }
 }
 
 impl Drop for DataLock {
     /// Closing is not enough: a child process that is just starting still has a copy of the file.
     fn drop(&mut self) {
+        owner::hand_over(&self.data_dir);
         let _ = flock(&self.file, FlockOperation::Unlock);
     }
 }
@@ -76,6 +89,14 @@ pub fn is_in_use(data_dir: &Path) -> bool {
     let pid = fs::read_to_string(data_dir.join(LOCK_FILE)).ok();
     let pid = pid.and_then(|text| Pid::from_raw(text.trim().parse().ok()?));
     pid.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}
+
+/// The names in a folder. One that does not exist has none.
+pub fn file_names(folder: &Path) -> io::Result<Vec<String>> {
+    match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        entries => entries?.map(|entry| Ok(entry?.file_name().to_string_lossy().into())).collect(),
+    }
 }
 
 /// Creates the directory for its owner only. An existing one is closed to users outside its group, since they could
@@ -112,9 +133,7 @@ fn is_dedicated(dir: &Path) -> io::Result<bool> {
     if dir.join(LOCK_FILE).exists() {
         return Ok(true);
     }
-    let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name()));
-    let names = names.collect::<io::Result<Vec<_>>>()?;
-    Ok(names.iter().all(|name| name == "lost+found" || name == CLUSTER_FILE))
+    Ok(file_names(dir)?.iter().all(|name| name == "lost+found" || name == CLUSTER_FILE))
 }
 
 fn write_pid(file: &mut File) -> io::Result<()> {

@@ -106,6 +106,8 @@ fn a_restore_keeps_the_log_of_the_backup_as_an_archive() {
 #[test]
 fn the_status_warns_of_archives_that_are_filling_the_disk() {
     let machine = Machine::new();
+    start(&machine, "node1");
+    machine.kvs(["stop", "node1"]).assert().success();
     let folder = machine.path("data-node1/audit");
     std::fs::create_dir_all(&folder).unwrap();
     // It is sparse, and so takes no space.

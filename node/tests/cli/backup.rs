@@ -68,7 +68,7 @@ fn a_backup_is_created_listed_verified_and_restored() {
     machine.kvs(["put", "more", "1", "--server", &url]).assert().success();
     machine.kvs(["stop", "node2"]).assert().success();
     let refused = machine.kvs(restore).assert().code(1);
-    one_line(&refused, ["data-node2 has", "only into an empty directory"]);
+    one_line(&refused, ["data-node2 has a store", "keep all other files"]);
 }
 
 #[test]

@@ -71,7 +71,7 @@ async fn a_backup_during_which_the_process_is_killed_is_complete_or_absent() {
     let storage = Folder::new(&folder, 0);
     let found = backup::find(&storage).unwrap();
     for found in &found {
-        backup::verify(&storage, &found.name, &Progress::default()).unwrap();
+        backup::verify(&storage, &found.name, &std::env::temp_dir(), &Progress::default()).unwrap();
     }
     let files = std::fs::read_dir(folder).unwrap().count();
     assert_eq!(files, 2 * found.len(), "there are other files than complete backups");

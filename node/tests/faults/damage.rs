@@ -1,19 +1,20 @@
 //! Damaged files: a flipped byte is detected and named, and damaged values are never served.
 
 use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, TreeOptions};
+use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Convergence, TreeOptions};
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 
-use crate::support::{Home, Seed, json, noise};
+use crate::support::{Home, Process, SMALL_FILES, Seed, json, noise, wait};
 
 const KEYS: usize = 100;
 /// Size of a value. Several of them share a block of a file.
 const VALUE: usize = 2_000;
 
 /// The store's files with this extension, the largest last.
-fn files(home: &Home, extension: &str) -> Vec<PathBuf> {
+pub(super) fn files(home: &Home, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(home.data().join("store")).unwrap();
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|path| path.extension().is_some_and(|found| found == extension));
@@ -21,10 +22,9 @@ fn files(home: &Home, extension: &str) -> Vec<PathBuf> {
     files
 }
 
-fn flip(path: &Path, at: usize) {
-    let mut bytes = fs::read(path).unwrap();
-    bytes[at] ^= 0x10;
-    fs::write(path, bytes).unwrap();
+pub(super) fn flip(path: &Path, at: usize) {
+    let byte = fs::read(path).unwrap()[at] ^ 0x10;
+    OpenOptions::new().write(true).open(path).unwrap().write_all_at(&[byte], at as u64).unwrap();
 }
 
 fn key(number: usize) -> String {
@@ -125,8 +125,11 @@ async fn killed() -> (Home, Vec<String>) {
     let home = Home::new("");
     let node = home.start_ready().await;
     let texts = put_keys(&node.client()).await;
+    // The state file is left as if the last write had not been synced.
+    let state = fs::read(RocksStore::state_file(&home.data())).unwrap();
     node.client().put("last", json("1")).await.unwrap();
     node.kill();
+    fs::write(RocksStore::state_file(&home.data()), state).unwrap();
     (home, texts)
 }
 
@@ -154,4 +157,78 @@ async fn a_truncated_log_loses_only_its_incomplete_end() {
     }
     assert_eq!(client.head("last").await.unwrap(), None, "the incomplete write");
     client.put("last", json("2")).await.unwrap();
+}
+
+/// A running node with backups, and a table of its values or revisions, in which a bit has flipped since.
+async fn with_damaged_table(home: &Home, column: Column) -> (Process, PathBuf) {
+    let node = home.start_ready().await;
+    // RocksDB may rewrite a table at any time unless an older one overlaps it.
+    node.put(&key(1), "1").await;
+    node.delete(&key(1)).await;
+    home.run(["backup", "create"]);
+    put_keys(&node.client()).await;
+    if column == Column::Revisions {
+        for number in 0..KEYS {
+            node.put(&key(number), "1").await;
+        }
+    }
+    home.run(["backup", "create"]);
+    let table = files(home, "sst").pop().unwrap();
+    flip(&table, 60_000);
+    (node, table)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_is_a_problem_until_the_file_is_intact_again() {
+    let home = Home::new("");
+    let (node, table) = with_damaged_table(&home, Column::Data).await;
+    node.kill();
+    let node = home.start_ready().await;
+    assert!(node.client().tree("k", &TreeOptions::default()).await.is_err());
+    let is_shown = async |node: &Process| {
+        let health = node.client().full().health().await.unwrap();
+        assert_eq!(health.convergence, Some(Convergence::Converging));
+        let name = table.file_name().unwrap().to_str().unwrap();
+        assert!(health.problems.unwrap()[0].cause.contains(name));
+    };
+    is_shown(&node).await;
+    node.stop().await;
+    let node = home.start_ready().await;
+    is_shown(&node).await;
+    node.stop().await;
+    flip(&table, 60_000);
+    home.start_ready().await.wait_for_no_problems().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_damaged_store_fails_and_the_last_good_one_stays() {
+    let home = Home::new("");
+    let (node, _) = with_damaged_table(&home, Column::Data).await;
+    let before = node.client().backups().await.unwrap().backups;
+    let output = home.attempt(["backup", "create"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("damaged"), "{output:?}");
+    assert_eq!(node.client().backups().await.unwrap().backups, before);
+    node.wait_for_problem("store-damaged").await;
+    node.wait_for_problem("backup-failed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_keeps_serving_after_a_compaction_has_met_damage() {
+    let home = Home::new(SMALL_FILES);
+    // Values may be in the cache, from which a compaction would read them intact.
+    let (node, _) = with_damaged_table(&home, Column::Revisions).await;
+    let value = json(&format!("{:?}", noise(&mut Seed::choose().part(1), 200_000)));
+    // The tables with these keys overlap the damaged one.
+    let write = async || {
+        for key in ["a", "z"] {
+            wait::until("a write succeeds", async || node.client().put(key, value.clone()).await)
+                .await;
+        }
+        node.log().matches("it is reopened").count()
+    };
+    wait::until("a compaction fails", async || write().await > 0).await;
+    for _ in 0..30 {
+        assert_eq!(write().await, 1);
+    }
+    node.wait_for_problem("store-damaged").await;
 }

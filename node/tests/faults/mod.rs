@@ -13,6 +13,7 @@ mod damage;
 mod disk;
 mod io_errors;
 mod large_values;
+mod lost_files;
 mod many_streams;
 mod open_files;
 mod power;

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use super::{ClusterFile, Invitation, ParseError};
@@ -34,7 +34,7 @@ pub enum FileError {
         source: io::Error,
     },
     /// The file exists, and was not replaced.
-    #[error("{path} already exists; choose another name, or remove it first", path = .0.display())]
+    #[error("{path} already exists, and may be the only copy of a secret; choose another name", path = .0.display())]
     Exists(PathBuf),
     /// All users of the machine can access the secret.
     #[error(
@@ -79,7 +79,7 @@ impl ClusterFile {
         Invitation::load(path).map(|invitation| invitation.file)
     }
 
-    /// Writes the file with mode 0600, and atomically replaces an existing one.
+    /// Writes the file with mode 0600, and atomically replaces an existing one. If root does that, the owner stays.
     ///
     /// # Errors
     ///
@@ -87,6 +87,7 @@ impl ClusterFile {
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
         let temporary = temporary_path(path);
         let written = write(&temporary, &self.to_text())
+            .map(|file| keep_owner(&file, path))
             .and_then(|()| fs::rename(&temporary, path))
             .and_then(|()| sync_folder(path));
         written.map_err(|source| {
@@ -101,7 +102,7 @@ impl ClusterFile {
     ///
     /// The file exists, or cannot be written.
     pub fn save_new(&self, path: &Path) -> Result<(), FileError> {
-        match write(path, &self.to_text()).and_then(|()| sync_folder(path)) {
+        match write(path, &self.to_text()).and_then(|_| sync_folder(path)) {
             Ok(()) => Ok(()),
             Err(source) if source.kind() == io::ErrorKind::AlreadyExists => {
                 Err(FileError::Exists(path.to_owned()))
@@ -138,10 +139,19 @@ fn temporary_path(path: &Path) -> PathBuf {
     path.with_file_name(name)
 }
 
-fn write(path: &Path, text: &str) -> io::Result<()> {
+fn write(path: &Path, text: &str) -> io::Result<File> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path)?;
     file.write_all(text.as_bytes())?;
-    file.sync_all()
+    file.sync_all()?;
+    Ok(file)
+}
+
+/// A node must still be able to read a file that root has replaced.
+fn keep_owner(new: &File, old: &Path) {
+    if let Ok(old) = fs::metadata(old) {
+        // Other users cannot give a file away.
+        let _ = fchown(new, Some(old.uid()), Some(old.gid()));
+    }
 }
 
 /// A new or renamed file is durable only once its folder is.

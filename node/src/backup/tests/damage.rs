@@ -29,8 +29,8 @@ impl Copied {
         Manifest::read(&self.name, &bytes).unwrap()
     }
 
-    fn verify(&self) -> Result<Manifest, CatalogError> {
-        verify(&self.home.storage(), &self.name, &Progress::default())
+    fn verify(&self) -> Result<Manifest, RestoreError> {
+        verify(&self.home.storage(), &self.name, self.home.dir.path(), &Progress::default())
     }
 
     /// Verifying and restoring fail with the same error, and no store is left.
@@ -162,6 +162,28 @@ async fn a_manifest_with_a_wrong_number_of_records_is_detected() {
     assert!(!copied.home.path("restored/store").exists());
 }
 
+/// Earlier releases made such backups.
+#[tokio::test]
+async fn a_backup_of_a_damaged_table_is_refused_although_its_hashes_match() {
+    let copied = Copied::new().await;
+    let (store, progress) = (copied.home.path("unpacked"), Progress::default());
+    std::fs::create_dir(&store).unwrap();
+    let whole = unpack(&copied.home.storage(), &copied.name, Some(&store), &progress).unwrap();
+    let tables: Vec<_> = whole.files.iter().filter(|file| file.name.contains(".sst")).collect();
+    assert!(tables.len() > 3, "{tables:?}");
+    for table in tables {
+        flip(&store.join(&table.name), 10);
+        let mut file = std::fs::File::create(copied.archive()).unwrap();
+        let archive::Packed { archive, files } =
+            archive::pack(&store, &mut file, &progress).unwrap();
+        let manifest = Manifest { archive, files, ..whole.clone() }.to_bytes().unwrap();
+        std::fs::write(copied.home.path("backups").join(copied.name.manifest()), manifest).unwrap();
+        let error = copied.verify().unwrap_err().to_string();
+        assert!(error.contains("damaged store") && error.contains(&table.name), "{error}");
+        flip(&store.join(&table.name), 10);
+    }
+}
+
 #[tokio::test]
 async fn a_backup_is_only_restored_into_an_empty_directory() {
     let copied = Copied::new().await;
@@ -187,7 +209,7 @@ async fn a_repeated_restore_succeeds_until_a_node_starts() {
     assert!(matches!(error, RestoreError::OtherFile { .. }), "{error}");
     Running::start(settings, copied.home.clock.clone()).unwrap().stop().await.unwrap();
     let error = restore().unwrap_err();
-    assert!(matches!(error, RestoreError::NotEmpty { .. }), "{error}");
+    assert!(matches!(error, RestoreError::HasStore { .. }), "{error}");
 }
 
 #[tokio::test]

@@ -49,6 +49,22 @@ async fn scheduled_backups_are_made_and_missed_ones_are_made_up_for_once() {
 }
 
 #[tokio::test]
+async fn a_missed_backup_is_made_up_for_without_an_earlier_one_and_beside_one_from_the_future() {
+    let mut home = Home::new();
+    let daily = |settings: &mut Settings| settings.backup_schedule = Some("0 3 * * *".into());
+    home.start_with(daily).stop().await.unwrap();
+    for day in [40, 1] {
+        let now = NOW + day * 86_400_000;
+        home.clock = Arc::new(ManualClock::at(now));
+        let running = home.start_with(daily);
+        let made = eventually("it is made", || running.node.backups().status().last_success).await;
+        assert_eq!(made.created, Some(now));
+        running.stop().await.unwrap();
+    }
+    assert_eq!(intact(&home).len(), 2);
+}
+
+#[tokio::test]
 async fn a_new_schedule_applies_from_then_on() {
     let home = Home::new();
     let running = home.start();
@@ -84,11 +100,17 @@ async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
     let foreign = BackupName::new(kvs_core::NodeId::new(Uuid::nil()), UnixMillis(NOW - 99));
     std::fs::write(home.path("backups").join(foreign.archive()), "another node's").unwrap();
     home.clock.advance(100 * HOUR);
-    // The newest backup is damaged, so the one before it stays although it is old.
-    let newest = BackupName::parse(&names[3]).unwrap();
-    flip(&home.path("backups").join(newest.manifest()), 300);
-    let (storage, id) = (home.storage(), node.database().identity().node);
-    catalog::prune(&storage, id, HOUR, node.database().now()).unwrap();
+    let (id, stop) = (node.database().identity().node, node.database().ending_tasks());
+    let prune =
+        |kept| catalog::prune(&home.storage(), (id, kept), HOUR, node.database().now(), stop);
+    let [third, newest] = [2, 3].map(|at| BackupName::parse(&names[at]).unwrap());
+    // The newest backup is damaged, so the ones before it stay although they are old.
+    for file in [newest.archive(), newest.manifest()] {
+        flip(&home.path("backups").join(file), 300);
+        prune(&newest).unwrap_err();
+        assert_eq!(intact(&home)[..2], names[1..3]);
+    }
+    prune(&third).unwrap();
     assert_eq!(intact(&home), names[2..3]);
     assert!(home.files().contains(&foreign.archive()));
     running.stop().await.unwrap();

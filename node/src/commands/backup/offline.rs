@@ -1,9 +1,11 @@
 //! `kvs backup verify` and `kvs backup restore`, which need no running node.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use kvs_cli::failure::with_cause;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_config::{BackupTarget, Settings};
@@ -12,9 +14,11 @@ use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::backup::storage::{self, BackupStorage};
-use crate::backup::{self, BackupName, Progress, RestoreOptions, Restored};
+use crate::backup::{self, BackupName, Progress, RestoreError, RestoreOptions, Restored};
 
-/// Check a backup against the hashes in its manifest. This needs no running node.
+/// Check that a backup can be restored. This needs no running node.
+///
+/// The command restores it into a temporary folder: in TMPDIR or, if that has no room, beside the backup.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
@@ -46,7 +50,7 @@ pub(super) struct Restore {
     #[arg(value_name = "FILE")]
     backup: String,
 
-    /// Data directory of the new node, which must be empty or not exist
+    /// Data directory of the new node, which must be empty, not exist, or be that of a node without its store
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
@@ -67,14 +71,35 @@ impl Verify {
     pub(super) fn run(self) -> CommandResult {
         let BackupFile { storage, name, .. } = &BackupFile::open(&self.backup)?;
         let progress = Progress::default();
-        let verify = || backup::verify(&**storage, name, &progress);
-        let manifest = terminal::show_progress(|| progress.get(), verify)?;
+        let verify_in = |scratch: &Path| {
+            let verify = || backup::verify(&**storage, name, scratch, &progress);
+            terminal::show_progress(|| progress.get(), verify)
+        };
+        let mut verified = verify_in(&std::env::temp_dir());
+        // A container may have no other folder that can be written.
+        let beside = Path::new(split(&self.backup).0);
+        if verified.as_ref().is_err_and(lacks_room) && beside.is_dir() {
+            verified = verify_in(beside);
+        }
+        let manifest = match verified {
+            Err(error) if lacks_room(&error) => {
+                let reason = with_cause(&error);
+                return Err(Failure::new(format!(
+                    "{name} was not checked: {reason}; set TMPDIR to a folder with room for it"
+                )));
+            }
+            verified => verified?,
+        };
         if self.json {
             return output::json(&manifest);
         }
         let (records, created) = (manifest.records, format::utc(manifest.created));
         output::line(format_args!("{} is valid: {records} records as of {created}", manifest.name))
     }
+}
+
+const fn lacks_room(error: &RestoreError) -> bool {
+    matches!(error, RestoreError::NoRoom { .. } | RestoreError::Io { .. })
 }
 
 impl Restore {
@@ -104,8 +129,13 @@ impl Restore {
         let kind = if restored.new_cluster { "new cluster" } else { "cluster" };
         output::line(format_args!("the node is {node}, the first member of {kind} {cluster}"))?;
         output::line(format_args!(
-            "start it first; other nodes join with empty data directories and {dir}/cluster.kvs"
+            "start it first; other nodes join with new data directories and {dir}/cluster.kvs"
         ))?;
+        if self.data_dir.metadata()?.uid() == 0 {
+            output::line(format_args!(
+                "{dir} belongs to root: if the node runs as another user, first run `chown -R USER: {dir}`"
+            ))?;
+        }
         if restored.new_cluster {
             return Ok(());
         }

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::new_site::NewSite;
 use super::own_node::{Changes, OwnNode};
-use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address};
+use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address, load_own_file};
 
 /// Print an invitation with which other machines join the running node of this one.
 ///
@@ -70,9 +70,14 @@ impl Invite {
         changes.extend(self.changes(&node, address)?);
         let path = cluster_file(&node.settings);
         let is_standalone = !path.exists();
+        let first_file = if is_standalone {
+            Some(standalone_file(&node.settings, &client).await?)
+        } else {
+            None
+        };
         node.set(&changes)?;
-        if is_standalone {
-            node.save(&standalone_file(&node.settings)?, &path)?;
+        if let Some(file) = first_file {
+            node.save(&file, &path)?;
         }
         // An earlier call may have changed the files, and ended before the restart.
         if is_standalone || !changes.is_empty() || !serves_at(&client, address, site.as_ref()).await
@@ -143,11 +148,15 @@ fn peer_port(settings: &Settings) -> Result<u16, Failure> {
     })
 }
 
-/// The tokens of a standalone node stay valid only with the secrets that signed them.
-fn standalone_file(settings: &Settings) -> Result<ClusterFile, Failure> {
-    let path = settings.data_dir.join(STANDALONE_CLUSTER_FILE);
-    if path.exists() {
-        return Ok(ClusterFile::load(&path)?);
+/// The file for a node that has no cluster file. Its tokens stay valid only with the secrets that signed them, so this
+/// fails if the node has lost those.
+async fn standalone_file(settings: &Settings, client: &Client) -> Result<ClusterFile, Failure> {
+    let is_member = client.full().health().await?.members.is_some();
+    if is_member
+        || settings.auth_enabled
+        || settings.data_dir.join(STANDALONE_CLUSTER_FILE).exists()
+    {
+        return Ok(load_own_file(settings, is_member)?);
     }
     Ok(ClusterFile::new(rand::random(), rand::random(), rand::random()))
 }

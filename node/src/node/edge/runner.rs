@@ -4,7 +4,7 @@
 //! disk has a fault. Two may run for a while, which the mirror tolerates; the one that reads the name of the other
 //! stops.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,31 +21,40 @@ use crate::node::Node;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(in crate::node) const STARTING: &str = "the mirror is starting";
 
-/// `invitation` is the content of `edge_file`.
-pub(in crate::node) fn start(node: &Arc<Node>, invitation: Option<Invitation>) {
-    let runner = node.database.settings().edge_file.clone().zip(invitation);
-    let runner = runner.map(|(path, invitation)| Runner {
-        node: node.clone(),
-        path,
-        invitation,
-        waited: 0,
-        saved: Box::default(),
-    });
-    if let Some(runner) = &runner {
+pub(in crate::node) fn start(node: &Arc<Node>) {
+    let path = node.database.settings().edge_file.clone();
+    if let Some(loaded) = path.as_deref().map(load_invitation) {
         let mut known = node.database.edges().write();
-        known.invited.clone_from(&runner.invitation.grant.pull);
-        known.obstacle = Some("this node has not caught up with its cluster yet".to_owned());
+        let unusable = loaded.map(|invitation| known.invited = invitation.grant.pull).err();
+        known.obstacle = unusable
+            .or_else(|| Some("this node has not caught up with its cluster yet".to_owned()));
     } else if node.database.edges().own().is_none() {
         return;
     }
     let (database, node) = (node.database.clone(), node.clone());
     database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(async move {
         node.wait_until_synced().await;
-        match runner {
-            Some(runner) => Box::pin(runner.run()).await,
-            None => resign(&node).await,
-        }
+        let Some(path) = path else { return resign(&node).await };
+        let invitation = first_invitation(&node, &path).await;
+        Box::pin(Runner { node, path, invitation, waited: 0, saved: Box::default() }.run()).await;
     }));
+}
+
+/// Waits until the file can be used. Meanwhile, the node serves the keys that it has.
+async fn first_invitation(node: &Node, path: &Path) -> Invitation {
+    loop {
+        match load(path.to_owned()).await {
+            Ok(invitation) => return invitation,
+            Err(reason) => node.database.edges().write().obstacle = Some(reason),
+        }
+        resign(node).await;
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn load(path: PathBuf) -> Result<Invitation, String> {
+    let loading = tokio::task::spawn_blocking(move || load_invitation(&path));
+    loading.await.map_err(|error| error.to_string())?
 }
 
 /// Lets another node take over from this one, which no longer has an invitation.
@@ -103,11 +112,8 @@ impl Runner {
 
     /// Reads the invitation again, and returns whether this node is to run the mirror.
     async fn check(&mut self) -> bool {
-        let path = self.path.clone();
-        let loaded = tokio::task::spawn_blocking(move || load_invitation(&path)).await;
         // The last valid one stays in use.
-        let unreadable =
-            loaded.ok().and_then(|loaded| loaded.map(|new| self.invitation = new).err());
+        let unreadable = load(self.path.clone()).await.map(|new| self.invitation = new).err();
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
         known.invited.clone_from(&self.invitation.grant.pull);

@@ -3,14 +3,19 @@
 use super::{Code, Facts, Problem};
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
-    let status = facts.node.backups.status();
-    let succeeded = status.last_success.and_then(|backup| backup.created);
-    if status.last_failure.is_none_or(|failure| Some(failure.at) < succeeded) {
-        return Vec::new();
-    }
-    vec![Problem::new(
-        Code::BackupFailed,
-        "the last backup of this node failed",
-        "correct the error that `kvs backup list` and the log show, and run `kvs backup create`",
-    )]
+    let (backups, database) = (&facts.node.backups, &facts.node.database);
+    let failed = backups.is_failing().then(|| {
+        Problem::new(
+            Code::BackupFailed,
+            "the last backup of this node failed",
+            "correct the error that `kvs backup status` shows, and run `kvs backup create`",
+        )
+    });
+    let is_overdue = backups.is_overdue(database.uptime()) && !database.admin().has_left();
+    let overdue = is_overdue.then(|| Problem::new(
+        Code::BackupOverdue,
+        "a backup of this node has been due for an hour: the node has not caught up, or an earlier backup still runs",
+        "check `kvs backup status`, and the other problems of this node",
+    ));
+    failed.into_iter().chain(overdue).collect()
 }

@@ -40,8 +40,11 @@ codes! {
     DiskFailing = "disk-failing", Critical, Serving;
     DiskFull = "disk-full", Critical, Writes;
     DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
+    StoreDamaged = "store-damaged", Critical, Replication;
+    ClusterFileDamaged = "cluster-file-damaged", Critical, Nothing;
     StoreKept = "store-kept", Warning, Nothing;
     BackupFailed = "backup-failed", Warning, Nothing;
+    BackupOverdue = "backup-overdue", Warning, Nothing;
 
     ClockWrong = "clock-wrong", Warning, Nothing;
     ClockJumped = "clock-jumped", Warning, Nothing;
@@ -78,6 +81,7 @@ codes! {
 
     AuditTampered = "audit-tampered", Critical, Nothing;
     AuditRewritten = "audit-rewritten", Critical, Nothing;
+    AuditArchiveDamaged = "audit-archive-damaged", Warning, Nothing;
     AuditSilent = "audit-silent", Warning, Nothing;
     AuditFillsDisk = "audit-fills-disk", Warning, Nothing;
     AuditIncomplete = "audit-incomplete", Note, Nothing;

@@ -1,9 +1,12 @@
 //! The store on disk. Only this file and the ones in `rocks/` use RocksDB.
 
 mod compaction;
+mod damage;
+mod files;
 mod options;
 mod reclaim;
 mod row_cache;
+mod state;
 
 use std::fmt;
 use std::fs::File;
@@ -16,17 +19,21 @@ use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    DBRawIterator, ErrorKind, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    DBRawIterator, ErrorKind, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 
 use self::compaction::Size;
+use self::damage::KnownDamage;
+pub use self::damage::VerifyPosition;
 pub use self::options::RocksOptions;
 use self::reclaim::Shrinkage;
 use self::row_cache::RowCache;
+use self::state::{State, StateFile};
 use super::{
     Batch, Cached, Change, Column, DiskSpace, Flush, OpenError, OwnedRow, Read, Row, RowIterator,
     Store, StoreError, wal,
 };
+use crate::storage::note;
 
 /// The folder of RocksDB's files in the data directory.
 const FOLDER: &str = "store";
@@ -38,60 +45,112 @@ pub struct RocksStore {
     block_cache: Cache,
     row_cache: RowCache,
     health: Health,
+    damage: KnownDamage,
+    /// `None` for a copy, and for a store that is only read.
+    state: Option<StateFile>,
     options: RocksOptions,
     compactions: Mutex<Size>,
     shrinkage: Shrinkage,
 }
 
 impl RocksStore {
-    /// Opens the store in a data directory, which the caller has locked; creates it if there is none.
+    /// Opens the store in a data directory, which the caller has locked. Creates it if the directory never had one.
     pub fn open(data_dir: &Path, options: &RocksOptions) -> Result<Self, OpenError> {
-        let store = Self::open_with(data_dir, options, |path, columns| {
-            let families = columns.into_iter().chain([options.default_family()]);
-            DB::open_cf_descriptors(&options.database(), path, families)
-        })?;
-        sync_directories(data_dir).map_err(|error| OpenError::Failed {
-            path: store.path.clone(),
-            reason: format!("its folder cannot be synced: {error}"),
-        })?;
+        Self::open_if(data_dir, options, |_| Ok(()))
+    }
+
+    /// Like [`Self::open`], if `check` accepts the existing store. Until then, no file is changed.
+    pub fn open_if<E: From<OpenError>>(
+        data_dir: &Path,
+        options: &RocksOptions,
+        check: impl FnOnce(&dyn Store) -> Result<(), E>,
+    ) -> Result<Self, E> {
+        let mut state: State = note::read(&Self::state_file(data_dir)).unwrap_or_default();
+        if let Some(mut store) = files::inspect(data_dir, &state)? {
+            store.damage = KnownDamage::remembered(state.damage);
+            store.verify_briefly();
+            check(&store)?;
+            state.damage = store.damage();
+        }
+        let mut database = options.database();
+        database.create_if_missing(true);
+        let mut store = Self::open_writable(data_dir, options, &database, state.damage)?;
+        let sync = || {
+            sync_directories(data_dir).map_err(|error| OpenError::Failed {
+                path: Self::directory(data_dir),
+                reason: format!("its folder cannot be synced: {error}"),
+            })
+        };
+        // A power cut must not leave the state file without the store.
+        sync()?;
+        store.state = Some(StateFile::create(data_dir, store.sequence(), store.damage()));
+        sync()?;
         Ok(store)
+    }
+
+    /// Opens a checkpoint or an unpacked backup, which is deleted after its use.
+    pub fn open_copy(data_dir: &Path) -> Result<Self, OpenError> {
+        check_log(&Self::directory(data_dir))?;
+        Self::open_writable(data_dir, &RocksOptions::SMALL, &RocksOptions::SMALL.database(), None)
     }
 
     /// Opens the store in a data directory for reading. Nothing is changed, so it need not be locked. Writes fail.
     pub fn open_read_only(data_dir: &Path, options: &RocksOptions) -> Result<Self, OpenError> {
-        Self::open_with(data_dir, options, |path, columns| {
+        Self::read_columns(data_dir, options, &Column::ALL)
+    }
+
+    fn read_columns(
+        data_dir: &Path,
+        options: &RocksOptions,
+        columns: &[Column],
+    ) -> Result<Self, OpenError> {
+        check_log(&Self::directory(data_dir))?;
+        Self::open_with(data_dir, options, columns, None, |path, columns| {
             let mut database = options.database();
-            database.create_if_missing(false);
             database.create_missing_column_families(false);
             DB::open_cf_descriptors_read_only(&database, path, columns, false)
+        })
+    }
+
+    fn open_writable(
+        data_dir: &Path,
+        options: &RocksOptions,
+        database: &Options,
+        damage: Option<String>,
+    ) -> Result<Self, OpenError> {
+        Self::open_with(data_dir, options, &Column::ALL, damage, |path, columns| {
+            let families = columns.into_iter().chain([options.default_family()]);
+            DB::open_cf_descriptors(database, path, families)
         })
     }
 
     fn open_with(
         data_dir: &Path,
         options: &RocksOptions,
+        columns: &[Column],
+        damage: Option<String>,
         open: impl FnOnce(&Path, Vec<ColumnFamilyDescriptor>) -> Result<DB, rocksdb::Error>,
     ) -> Result<Self, OpenError> {
         let path = Self::directory(data_dir);
-        check_log(&path)?;
         compaction::start_thread();
-        let row_cache = RowCache::new(options.block_cache / 4);
         // With 0, RocksDB estimates the size of an entry itself.
         let block_cache = Cache::new_hyper_clock_cache(options.block_cache / 4 * 3, 0);
-        let columns = Column::ALL.into_iter().map(|column| {
-            ColumnFamilyDescriptor::new(column.name(), options.column(column, &block_cache))
+        let columns = columns.iter().map(|column| {
+            let mut family = options.column(*column, &block_cache);
+            // After a compaction has met damage, RocksDB refuses all writes.
+            family.set_disable_auto_compactions(damage.is_some());
+            ColumnFamilyDescriptor::new(column.name(), family)
         });
-        let db = open(&path, columns.collect()).map_err(|error| open_error(&path, error))?;
-        let health = Health::default();
-        let compactions = Mutex::new(Size::Small);
         Ok(Self {
-            db,
+            db: open(&path, columns.collect()).map_err(|error| open_error(&path, error))?,
             path,
             block_cache,
-            row_cache,
-            health,
+            row_cache: RowCache::new(options.block_cache / 4),
+            health: Health::default(),
+            damage: KnownDamage::remembered(damage),
+            state: None,
             options: *options,
-            compactions,
+            compactions: Mutex::new(Size::Small),
             shrinkage: Shrinkage::default(),
         })
     }
@@ -106,6 +165,11 @@ impl RocksStore {
         data_dir.join(FOLDER)
     }
 
+    /// The file that says how much the store of a data directory had on disk.
+    pub fn state_file(data_dir: &Path) -> PathBuf {
+        data_dir.join("store.state")
+    }
+
     /// Copies the store as it is now into another data directory, which must exist, while writes continue. On the same
     /// disk, finished files are linked instead of copied.
     ///
@@ -113,7 +177,7 @@ impl RocksStore {
     ///
     /// What was copied by then can be deleted.
     pub fn checkpoint(&self, data_dir: &Path) -> Result<(), StoreError> {
-        let checkpoint = Checkpoint::new(&self.db).map_err(read_error)?;
+        let checkpoint = Checkpoint::new(&self.db).map_err(|error| self.read_error(error))?;
         let copied = checkpoint.create_checkpoint(Self::directory(data_dir));
         copied.map_err(|error| self.write_error(error))
     }
@@ -139,8 +203,29 @@ impl RocksStore {
         match self.db.get_cf_opt(self.family(column)?, key, &options) {
             Ok(value) => Ok(Cached::Known(value.map(Bytes::from))),
             Err(error) if error.kind() == ErrorKind::Incomplete => Ok(Cached::OnDisk),
-            Err(error) => Err(read_error(error)),
+            Err(error) => Err(self.read_error(error)),
         }
+    }
+
+    fn last_of(&self, mut rows: DBRawIterator<'_>) -> Result<Option<OwnedRow>, StoreError> {
+        rows.seek_to_last();
+        rows.status().map_err(|error| self.read_error(error))?;
+        Ok(rows.item().map(|(key, value)| (key.to_vec(), value.to_vec())))
+    }
+
+    fn note_synced(&self, sequence: u64) {
+        if let Some(state) = &self.state {
+            state.synced(sequence);
+        }
+    }
+
+    fn read_error(&self, error: rocksdb::Error) -> StoreError {
+        let error = match error.kind() {
+            ErrorKind::Corruption => StoreError::Damaged(error.into()),
+            _ => StoreError::Failed(error.into()),
+        };
+        self.damage.note(&error);
+        error
     }
 
     fn write_error(&self, error: rocksdb::Error) -> StoreError {
@@ -148,13 +233,17 @@ impl RocksStore {
         if text.contains("No space left") {
             return StoreError::Full { free: 0, reserve: self.options.disk_reserve };
         }
-        read_error(error)
+        self.read_error(error)
     }
 
     /// The error of a write or sync, after which RocksDB may refuse all further writes.
     fn failure(&self, error: rocksdb::Error) -> StoreError {
         let error = self.write_error(error);
         self.health.record(&error);
+        if error.is_damage() {
+            // The process may end now, and the next one must not repeat the compaction that has failed.
+            self.save_state();
+        }
         error
     }
 
@@ -182,6 +271,12 @@ impl RocksStore {
     }
 }
 
+impl Drop for RocksStore {
+    fn drop(&mut self) {
+        self.save_state();
+    }
+}
+
 fn open_error(path: &Path, error: rocksdb::Error) -> OpenError {
     let path = path.to_owned();
     match error.kind() {
@@ -193,10 +288,7 @@ fn open_error(path: &Path, error: rocksdb::Error) -> OpenError {
 fn check_log(path: &Path) -> Result<(), OpenError> {
     match wal::find_damage(path) {
         Ok(None) => Ok(()),
-        Ok(Some(wal::Damage { log, at })) => {
-            let reason = format!("its record at byte {at} is not as it was written");
-            Err(OpenError::Damaged { path: log, reason })
-        }
+        Ok(Some(damage)) => Err(damage.into()),
         Err(error) => {
             let reason = format!("its log cannot be read: {error}");
             Err(OpenError::Failed { path: path.to_owned(), reason })
@@ -211,13 +303,6 @@ fn sync_directories(data_dir: &Path) -> io::Result<()> {
         File::open(directory)?.sync_all()?;
     }
     Ok(())
-}
-
-fn read_error(error: rocksdb::Error) -> StoreError {
-    match error.kind() {
-        ErrorKind::Corruption => StoreError::Damaged(error.into()),
-        _ => StoreError::Failed(error.into()),
-    }
 }
 
 /// Whether RocksDB still accepts writes.
@@ -256,6 +341,8 @@ impl Store for RocksStore {
         let mut options = WriteOptions::default();
         options.set_sync(flush == Flush::Synced);
         let changes = self.to_rocks(batch)?;
+        // Each change takes a sequence number. Other threads can only make those of this batch higher.
+        let sequence = self.sequence() + changes.len() as u64;
         self.db.write_opt(changes, &options).map_err(|error| {
             // It is unknown which rows are on disk.
             self.row_cache.clear();
@@ -263,11 +350,31 @@ impl Store for RocksStore {
         })?;
         self.row_cache.update(batch);
         self.shrinkage.add(batch);
+        if flush == Flush::Synced {
+            self.note_synced(sequence);
+        }
         Ok(())
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        self.db.flush_wal(true).map_err(|error| self.failure(error))
+        let sequence = self.sequence();
+        self.db.flush_wal(true).map_err(|error| self.failure(error))?;
+        self.note_synced(sequence);
+        Ok(())
+    }
+
+    fn save_state(&self) {
+        if let Some(state) = &self.state {
+            state.update(self.damage());
+        }
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.damage.get()
+    }
+
+    fn note_damage(&self, error: &StoreError) {
+        self.damage.note(error);
     }
 
     fn has_shrunk(&self) -> bool {
@@ -275,7 +382,8 @@ impl Store for RocksStore {
     }
 
     fn reclaim(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
-        self.free_deleted(stopped)
+        // A compaction that meets the damage would make the store fail.
+        if self.damage().is_some() { Ok(()) } else { self.free_deleted(stopped) }
     }
 
     fn has_failed(&self) -> bool {
@@ -358,21 +466,25 @@ impl Read for RocksStore {
         {
             return Ok(value.map(Vec::from));
         }
-        self.db.get_cf(self.family(column)?, key).map_err(read_error)
+        self.db.get_cf(self.family(column)?, key).map_err(|error| self.read_error(error))
     }
 
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a> {
         match self.family(column) {
             Ok(family) => {
                 let options = range(start, end);
-                Box::new(RocksIterator::new(self.db.raw_iterator_cf_opt(family, options), start))
+                Box::new(RocksIterator::new(
+                    self,
+                    self.db.raw_iterator_cf_opt(family, options),
+                    start,
+                ))
             }
             Err(error) => Box::new(FailedScan(error)),
         }
     }
 
     fn last(&self, column: Column) -> Result<Option<OwnedRow>, StoreError> {
-        last(self.db.raw_iterator_cf(self.family(column)?))
+        self.last_of(self.db.raw_iterator_cf(self.family(column)?))
     }
 }
 
@@ -383,7 +495,9 @@ struct RocksSnapshot<'a> {
 
 impl Read for RocksSnapshot<'_> {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.snapshot.get_cf(self.store.family(column)?, key).map_err(read_error)
+        self.snapshot
+            .get_cf(self.store.family(column)?, key)
+            .map_err(|error| self.store.read_error(error))
     }
 
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a> {
@@ -391,6 +505,7 @@ impl Read for RocksSnapshot<'_> {
             Ok(family) => {
                 let options = range(start, end);
                 Box::new(RocksIterator::new(
+                    self.store,
                     self.snapshot.raw_iterator_cf_opt(family, options),
                     start,
                 ))
@@ -400,7 +515,7 @@ impl Read for RocksSnapshot<'_> {
     }
 
     fn last(&self, column: Column) -> Result<Option<OwnedRow>, StoreError> {
-        last(self.snapshot.raw_iterator_cf(self.store.family(column)?))
+        self.store.last_of(self.snapshot.raw_iterator_cf(self.store.family(column)?))
     }
 }
 
@@ -412,21 +527,16 @@ fn range(start: &[u8], end: &[u8]) -> ReadOptions {
     options
 }
 
-fn last(mut rows: DBRawIterator<'_>) -> Result<Option<OwnedRow>, StoreError> {
-    rows.seek_to_last();
-    rows.status().map_err(read_error)?;
-    Ok(rows.item().map(|(key, value)| (key.to_vec(), value.to_vec())))
-}
-
 struct RocksIterator<'a> {
+    store: &'a RocksStore,
     rows: DBRawIterator<'a>,
     /// Where the next row is read. `None` means after the current one.
     seek_to: Option<Vec<u8>>,
 }
 
 impl<'a> RocksIterator<'a> {
-    fn new(rows: DBRawIterator<'a>, start: &[u8]) -> Self {
-        Self { rows, seek_to: Some(start.to_vec()) }
+    fn new(store: &'a RocksStore, rows: DBRawIterator<'a>, start: &[u8]) -> Self {
+        Self { store, rows, seek_to: Some(start.to_vec()) }
     }
 }
 
@@ -436,7 +546,7 @@ impl RowIterator for RocksIterator<'_> {
             Some(key) => self.rows.seek(key),
             None => self.rows.next(),
         }
-        self.rows.status().map_err(read_error)?;
+        self.rows.status().map_err(|error| self.store.read_error(error))?;
         Ok(self.rows.item())
     }
 
@@ -464,8 +574,6 @@ impl fmt::Debug for RocksStore {
 
 #[cfg(test)]
 mod tests {
-    use rocksdb::Options;
-
     use super::*;
 
     #[test]

@@ -11,6 +11,8 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use super::OpenError;
+
 const BLOCK: usize = 32 << 10;
 const HEADER: usize = 7;
 /// Offset of the type in a header. The checksum covers everything from there on.
@@ -21,6 +23,15 @@ pub(super) struct Damage {
     pub(super) log: PathBuf,
     /// Offset of the damaged record.
     pub(super) at: u64,
+}
+
+impl From<Damage> for OpenError {
+    fn from(Damage { log, at }: Damage) -> Self {
+        Self::Damaged {
+            path: log,
+            reason: format!("its record at byte {at} is not as it was written"),
+        }
+    }
 }
 
 /// The first damage in the logs of a database.
@@ -49,7 +60,8 @@ fn logs(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(logs)
 }
 
-fn damage_of(log: &Path) -> io::Result<Option<u64>> {
+/// The offset of the first damaged record of a log, or of a manifest, which has the same format.
+pub(super) fn damage_of(log: &Path) -> io::Result<Option<u64>> {
     let mut file = File::open(log)?;
     let mut rest = file.metadata()?.len();
     let (mut block, mut start, mut zeros_from) = (vec![0; BLOCK], 0, None);
@@ -137,7 +149,7 @@ fn is_zero(bytes: &[u8]) -> bool {
 mod tests {
     use super::*;
     use crate::storage::store::{
-        Batch, Column, Flush, OpenError, Read as _, RocksOptions, RocksStore, Store as _,
+        Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
     };
 
     /// Writes rows of these sizes to a new store, one batch each, and returns its log.
@@ -204,6 +216,9 @@ mod tests {
             assert_eq!(damage_of(&log).unwrap(), None, "cut to {length} bytes");
         }
         fs::write(&log, &bytes[..bytes.len() - 1]).unwrap();
+        let error = RocksStore::open(dir.path(), &RocksOptions::SMALL).unwrap_err();
+        assert!(matches!(error, OpenError::LostWrites { .. }), "the last row was synced: {error}");
+        fs::remove_file(RocksStore::state_file(dir.path())).unwrap();
         assert_eq!(count_rows(dir.path()), 3);
     }
 

@@ -51,7 +51,8 @@ async fn a_restored_hub_gets_pushed_keys_again_and_an_empty_one_changes_nothing(
 
     // The cluster file stays.
     hub.process.kill();
-    fs::remove_dir_all(hub.home.data().join("store")).unwrap();
+    hub.home.wipe();
+    fs::copy(backup.with_file_name("cluster.kvs"), hub.home.data().join("cluster.kvs")).unwrap();
     hub.process = hub.home.start_ready().await;
     hub.process.wait_until_ready().await;
     hub.invite(SHOP);
@@ -161,4 +162,22 @@ async fn leaving_warns_of_the_writes_of_a_node_that_is_away() {
     .await;
     let asked = homes[0].attempt(["edge", "leave"]);
     assert!(String::from_utf8_lossy(&asked.stderr).contains("writes of other nodes"), "{asked:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_whose_invitation_is_empty_starts_and_mirrors_once_that_is_back() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    edge.kill();
+    let path = hub.home.folder().join("invitation");
+    let invitation = fs::read(&path).unwrap();
+    fs::write(&path, "").unwrap();
+    let edge = home.start_ready().await;
+    assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
+    edge.delete("state/a").await;
+    let cause = edge.wait_for_problem("mirror-failing").await.cause;
+    assert!(cause.contains(path.to_str().unwrap()), "{cause}");
+    fs::write(&path, invitation).unwrap();
+    until_value(&hub.root, "state/a", None).await;
+    until_mirrored(&edge.client()).await;
 }

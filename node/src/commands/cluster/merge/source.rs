@@ -18,7 +18,7 @@ use crate::cluster::replication::stored_members;
 use crate::commands::backup::BackupFile;
 use crate::storage::local;
 use crate::storage::records::{self, MetaKeys};
-use crate::storage::store::{Column, Read as _, RocksOptions, RocksStore, StoreError, rows};
+use crate::storage::store::{Column, Read as _, RocksStore, StoreError, rows};
 
 /// The store of a backup.
 pub(super) struct Source {
@@ -40,7 +40,7 @@ impl Source {
         std::fs::create_dir(&files)?;
         let unpack = || backup::unpack(&**storage, name, Some(&files), &progress);
         let manifest = terminal::show_progress(|| progress.get(), unpack)?;
-        let store = RocksStore::open(folder.path(), &RocksOptions::SMALL)?;
+        let store = RocksStore::open_copy(folder.path())?;
         Ok(Self { manifest, metadata: MetaKeys::load(&store)?, store, _folder: folder })
     }
 

@@ -38,7 +38,6 @@ impl RocksOptions {
 
     pub(super) fn database(&self) -> Options {
         let mut database = Options::default();
-        database.create_if_missing(true);
         database.create_missing_column_families(true);
         // A crash leaves an incomplete record at the end of the log. Damage before the end is an error.
         database.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);

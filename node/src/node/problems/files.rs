@@ -1,0 +1,29 @@
+//! Problems with files of the data directory that are damaged or lost.
+
+use super::{Code, Facts, Problem};
+
+pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
+    let store = facts.node.database.store().damage().map(|damage| {
+        Problem::new(
+            Code::StoreDamaged,
+            format!("this node's store is damaged: {damage}"),
+            "check the disk, and replace this node with an empty one; if it is the only node, export what \
+             can be read before you stop it, and restore a backup",
+)    });
+    let faults = facts.node.file_faults.lock();
+    let cluster_file = faults.cluster_file.as_ref().map(|path| {
+        Problem::new(
+            Code::ClusterFileDamaged,
+            format!("this node needs its cluster file for the next start: {} is missing, unreadable or damaged", path.display()),
+            "put a copy of it there, such as that of another member",
+        )
+    });
+    let archive = faults.archives.first_key_value().map(|(path, error)| {
+        Problem::new(
+            Code::AuditArchiveDamaged,
+            format!("an archive of this node's audit log is damaged: {error}"),
+            format!("replace {} with a copy, or move it elsewhere", path.display()),
+        )
+    });
+    [store, cluster_file, archive].into_iter().flatten().collect()
+}
