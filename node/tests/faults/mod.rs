@@ -15,6 +15,7 @@ mod io_errors;
 mod large_values;
 mod lost_files;
 mod many_streams;
+mod matrix;
 mod open_files;
 mod power;
 mod sealed_log;

@@ -174,14 +174,14 @@ impl Deployment {
         Ok(writes)
     }
 
-    /// Each of these nodes must accept writes at once, and get those of the others.
+    /// Each of these nodes must accept writes at once, and get those of the others. They write in turn, since writes in
+    /// one direction can reveal a fault to the nodes that would stay hidden in the other.
     pub(crate) async fn exchange(&mut self, among: &[usize]) -> Result<(), String> {
-        let mut writes = Content::new();
-        for at in among {
-            writes.extend(self.write_at(*at).await?);
-        }
-        for at in among {
-            eventually(async || self.nodes[*at].has(&writes).await).await?;
+        for writer in among {
+            let writes = self.write_at(*writer).await?;
+            for reader in among.iter().filter(|reader| *reader != writer) {
+                eventually(async || self.nodes[*reader].has(&writes).await).await?;
+            }
         }
         Ok(())
     }

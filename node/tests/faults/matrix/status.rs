@@ -1,0 +1,82 @@
+//! Which machine the problems of the nodes name.
+
+use serde_json::{Value, json};
+
+use super::trial::{Law, Trial};
+use crate::support::deployment::{Node, eventually, items};
+
+/// How the codes begin by which a node blames its own machine.
+const OWN_FAULTS: [&str; 3] = ["clock-wrong", "disk-", "store-"];
+
+impl Trial {
+    /// Waits for a problem with one of these words that the victim has, or that another node sees there.
+    pub(super) async fn status_names(&mut self, words: &[&str]) {
+        self.check(Law::StatusNames, async |trial| {
+            eventually(async || trial.is_named(words).await).await
+        })
+        .await;
+    }
+
+    pub(super) async fn is_named(&self, words: &[&str]) -> Result<(), String> {
+        let mentions = |problem: &Value| words.iter().any(|word| describe(problem).contains(word));
+        let mut is_named = false;
+        for at in self.healthy() {
+            let node = &self.deployment.nodes[at];
+            for problem in problems(node).await? {
+                let is_about_victim = problem["node"] == self.ids[self.victim];
+                let is_own_fault =
+                    OWN_FAULTS.iter().any(|code| describe(&problem).starts_with(code));
+                if !is_about_victim && (is_own_fault || !problem["node"].is_null()) {
+                    return Err(format!(
+                        "{} blames a healthy node: {}",
+                        node.name,
+                        describe(&problem)
+                    ));
+                }
+                is_named |= is_about_victim && mentions(&problem);
+            }
+        }
+        if is_named {
+            return Ok(());
+        }
+        let own = problems(&self.deployment.nodes[self.victim]).await?;
+        let listed: Vec<_> = own.iter().map(describe).collect();
+        own.iter()
+            .any(mentions)
+            .then_some(())
+            .ok_or_else(|| format!("no problem mentions {words:?}; it has {listed:?}"))
+    }
+
+    /// Timestamps lead for hours after a clock was corrected, which stops nothing.
+    pub(super) async fn has_no_problems(&self) -> Result<(), String> {
+        for node in &self.deployment.nodes {
+            let problems = problems(node).await?;
+            if let Some(left) =
+                problems.iter().find(|problem| problem["code"] != "timestamps-ahead")
+            {
+                return Err(format!("{} still reports {}", node.name, describe(left)));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The problems of a node, without notes. Release 0.2 has no such list, only a reason and the state of each peer.
+async fn problems(node: &Node) -> Result<Vec<Value>, String> {
+    let health = node.get("health").await?;
+    if let Some(listed) = health["problems"].as_array() {
+        return Ok(listed
+            .iter()
+            .filter(|problem| problem["severity"] != "note")
+            .cloned()
+            .collect());
+    }
+    let status = node.get("cluster").await.unwrap_or_default();
+    let lost = items(&status["peers"]).iter().filter(|peer| peer["reachable"] == false);
+    let lost = lost.map(|peer| json!({ "node": peer["id"], "cause": "unreachable" }));
+    Ok(lost.chain(health.get("reason").map(|reason| json!({ "cause": reason }))).collect())
+}
+
+fn describe(problem: &Value) -> String {
+    ["code", "cause"].map(|field| problem[field].as_str().unwrap_or_default()).join(": ")
+}
