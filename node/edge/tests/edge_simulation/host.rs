@@ -139,11 +139,16 @@ impl SimulatedHost {
 
 impl Host for SimulatedHost {
     fn now(&self) -> UnixMillis {
+        let world = self.world.borrow();
+        UnixMillis(world.now.saturating_add_signed(world.clock_error))
+    }
+
+    fn timestamp(&self) -> UnixMillis {
         UnixMillis(self.world.borrow().now)
     }
 
     fn uptime(&self) -> Duration {
-        Duration::from_millis(self.now().0)
+        Duration::from_millis(self.timestamp().0)
     }
 
     fn jitter(&mut self, longest: Duration) -> Duration {
@@ -186,7 +191,7 @@ impl Host for SimulatedHost {
             keys,
             cursor,
             more: false,
-            latest: Timestamp::at(self.now()),
+            latest: Timestamp::at(self.timestamp()),
             complete_up_to,
         })
     }

@@ -82,6 +82,7 @@ fn act(simulation: &mut Simulation, keys: usize) {
             simulation.restart_alone(edge, node);
         }
         choice @ 184..187 => world.is_busy = choice == 184,
+        choice @ 187..190 => world.clock_error = [-60, 0, 60][choice - 187] * DAY.cast_signed(),
         _ => {}
     }
 }

@@ -24,6 +24,8 @@ pub(crate) const DAY: u64 = 86_400_000;
 pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) now: u64,
+    /// How far the time of the edges is ahead of their timestamps and of the hub.
+    pub(crate) clock_error: i64,
     pub(crate) hub: Store,
     pub(crate) edges: Vec<Edge>,
     /// The share of requests that fail, before or after the hub has them.
@@ -191,6 +193,7 @@ impl Simulation {
         let mut random = StdRng::seed_from_u64(seed);
         let world = World {
             now: DAY,
+            clock_error: 0,
             hub: Store::new(random.random_range(1..=3)),
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
@@ -247,6 +250,7 @@ impl Simulation {
         {
             let mut world = self.world();
             world.deliver_late();
+            world.clock_error = 0;
             (world.loss, world.forbidden, world.is_busy) = (0.0, None, false);
             world.edges.iter_mut().for_each(|edge| edge.is_offline = false);
         }
