@@ -19,6 +19,8 @@ use crate::{CommandResult, Failure, output, terminal};
 /// The keys of each action that are shown before the question.
 const SHOWN: u64 = 10;
 const FORMAT_WITH_LINEAGE: u8 = 4;
+/// The problems during which the timestamps of a node are not dates.
+const MISDATING: [&str; 2] = ["clock-jumped", "timestamps-ahead"];
 
 /// Return a key and all keys below it to an earlier time, or to a backup.
 ///
@@ -104,11 +106,11 @@ impl Rollback {
             return preview.check();
         }
         let until = format::utc(options.until.unwrap_or_default());
-        let [again, undo] = [format!("{option} --until {until}"), format!("--to {until}")]
-            .map(|options| self.command(&options));
+        let again = self.command(&format!("{option} --until {until}"), self.by_timestamp);
         if change + restore + delete > 0 {
             preview.warning.iter().for_each(output::notice);
-            let has_history = client.full().health().await?.format >= Some(FORMAT_WITH_LINEAGE);
+            let health = client.full().health().await?;
+            let has_history = health.format >= Some(FORMAT_WITH_LINEAGE);
             if !has_history {
                 output::notice(
                     "before `kvs cluster upgrade`, only a new backup can undo a rollback",
@@ -118,6 +120,12 @@ impl Rollback {
             // Before the first write, since the command may be killed, and '10m ago' is another time by then.
             self.print(&format!("To continue after an interruption: {again}"))?;
             if has_history {
+                let misdates = health
+                    .problems
+                    .iter()
+                    .flatten()
+                    .any(|problem| MISDATING.contains(&problem.code.as_str()));
+                let undo = self.command(&format!("--to {until}"), self.by_timestamp || misdates);
                 self.print(&format!("To undo: {undo}"))?;
             }
         } else if !self.yes {
@@ -163,11 +171,11 @@ impl Rollback {
         (RollbackTarget::Backup(name.to_owned()), format!("--from-backup {}", shell_word(name)))
     }
 
-    fn command(&self, target: &str) -> String {
+    fn command(&self, target: &str, by_timestamp: bool) -> String {
         let metadata = if self.with.metadata { " --metadata" } else { "" };
         let wider = if self.with.allow_wider_access { " --allow-wider-access" } else { "" };
         let (prefix, remote) = (shell_word(&self.prefix), self.remote.to_options());
-        let by = if self.by_timestamp { " --by-timestamp" } else { "" };
+        let by = if by_timestamp { " --by-timestamp" } else { "" };
         format!(
             "kvs rollback {prefix} {target}{by}{metadata}{wider}{}{remote}",
             self.acks.to_options()

@@ -117,6 +117,26 @@ async fn after_a_correction_leases_end_on_time_and_the_past_is_not_guessed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_can_be_undone_right_after_a_stop_of_months() {
+    let site = Site::new();
+    let clock = TestClock::new(site.home(1, ""));
+    let node = clock.home.start_ready().await;
+    let first = node.client().put("lamp", json("1")).await.unwrap().timestamp;
+    clock.pass(HOUR);
+    node.put("lamp", "2").await;
+    node.stop().await;
+    clock.set(90 * DAY);
+    let node = clock.home.start_ready().await;
+    let printed = clock.home.run(["rollback", "lamp", "--to", &first.to_string(), "--yes"]);
+    assert_eq!(node.text("lamp").await.unwrap(), "1");
+    let undo = printed.lines().find_map(|line| line.strip_prefix("To undo: kvs ")).unwrap();
+    clock
+        .home
+        .run(undo.split(' ').take_while(|word| !word.starts_with("--server")).chain(["--yes"]));
+    assert_eq!(node.text("lamp").await.unwrap(), "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_was_ahead_replicates_after_a_clock_repair() {
     let site = Site::new();
     let clocks = site.cluster::<3>("").map(TestClock::new);
