@@ -159,6 +159,25 @@ fn is_full(result: &Result<Vec<WriteResult>, SubmitError>) -> bool {
 }
 
 #[tokio::test]
+async fn a_disk_that_fills_between_two_parts_fails_only_the_writes_of_the_second() {
+    let (store, _open, _begins) =
+        FaultyStore::gated([Ok(()), Ok(()), Ok(()), Err(FULL), Ok(()), Err(FULL)]);
+    let (writer, thread) = start_on(store.clone(), Durability::Sync, 1 << 20);
+    let large = |key| put_with(key, &"1".repeat(8 << 20), Expiry::Never);
+    writer.submit(vec![large("a"), large("b"), put("c")]).await.unwrap();
+    let results = writer.submit(vec![delete("a"), delete("c")]).await.unwrap();
+    assert!(matches!(results[..], [Ok(Applied::Committed(_)), Err(WriteError::Full)]));
+
+    // The position in the log of a peer does not pass a version that is missing.
+    let position = vec![(b"position".to_vec(), vec![1])];
+    let versions = vec![merge("b", None), merge("c", None)];
+    let merging = move || writer.merge_blocking(versions, position, Flush::Later);
+    assert!(is_full(&tokio::task::spawn_blocking(merging).await.unwrap()));
+    assert_eq!(store.get(Column::Local, b"position").unwrap(), None);
+    thread.stop().unwrap();
+}
+
+#[tokio::test]
 async fn clients_that_fill_the_queue_do_not_block_replication() {
     let (store, open, begins) = FaultyStore::gated([Ok(())]);
     let one = put("k").bytes();
