@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_system::time::monotonic;
 
 pub(crate) use self::node::{Content, Node, items};
-use super::{DEADLINE, Home, Site, TwoSites};
+use super::{Home, Site, TwoSites};
 
 /// The prefix that edges pull, and the one that they push.
 const PULLED: &str = "catalog";
@@ -194,6 +194,9 @@ impl Deployment {
         Ok(())
     }
 }
+
+/// The manual gives an idle edge 70 seconds to notice that a node of its hub is frozen.
+const DEADLINE: Duration = Duration::from_secs(90);
 
 /// Like [`super::wait::until`], but returns the last error after the deadline. It asks less often, because many
 /// deployments run at once.
