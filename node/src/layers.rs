@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 const CRATE: &str = "storage auth audit database cluster backup node http commands";
 /// The same for the modules of `storage`.
 const STORAGE: &str =
-    "store audit_log digest local clock caller writer records mount_check planted_conflict";
+    "note store audit_log digest local clock caller writer records mount_check planted_conflict";
 
 /// Code without its comments and unit tests, which may use anything.
 fn code(text: &str) -> String {

@@ -16,7 +16,7 @@ use kvs_core::digest::{DigestItem, DigestKey, DigestTree, Summary, TreePosition,
 
 use crate::storage::store::{Column, Read, StoreError, rows};
 
-pub(super) const FILE: &str = "digest.tree";
+const FILE: &str = super::store::DIGEST_FILE;
 /// Rows added under one lock, so that a rebuild never delays the writer for long.
 const REBUILD_STEP: usize = 1_024;
 

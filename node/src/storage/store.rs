@@ -33,6 +33,10 @@ pub use memory::{MemoryStore, Replaced};
 pub use rocks::{RocksOptions, RocksStore, VerifyPosition};
 pub use rows::Column;
 
+// Later layers keep these beside the store. They prove that a data directory had one.
+pub(super) const AUDIT_FOLDER: &str = "audit";
+pub(super) const DIGEST_FILE: &str = "digest.tree";
+
 /// Key and value of a row.
 pub type Row<'a> = (&'a [u8], &'a [u8]);
 

@@ -109,8 +109,9 @@ async fn the_only_member_purges_with_clustering_switched_off_too() {
     running.stop().await.unwrap();
 
     let standalone = settings(dir.path());
-    clock.advance(2 * Duration::from(standalone.tombstone_retention));
-    let running = Running::start(standalone, clock).unwrap();
+    let retention = Duration::from(standalone.tombstone_retention);
+    let running = Running::start(standalone, clock.clone()).unwrap();
+    clock.advance(2 * retention);
     let purged = async {
         while running
             .node
@@ -235,8 +236,7 @@ async fn a_start_that_is_refused_leaves_the_saved_tree() {
     batch.put(Column::Local, rows::local::FORMAT, &9u64.to_be_bytes());
     store.write(&batch, Flush::Synced).unwrap();
     drop(store);
-    let Err(StartError::StartOver(error)) = refused() else { panic!("it is not refused") };
-    assert!(matches!(error, StartOverError::Open(OpenError::Newer { .. })));
+    assert!(matches!(refused(), Err(StartError::Open(OpenError::Newer { .. }))));
     assert!(tree.exists());
 }
 

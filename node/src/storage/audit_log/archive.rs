@@ -17,7 +17,7 @@ use super::layout::{ResumePoint, TILE};
 use crate::storage::store::{StoreError, free_space};
 
 /// The folder in the data directory.
-const FOLDER: &str = "audit";
+const FOLDER: &str = crate::storage::store::AUDIT_FOLDER;
 const EXTENSION: &str = "kvsaudit";
 
 /// Upper bound for the size of an entry in an archive. The longest takes about 200 bytes.

@@ -238,7 +238,8 @@ async fn only_tokens_that_can_read_the_cluster_see_the_problems() {
     node.running.node.database().set_read_only(true).await.unwrap();
     for (token, code) in [("", None), (&*user, None), (&*monitor, Some("read-only"))] {
         let health = node.call(token, "GET /health", "").await.expect(200).json();
-        assert_eq!(health["problems"][0]["code"].as_str(), code);
+        let mildest = health["problems"].as_array().and_then(|all| all.last());
+        assert_eq!(mildest.and_then(|problem| problem["code"].as_str()), code);
     }
     node.stop().await;
 }

@@ -11,9 +11,7 @@ use rocksdb::{DB, LiveFile, Options};
 
 use super::state::State;
 use super::{RocksOptions, RocksStore, open_error};
-use crate::storage::audit_log::archive::AuditArchives;
-use crate::storage::digest;
-use crate::storage::store::{Column, OpenError, Store as _, wal};
+use crate::storage::store::{AUDIT_FOLDER, Column, DIGEST_FILE, OpenError, Store as _, wal};
 
 /// The file with the name of the manifest, which lists the tables.
 const CURRENT: &str = "CURRENT";
@@ -113,10 +111,10 @@ fn check_length(path: &Path, written: u64) -> Result<(), OpenError> {
 /// stop, and the socket when they are killed.
 fn traces(data_dir: &Path) -> Vec<PathBuf> {
     let mut traces =
-        vec![RocksStore::state_file(data_dir), data_dir.join(digest::FILE), data_dir.join(SOCKET)];
+        vec![RocksStore::state_file(data_dir), data_dir.join(DIGEST_FILE), data_dir.join(SOCKET)];
     if !RocksStore::directory(data_dir).join(CURRENT).exists() {
         // A new store would overwrite these archives with its own.
-        traces.push(AuditArchives::of(data_dir).folder().to_owned());
+        traces.push(data_dir.join(AUDIT_FOLDER));
     }
     let is_empty_folder = |path: &Path| fs::read_dir(path).is_ok_and(|files| files.count() == 0);
     traces.retain(|path| path.exists() && !is_empty_folder(path));
