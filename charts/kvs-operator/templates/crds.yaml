@@ -1627,7 +1627,7 @@ spec:
                     - trace
                     type: string
                   max_clock_drift:
-                    description: "Maximum difference between clocks. Nodes refuse writes that are dated further ahead, and a node refuses its own writes at a quarter of it. Larger: tolerates worse clocks, but writes of a node whose clock is ahead win over later ones for longer. Allowed: 1s to 1h."
+                    description: "Tolerated difference between clocks. A clock that differs from most others of its site by a quarter of it is outvoted. Larger: fewer warnings, but writes of a node whose clock is ahead win over later ones for longer. Allowed: 1s to 1h."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
