@@ -161,6 +161,8 @@ pub struct WatermarkTracker {
     tombstone_retention: Duration,
     /// See [`Self::limit_purging`].
     latest_horizon: UnixMillis,
+    /// Up to where every member had everything when the horizon last rose.
+    proof_of_horizon: Timestamp,
 }
 
 impl WatermarkTracker {
@@ -169,7 +171,14 @@ impl WatermarkTracker {
     #[must_use]
     pub const fn new(me: NodeId, saved: SavedWatermarks, tombstone_retention: Duration) -> Self {
         let latest_horizon = UnixMillis(u64::MAX);
-        Self { me, saved, peers: BTreeMap::new(), tombstone_retention, latest_horizon }
+        Self {
+            me,
+            saved,
+            peers: BTreeMap::new(),
+            tombstone_retention,
+            latest_horizon,
+            proof_of_horizon: Timestamp::MIN,
+        }
     }
 
     /// Publishes no watermark with which another member could purge beyond this time. That member's clock may have been
@@ -335,9 +344,18 @@ impl WatermarkTracker {
         if let Some(saved) = &mut self.saved.replicated_everywhere {
             *saved = everywhere.max(*saved);
         }
+        // A limit can rise all the time, and each rise of the horizon restarts the running comparisons. If it did not wait
+        // for a new proof, a slow sync would never end.
+        if limit < everywhere && everywhere <= self.proof_of_horizon {
+            return false;
+        }
         let latest = everywhere.min(limit).millis().before(self.tombstone_retention).0;
         let step = u64::try_from(step.as_millis()).unwrap_or(u64::MAX).max(1);
-        self.adopt_purge_horizon(Timestamp::at(UnixMillis(latest - latest % step)))
+        let rose = self.adopt_purge_horizon(Timestamp::at(UnixMillis(latest - latest % step)));
+        if rose {
+            self.proof_of_horizon = everywhere;
+        }
+        rose
     }
 
     /// Takes over a peer's horizon, which is valid for the whole cluster; returns whether it rose.

@@ -128,6 +128,19 @@ fn the_only_member_follows_its_own_clock() {
 }
 
 #[test]
+fn the_horizon_follows_a_rising_limit_only_with_new_proofs() {
+    let one = members(&[1]);
+    let mut tracker = tracker(&one);
+    for (clock, limit, horizon) in
+        [(10_000, 100, 100), (10_000, 200, 100), (11_000, 300, 300), (11_000, 20_000, 9_000)]
+    {
+        tracker.advance_replicated(&one, at(clock));
+        tracker.advance_purge_horizon(&one, Duration::ZERO, at(limit));
+        assert_eq!(tracker.purge_horizon(), at(horizon));
+    }
+}
+
+#[test]
 fn a_node_that_is_not_a_member_publishes_nothing() {
     let others = members(&[2, 3]);
     let mut tracker = tracker(&others);
