@@ -16,7 +16,7 @@ use rand::RngExt as _;
 
 use crate::seeds::each_seed;
 use crate::trials::{TOMBSTONE_RETENTION, check};
-use crate::world::{EPOCH, World};
+use crate::world::{EPOCH, Machine, World};
 use crate::{ledger, sessions, watchers};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -151,7 +151,7 @@ fn no_clock_stops_writes_or_costs_data() {
             }
             world.run_with_clients(SECOND / 2, true);
         }
-        let ids = |world: &World| Vec::from_iter(world.machines.iter().map(|one| one.disk_id()));
+        let ids = |world: &World| world.machines.iter().map(Machine::disk_id).collect::<Vec<_>>();
         let before = ids(&world);
         check(&mut world, Duration::from_mins(3))?;
         world.expect(ids(&world) == before, "no node has to join again")?;

@@ -6,10 +6,11 @@ use std::time::Duration;
 use kvs_core::engine::{Cause, Input, Phase, StartOver};
 use kvs_core::members::{MemberListId, MemberState};
 use kvs_core::{
-    Body, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Value, Version, VersionId,
+    Body, BodyKind, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Rejection,
+    Value, Version, VersionId,
 };
 use kvs_node::storage::local::{cluster, start_over};
-use kvs_node::storage::writer::{Applied, Write};
+use kvs_node::storage::writer::{Applied, Write, WriteError};
 use rand::RngExt as _;
 use uuid::Uuid;
 
@@ -42,11 +43,17 @@ impl World {
 
     /// Writes on a node, and records the write in the ledger if it is acknowledged.
     pub(crate) fn write(&mut self, at: usize, record: &RecordId, command: Command) {
-        let now = self.clock(at);
+        let (now, disk) = (self.clock(at), self.machines[at].disk.clone());
+        let stored = || crate::ledger::head(&*disk, &record.encode());
+        let before = stored();
         let Some(node) = &mut self.machines[at].node else { return };
         let write = Write { record: record.clone(), command };
-        if let Ok(Applied::Committed(_)) = node.write(write, now) {
-            let disk = self.machines[at].disk.clone();
+        let result = node.write(write, now);
+        // A delete of an expired value is answered as absent, and may leave a tombstone, which has to last as well.
+        let has_left_tombstone = matches!(result, Err(WriteError::Rejected(Rejection::Absent(_))))
+            && stored()
+                .is_some_and(|head| head.body == BodyKind::Tombstone && Some(head) != before);
+        if matches!(result, Ok(Applied::Committed(_))) || has_left_tombstone {
             self.ledger.record(record, &*disk);
             self.send_to_followers(at);
         }

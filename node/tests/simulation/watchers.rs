@@ -293,7 +293,9 @@ pub(crate) fn miss_nothing(mut world: World, mut watchers: [Watcher; 3]) -> Resu
     {
         return Err(format!("a watcher missed that {missed} lost a conflict"));
     }
-    world.run_with_watchers(&mut watchers, SETTLING_TIME);
+    // Wild clocks differ by up to 20 s without making a watcher start over.
+    let skew = Duration::from_secs(if world.has_wild_clocks { 20 } else { 0 });
+    world.run_with_watchers(&mut watchers, SETTLING_TIME + skew);
     world.check_watchers(&mut watchers)?;
     Ok(summary(&watchers))
 }

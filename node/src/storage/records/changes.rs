@@ -297,7 +297,8 @@ impl View<'_> {
         }
         let Some(value) = self.read.get(Column::Data, row_key)? else { return Ok(None) };
         let head = super::head_of(row_key, &value)?;
-        let conflict = self.conflict(keys, row_key, value)?;
+        // A reader passes each change once, so a clock that is ahead at that moment must not hide it.
+        let conflict = self.conflict(keys, row_key, value, head.timestamp.millis())?;
         // Changes of accounts have no events, so their conflicts have none either.
         let Some(conflict) = conflict.filter(|conflict| !conflict.key.is_system()) else {
             return Ok(None);

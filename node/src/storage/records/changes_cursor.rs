@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Seen;
-use kvs_core::{NodeId, Timestamp};
+use kvs_core::{NodeId, Timestamp, UnixMillis};
 
 use super::changes_received::Received;
 use super::page::number;
@@ -20,6 +20,8 @@ pub struct ChangesCursor {
     /// Set until the reader has caught up, if it came from another node or began with nothing.
     pub(super) scan: Option<Scan>,
     pub(super) received: Arc<Received>,
+    /// The reader has a value whose expiry it will not be sent, and starts over at this time.
+    pub(super) valid_until: Option<UnixMillis>,
 }
 
 /// How far a node has sent, in the order of time, what a reader lacks.
@@ -46,7 +48,7 @@ fn decode_seen(bytes: &[u8]) -> Option<(NodeTag, Seen)> {
 
 impl From<LocalPosition> for ChangesCursor {
     fn from(position: LocalPosition) -> Self {
-        Self { position, seen: None, scan: None, received: Arc::default() }
+        Self { position, seen: None, scan: None, received: Arc::default(), valid_until: None }
     }
 }
 
@@ -54,7 +56,9 @@ impl Cursor for ChangesCursor {
     const TAG: u8 = LocalPosition::TAG;
 
     fn parts(&self) -> Vec<Vec<u8>> {
-        let mut parts = self.position.parts();
+        // No position begins with an empty part.
+        let limit = self.valid_until.map(|time| [Vec::new(), time.0.to_be_bytes().to_vec()]);
+        let mut parts: Vec<_> = limit.into_iter().flatten().chain(self.position.parts()).collect();
         let Some(seen) = &self.seen else { return parts };
         parts.push(seen.to_vec());
         if let Some(Scan { next, node_seen, since }) = &self.scan {
@@ -66,10 +70,14 @@ impl Cursor for ChangesCursor {
     }
 
     fn from_parts(parts: &[&[u8]]) -> Option<Self> {
+        let (valid_until, parts) = match parts {
+            [[], time, rest @ ..] => (Some(UnixMillis(number(time)?)), rest),
+            _ => (None, parts),
+        };
         let (position, rest) = parts.split_at_checked(3)?;
         let position = LocalPosition::from_parts(position)?;
         let (seen, scan, received) = match rest {
-            [] => return Some(position.into()),
+            [] => return Some(Self { valid_until, ..position.into() }),
             [seen, next, node_seen, since, received @ ..] => {
                 decode_seen(node_seen)?;
                 let [next, since] = [number(next)?, number(since)?].map(Timestamp::from_bits);
@@ -79,7 +87,7 @@ impl Cursor for ChangesCursor {
         };
         decode_seen(seen)?;
         let received = Received::from_parts(received)?.into();
-        Some(Self { position, seen: Some(seen.into()), scan, received })
+        Some(Self { position, seen: Some(seen.into()), scan, received, valid_until })
     }
 }
 
@@ -111,6 +119,7 @@ impl ChangesCursor {
             seen: Some(encode_seen(present.node, seen)),
             scan: Some(Scan { next: seen.complete_up_to().next(), node_seen, since }),
             received: Arc::default(),
+            valid_until: None,
         }
     }
 
@@ -146,8 +155,11 @@ impl ChangesCursor {
                 scan.since
             }
         };
-        (since >= present.purge_horizon && present.continues_from(node))
-            .then(|| Self { received: self.received, ..Self::scan(present, &seen, expired, since) })
+        (since >= present.purge_horizon && present.continues_from(node)).then(|| Self {
+            received: self.received,
+            valid_until: self.valid_until,
+            ..Self::scan(present, &seen, expired, since)
+        })
     }
 
     /// The reader may lack deletes and expiries from this time on, apart from those that follow its position in the log.

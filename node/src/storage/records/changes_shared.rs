@@ -117,6 +117,9 @@ impl ChangesCursor {
         caller: &Caller,
         now: UnixMillis,
     ) -> Option<(Changes, Vec<T>)> {
+        if self.valid_until.is_some() {
+            return None;
+        }
         let mut start = self.clone();
         if start.is_ahead() && !Arc::make_mut(&mut start.received).confirm(&progress.present) {
             return None;

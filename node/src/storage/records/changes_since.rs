@@ -4,8 +4,9 @@
 //! has to, ends with exactly the content of the store, wherever it continues. It has to start over if
 //!
 //! - a delete or an expiry that it lacks was purged ([`LogFloor`]),
-//! - it has a write that was lost (`changes_received.rs`, and [`ChangesCursor::resume`] for a node's own log), or
-//! - a clock that was far ahead has reported expiries to it.
+//! - it has a write that was lost (`changes_received.rs`, and [`ChangesCursor::resume`] for a node's own log),
+//! - a clock that was far ahead has reported expiries to it, or
+//! - a clock that was behind the purge horizon has given it a value that expires before that horizon.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use std::time::Duration;
 use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, conflict};
 
-use super::{Change, ChangesCursor, KeyFilter as _, Present, View, head_of};
+use super::{Change, ChangesCursor, KeyFilter as _, Operation, Present, View, head_of};
 use crate::storage::local::LogFloor;
 use crate::storage::store::{Column, StoreError, rows};
 
@@ -61,6 +62,7 @@ impl View<'_> {
         }
         let mut changes = Changes { items, next, more };
         changes.separate_positions(start);
+        changes.limit_validity();
         changes.finish(present);
         Ok(Some(changes))
     }
@@ -77,6 +79,7 @@ impl View<'_> {
         let is_valid = at.position.sequence >= floor.sequence
             && at.needs_absences_from() >= floor.absent_before
             && at.position.expired.millis() <= now.millis().after(EARLY_EXPIRY)
+            && at.valid_until.is_none_or(|time| self.now < time)
             && (!at.is_ahead() || Arc::make_mut(&mut at.received).confirm(present));
         // Otherwise a new value with a short lifetime would be sent as expired.
         at.position.expired = at.position.expired.min(now);
@@ -178,6 +181,22 @@ impl Changes {
                 change.is_continued = true;
             }
             before.clone_from(&last.position);
+        }
+    }
+
+    /// A position is never before the purge horizon. While the time is, a live value can expire before the position, where
+    /// the reader does not look for expiries.
+    fn limit_validity(&mut self) {
+        let is_passed = |change: &&Change<ChangesCursor>| {
+            let expiry = change.head.early_expiry().filter(|_| change.operation == Operation::Put);
+            expiry.is_some_and(|expiry| expiry < change.position.position.expired)
+        };
+        let Some(first) = self.items.iter().find(is_passed) else { return };
+        let time = first.position.position.expired.millis();
+        for cursor in
+            self.items.iter_mut().map(|change| &mut change.position).chain([&mut self.next])
+        {
+            cursor.valid_until.get_or_insert(time);
         }
     }
 

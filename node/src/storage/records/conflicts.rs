@@ -2,7 +2,7 @@
 
 use kvs_core::account::AccountPath;
 use kvs_core::conflict::{self, Conflict};
-use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, UnixMillis, Version, VersionId};
 
 use super::{Cursor, KeyFilter, Page, View, decode, live};
 use crate::storage::store::{Column, StoreError, rows};
@@ -44,7 +44,7 @@ impl View<'_> {
                 return Ok(Page { items, next: None });
             };
             let next = ConflictPosition([row_key, &[0]].concat());
-            if let Some(conflict) = self.conflict(prefix, row_key, value.to_vec())? {
+            if let Some(conflict) = self.conflict(prefix, row_key, value.to_vec(), self.now)? {
                 items.push(conflict);
                 if items.len() >= limit {
                     return Ok(Page { items, next: Some(next) });
@@ -55,14 +55,15 @@ impl View<'_> {
         Ok(Page { items, next })
     }
 
-    /// Reads a row of the list; nothing if it has expired, is not of these keys, or the caller may not read it.
+    /// Reads a row of the list; nothing if it has expired `at` that time, is not of these keys, or the caller may not read it.
     pub(super) fn conflict(
         &self,
         keys: &(impl KeyFilter + ?Sized),
         row_key: &[u8],
         value: Vec<u8>,
+        at: UnixMillis,
     ) -> Result<Option<Conflict>, StoreError> {
-        let Ok(version) = live(Some(decode(row_key, value)?), self.now) else { return Ok(None) };
+        let Ok(version) = live(Some(decode(row_key, value)?), at) else { return Ok(None) };
         let Body::Value(value) = &version.body else { return Ok(None) };
         let named = |_error| {
             rows::damaged(Column::Data, row_key, kvs_core::codec::DecodeError::Field("the value"))
