@@ -89,7 +89,10 @@ impl PeerApi {
     /// Nothing if the store failed or the node is stopping.
     async fn respond(&self, peer: NodeId, request: PeerRequest) -> Option<PeerResponse> {
         if needs_engine(&request) {
-            self.engine.respond(peer, request).await
+            // Damage does not pass, and only a refusal makes a peer that is starting stop waiting for this node.
+            self.engine.respond(peer, request).await.or_else(|| {
+                self.database.store().damage().map(|_| PeerResponse::Refused(Refusal::StoreFailed))
+            })
         } else {
             let (database, engine) = (self.database.clone(), self.engine.clone());
             // A task of its own: the engine must learn of the request even if the peer disconnects.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Convergence, TreeOptions};
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 
-use crate::support::{Home, Process, SMALL_FILES, Seed, json, noise, wait};
+use crate::support::{Home, Process, SMALL_FILES, Seed, Site, all_converged, json, noise, wait};
 
 const KEYS: usize = 100;
 /// Size of a value. Several of them share a block of a file.
@@ -231,4 +231,25 @@ async fn a_node_keeps_serving_after_a_compaction_has_met_damage() {
         assert_eq!(write().await, 1);
     }
     node.wait_for_problem("store-damaged").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_starts_beside_a_damaged_one() {
+    let site = Site::new();
+    let [healthy, damaged] = site.cluster("");
+    let (first, second) = tokio::join!(healthy.start_ready(), damaged.start_ready());
+    put_keys(&first.client()).await;
+    all_converged(&[&first, &second]).await;
+    second.stop().await;
+    damaged.start_ready().await.stop().await;
+    flip(&files(&damaged, "sst").pop().unwrap(), 60_000);
+    let second = damaged.start_ready().await;
+    for number in 0..KEYS {
+        first.put(&key(number), "1").await;
+    }
+    second.wait_for_problem("store-damaged").await;
+    first.stop().await;
+    let first = healthy.start();
+    first.wait_until_ready().await;
+    first.put("after", "1").await;
 }

@@ -164,7 +164,9 @@ async fn a_member_without_its_cluster_file_makes_no_new_secret() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_without_its_log_or_its_store_only_on_request() {
     let home = used("").await;
-    files(&home, "log").iter().for_each(|log| Fault::Missing.apply(log));
+    for log in files(&home, "log") {
+        Fault::Missing.apply(&log);
+    }
     follow_advice(&home, &refused(&home).await);
     let node = home.start_ready().await;
     assert_eq!((node.text("old").await.as_deref(), node.text("new").await), (Some("1"), None));

@@ -142,8 +142,9 @@ impl Engine {
         now: Now,
     ) -> Result<(), E> {
         self.note_lasting_failure(id, &error);
+        let mut result = Ok(());
         match error {
-            SyncError::Store(error) => return Err(error),
+            SyncError::Store(error) => result = Err(error),
             SyncError::Protocol(error) => self.report_protocol_error(id, &error),
             SyncError::Refused { refusal, by } => {
                 let needs_handshake = matches!(
@@ -163,10 +164,10 @@ impl Engine {
         if let Some(peer) = self.peers.get_mut(&id) {
             // After a sync with this node, the peer starts none for twice that interval. If the
             // two cannot sync, the peer must find out too, so this node waits for longer.
-            let intervals = if peer.cannot_sync() { 3 } else { 1 };
+            let intervals = if peer.cannot_sync() || result.is_err() { 3 } else { 1 };
             peer.next_sync_at = now.uptime + intervals * self.config.catchup_interval;
         }
-        Ok(())
+        result
     }
 
     /// Marks a peer if the next sync with it would fail for the same reason.

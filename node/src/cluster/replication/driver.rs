@@ -277,7 +277,7 @@ impl Driver {
                     let _ = reply.send(self.engine.checkpoint_with(&writes, earlier));
                 }
                 Request::Status(reply) => {
-                    drop(reply.send(self.engine.status(self.database.times())))
+                    drop(reply.send(self.engine.status(self.database.times())));
                 }
                 Request::Stop => return,
             }

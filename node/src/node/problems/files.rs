@@ -7,8 +7,8 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
         Problem::new(
             Code::StoreDamaged,
             format!("this node's store is damaged: {damage}"),
-            "check the disk, and replace this node with an empty one; if it is the only node, export what \
-             can be read before you stop it, and restore a backup",
+            "check the disk, and replace this node with an empty one; if it is the only node, restore a \
+             backup on a new node, and keep this one until you have copied the later values that it can still read",
 )    });
     let faults = facts.node.file_faults.lock();
     let cluster_file = faults.cluster_file.as_ref().map(|path| {
