@@ -20,6 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const HUNG_AFTER: u32 = 40;
 /// A fault ends after so many checks in a row without it, which take 3 seconds.
 const RECOVERED_AFTER: u32 = 12;
+/// How many checks the store has to resume by itself once there is space again, which take 20 seconds.
+const RESUMED_WITHIN: u32 = 80;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskState {
@@ -51,6 +53,9 @@ enum Finding {
     State(Option<DiskFault>),
     /// The store accepts no writes after an error, but the disk does.
     NeedsReopening,
+    /// The store still reports a lack of space, but the disk has some. It never resumes if it could not create a log
+    /// file, as happens without free inodes.
+    NotResumed,
 }
 
 impl Database {
@@ -76,7 +81,15 @@ impl Database {
 /// A failed store is reopened, by a restart within the process, only once the disk accepts writes. Until then it can be
 /// read, whereas opening it would fail.
 pub(super) async fn run(database: Arc<Database>) {
-    while let Finding::State(found) = timed_check(&database).await {
+    let mut waited = 0;
+    loop {
+        let finding = timed_check(&database).await;
+        waited = if matches!(finding, Finding::NotResumed) { waited + 1 } else { 0 };
+        let found = match finding {
+            Finding::State(found) => found,
+            Finding::NotResumed if waited < RESUMED_WITHIN => Some(DiskFault::Full),
+            Finding::NotResumed | Finding::NeedsReopening => break,
+        };
         database.record_disk(found);
         if database.ending_tasks.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_none() {
             return;
@@ -119,11 +132,12 @@ fn examine(store: &dyn Store, was_hung: bool) -> Finding {
     store.check_health();
     let has_failed = store.has_failed();
     let refuses_writes = (has_failed || was_hung) && store.probe_disk().is_err();
-    let is_full =
-        store.is_out_of_space() || store.disk_space().is_ok_and(|space| !space.allows_writes());
+    let is_low = store.disk_space().is_ok_and(|space| !space.allows_writes());
+    let is_full = is_low || store.is_out_of_space();
     match (has_failed, refuses_writes) {
         (true, false) => Finding::NeedsReopening,
         (true, true) => Finding::State(Some(DiskFault::Failing)),
+        (false, _) if is_full && !is_low && store.probe_disk().is_ok() => Finding::NotResumed,
         (false, _) => Finding::State(is_full.then_some(DiskFault::Full)),
     }
 }

@@ -240,9 +240,9 @@ impl Database {
         let applier = writer
             .stop()
             .map_err(|_panic| StoreError::Failed("the writer thread panicked".into()))?;
-        if self.store.has_failed() {
+        if self.store.has_failed() || self.store.is_out_of_space() {
             tracing::warn!(
-                "the store failed: the next start recovers it from its log, as after a crash"
+                "the store failed or is out of space: the next start recovers it from its log, as after a crash"
             );
             return Ok(());
         }

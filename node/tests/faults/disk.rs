@@ -4,6 +4,7 @@ mod deletes;
 mod store;
 
 use std::net::{TcpListener, UdpSocket};
+use std::process::Command;
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError};
 
@@ -185,5 +186,34 @@ fn a_node_without_space_for_its_clusters_data_names_the_disk() {
         wait::until("the node prints what it waits for", has_greeted).await;
         let output = node.log();
         assert!(output.contains("it waits for free disk space"), "{output}");
+    });
+}
+
+#[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
+fn writes_succeed_again_once_there_are_free_inodes() {
+    small_disk::with(1024, async |folder| {
+        let limit_inodes = |count: u64| {
+            let options = format!("remount,nr_inodes={count}");
+            assert!(
+                Command::new("mount")
+                    .args(["-o", &options])
+                    .arg(folder)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        let home = Home::at(folder, SMALL_FILES);
+        let node = home.start_ready().await;
+        let client = node.client();
+        limit_inodes(300);
+        let filled = (0..300).try_for_each(|at| std::fs::write(folder.join(at.to_string()), ""));
+        assert!(filled.is_err());
+        let value = json(&format!("{:?}", noise(&mut Seed::choose().part(0), 900_000)));
+        let put = async || client.put("large", value.clone()).await;
+        wait::until("a write is refused", async || put().await.is_err()).await;
+        limit_inodes(10_000);
+        wait::until("a write succeeds", put).await;
     });
 }
