@@ -5,6 +5,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
+use rocksdb::{DB, Options};
+
 use super::damage::{files, flip};
 use crate::support::{Home, KVS, kvs, wait};
 
@@ -43,7 +45,21 @@ async fn used(settings: &str) -> Home {
         home.run(["put", "new", "2"]);
     }
     node.kill();
+    remove_unused_tables(&home);
     home
+}
+
+/// An interrupted compaction leaves tables that the store does not need.
+fn remove_unused_tables(home: &Home) {
+    let (folder, options) = (home.data().join("store"), Options::default());
+    let columns = DB::list_cf(&options, &folder).unwrap();
+    let store = DB::open_cf_for_read_only(&options, &folder, columns, false).unwrap();
+    let live = store.live_files().unwrap();
+    for table in files(home, "sst") {
+        if !live.iter().any(|file| table.ends_with(file.name.trim_start_matches('/'))) {
+            fs::remove_file(table).unwrap();
+        }
+    }
 }
 
 /// All files below a folder, except for the one with the id of the last process.
