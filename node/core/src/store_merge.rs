@@ -4,6 +4,7 @@
 //! proven to have all versions up to its watermark, and sessions, cursors and purging rely on that.
 
 pub mod access;
+mod dates;
 
 use serde::{Deserialize, Serialize};
 
@@ -49,11 +50,17 @@ pub struct Offer {
 #[derive(Clone, Copy, Debug)]
 pub struct MergeContext {
     pub now: UnixMillis,
+    /// A version with a later date was written under a wrong clock.
+    pub latest_date: UnixMillis,
+    /// See [`MergeBatch::replicated_up_to`].
+    pub replicated_up_to: Timestamp,
     /// A record that is missing here was deleted and purged if the other store's version is no later than this.
     pub purged_up_to: Timestamp,
     /// Whether the other store has replaced the very version that this one has. That version may look later here, since
     /// an earlier merge wrote it anew.
     pub is_replaced_there: bool,
+    /// Whether this store has replaced the very version that the other one has.
+    pub is_replaced_here: bool,
     /// For a version that combines fields. Others keep their ids, which have the flags of a value.
     pub new_id: VersionId,
 }
@@ -67,8 +74,8 @@ pub enum MergeStep {
     Delete(Command),
     /// This store's version stays, although the other one differs.
     Keep(Kept),
-    /// The record is left out, since keys would be open to more users than in the store that has them.
-    Withhold,
+    /// The record is left out until a person decides.
+    Withhold(Withheld),
 }
 
 impl MergeStep {
@@ -96,6 +103,16 @@ pub enum Kept {
     Disabled,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Withheld {
+    #[error("it would open keys of this store")]
+    OpensKeys,
+    #[error("more users could read it here")]
+    Revealed,
+    #[error("it is dated in the future, and may have been changed here since")]
+    OrderUnknown,
+}
+
 impl MergeBatch {
     pub fn encode(&self) -> Vec<u8> {
         crate::wire::encode(self)
@@ -118,6 +135,24 @@ pub fn is_merged(record: &RecordId, version: &Version, has_same_cluster_file: bo
 
 /// `theirs` is the other store's version of the record.
 pub fn merge_record(
+    record: &RecordId,
+    ours: Option<&Version>,
+    theirs: &Version,
+    context: &MergeContext,
+) -> MergeStep {
+    let step = merge_by_dates(record, ours, theirs, context);
+    match ours.filter(|_| step.body().is_some()) {
+        Some(ours) if context.is_replaced_here && !context.is_replaced_there => {
+            MergeStep::Keep(if ours.body == Body::Tombstone { Kept::Deleted } else { Kept::Newer })
+        }
+        Some(ours) if dates::is_order_unknown(ours, theirs, context) => {
+            MergeStep::Withhold(Withheld::OrderUnknown)
+        }
+        _ => step,
+    }
+}
+
+fn merge_by_dates(
     record: &RecordId,
     ours: Option<&Version>,
     theirs: &Version,

@@ -229,11 +229,15 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
     let clock = TestClock::new(other);
     let (first, second) = (home.start(), clock.home.start());
     all_connected(&[&first, &second]).await;
+    first.put("shared", "0").await;
+    second.wait_for_value("shared", "0").await;
     second.stop().await;
     // Release 0.2 left such stores. This one does only if the years seem to have passed.
     let second = clock.home.with_settings("clustering_enabled: false\n").start_ready().await;
     clock.pass(1_000 * DAY);
-    second.put("ahead", "1").await;
+    for key in ["ahead", "shared", "contested"] {
+        second.put(key, "1").await;
+    }
     second.stop().await;
     clock.set(0);
 
@@ -247,6 +251,7 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
     };
     first.wait_for_status("that the peer's versions are refused", refuses).await;
     assert!(is_dated_correctly(&first).await && first.get("ahead").await.is_none());
+    first.put("contested", "2").await;
     second.stop().await;
     let repair = offline(&clock.home, "clock repair");
     assert!(
@@ -263,7 +268,18 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
             async || home.attempt(["member", "forget", &id.to_string(), "--yes"]).status.success();
         wait::until("the old identity is forgotten", forget).await;
     }
-    clock.home.run(["cluster", "kept", "--merge", "--yes"]);
-    first.wait_for_value("ahead", "1").await;
+    let merge = ["cluster", "kept", "--merge"];
+    let output = clock.home.attempt(merge);
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("withhold key contested"),
+        "{output:?}"
+    );
+    assert!(!output.status.success());
+    for (key, value) in [("ahead", "1"), ("shared", "1"), ("contested", "2")] {
+        first.wait_for_value(key, value).await;
+    }
+    second.put("contested", "1").await;
+    second.put("ahead", "3").await;
+    assert!(clock.home.run(merge).contains("keep key ahead: it was written later here"));
     assert!(is_dated_correctly(&second).await);
 }

@@ -349,7 +349,7 @@ pub enum MergeAction {
     Delete,
     /// The record stays as it is.
     Keep,
-    /// The record is left out, since keys would be open to more users than in the store that has them.
+    /// The record is left out, for example since keys would be open to more users than in the store that has them.
     Withhold,
 }
 

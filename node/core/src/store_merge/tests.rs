@@ -4,7 +4,7 @@ use super::*;
 use crate::id::NodeId;
 use crate::key::Key;
 use crate::value::{ContentType, Value};
-use crate::version::Origin;
+use crate::version::{Lineage, Origin};
 use crate::version_vector::VersionVector;
 
 fn version(millis: u64, body: Body) -> Version {
@@ -31,7 +31,10 @@ fn context() -> MergeContext {
     MergeContext {
         now,
         purged_up_to,
+        latest_date: now,
+        replicated_up_to: purged_up_to,
         is_replaced_there: false,
+        is_replaced_here: false,
         new_id: VersionId::new(Uuid::nil()),
     }
 }
@@ -59,6 +62,28 @@ fn the_later_write_of_a_value_wins_and_a_purged_delete_stays() {
     ] {
         let found = step(&RecordId::value(Key::client("a").unwrap()), ours.as_ref(), &theirs);
         assert!(format!("{found:?}").starts_with(expected), "{ours:?} and {theirs:?}: {found:?}");
+    }
+}
+
+#[test]
+fn a_version_from_the_future_replaces_only_what_is_known_to_be_earlier() {
+    let record = RecordId::value(Key::client("a").unwrap());
+    let (ours, theirs) = (value(20, "1"), value(900, "2"));
+    let lineage = Some(Lineage { previous: Some(ours.timestamp), author: None });
+    let parted_at = |replicated_up_to| MergeContext { replicated_up_to, ..context() };
+    for (ours, theirs, context, expected) in [
+        (None, &theirs, context(), "Add"),
+        (Some(&ours), &theirs, context(), "Withhold"),
+        (Some(&ours), &version(900, Body::Tombstone), context(), "Withhold"),
+        (Some(&version(20, Body::Tombstone)), &theirs, context(), "Withhold"),
+        (Some(&ours), &Version { lineage, ..theirs.clone() }, context(), "Replace"),
+        (Some(&ours), &theirs, parted_at(ours.timestamp), "Replace"),
+        (Some(&ours), &theirs, parted_at(Timestamp::MAX), "Withhold"),
+        (Some(&ours), &theirs, MergeContext { is_replaced_there: true, ..context() }, "Replace"),
+        (Some(&ours), &theirs, MergeContext { is_replaced_here: true, ..context() }, "Keep"),
+    ] {
+        let found = merge_record(&record, ours, theirs, &context);
+        assert!(format!("{found:?}").starts_with(expected), "{ours:?}, {context:?}: {found:?}");
     }
 }
 

@@ -16,7 +16,7 @@ use kvs_core::wire::EncodedVersion;
 use kvs_core::{Kind, NodeId, RecordId, UnixMillis};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::is_rescue_file;
-use kvs_system::time::monotonic;
+use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use serde::Serialize;
 
 use self::source::Source;
@@ -36,8 +36,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// between nodes. An account that both stores created under one name stays as it is here. Each change is a new write, so
 /// the command can be interrupted and repeated. It requires all scopes, and that all members can be reached.
 ///
-/// It withholds modes that would open keys of the cluster, and keys that more users could read than in the backup. It then
-/// exits with 1.
+/// It withholds modes that would open keys of the cluster, keys that more users could read than in the backup, and versions
+/// from the future that might replace later writes. It then exits with 1.
 ///
 /// The backup is unpacked into a temporary folder beside it, or else in TMPDIR.
 #[derive(Debug, Args)]
@@ -164,7 +164,9 @@ impl Merging {
             replicated_up_to: source.replicated_to(&members)?,
             remote_members: source.remote_among(&members)?,
             member: source.member()?,
-            began: UnixMillis(status.as_ref().map_or(0, |status| status.now)),
+            began: status
+                .as_ref()
+                .map_or_else(|| SystemClock.now(), |status| UnixMillis(status.now)),
             may_open: options.allow_wider_access,
             offers: Vec::new(),
         };
@@ -200,7 +202,7 @@ impl Merging {
             if !is_merged(&record, &version, self.has_same_cluster_file) {
                 continue;
             }
-            let offer = source.offer(&record, &version)?;
+            let offer = source.offer(&record, &version, self.empty_batch.began)?;
             let size = offer.current.size()
                 + offer.governing.as_ref().map_or(0, EncodedVersion::size)
                 + size_of_val(offer.earlier.as_slice());
@@ -274,7 +276,8 @@ impl Summary {
         }
         Err(Failure::new(
             "some records are withheld, so keep the backup; if more users could read them, correct the \
-             modes with `kvs chmod` and repeat the command, or add --allow-wider-access",
+             modes with `kvs chmod` and repeat the command, or add --allow-wider-access; if they are dated in the \
+             future, restore the backup on a separate node, and copy those that you need",
         ))
     }
 }

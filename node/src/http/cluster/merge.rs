@@ -35,9 +35,13 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     if !is_dry_run {
         check_lag(&call.node, batch.began).await?;
     }
-    let purge_horizon = call.node.database().purge_horizon();
+    let database = call.node.database();
+    let (now, purge_horizon) = (database.times(), database.purge_horizon());
+    let latest_date = now.timestamp.after(database.settings().max_clock_drift.into());
     let steps = call
-        .view(move |view| Planner::new(view, batch, purge_horizon, is_dry_run)?.plan(view, offers))
+        .view(move |view| {
+            Planner::new(view, batch, purge_horizon, latest_date, is_dry_run)?.plan(view, offers)
+        })
         .await?;
     let mut merged = Merged::default();
     let mut writes = Vec::new();
@@ -56,15 +60,11 @@ pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
                 ));
                 continue;
             }
-            MergeStep::Withhold => {
-                let reason = match record.kind {
-                    Kind::Meta => "it would open keys of this store",
-                    Kind::Value => "more users could read it here",
-                };
+            MergeStep::Withhold(reason) => {
                 merged.records.push(describe_record(
                     &record,
                     MergeAction::Withhold,
-                    Some(reason.to_owned()),
+                    Some(reason.to_string()),
                 ));
                 continue;
             }

@@ -69,8 +69,7 @@ pub(crate) fn describe_lead(lead: Duration) -> (String, String) {
     }
     let sooner = "members without this lead refuse the node's writes: to end that now, stop it, run `kvs \
                   reset-identity`, start it, forget its old id with `kvs member forget`, and run `kvs cluster kept --merge`; if all members have the lead, \
-                  `kvs cluster merge` copies a backup into a new store; either merge replaces later writes, so \
-                  keep clients from writing, and follow docs/clocks.md";
+                  `kvs cluster merge` copies a backup into a new store (see docs/clocks.md)";
     (cause, format!("{wait}; {sooner}"))
 }
 

@@ -10,7 +10,9 @@ use kvs_core::fields::{self, Field};
 use kvs_core::members::Member;
 use kvs_core::store_merge::Offer;
 use kvs_core::wire::EncodedVersion;
-use kvs_core::{Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, Version, codec};
+use kvs_core::{
+    Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version, codec,
+};
 use tempfile::TempDir;
 
 use crate::backup::{self, Manifest, Progress};
@@ -76,7 +78,12 @@ impl Source {
     }
 
     /// The current version of a record, with what the node needs to decide about it.
-    pub(super) fn offer(&self, record: &RecordId, version: &Version) -> Result<Offer, StoreError> {
+    pub(super) fn offer(
+        &self,
+        record: &RecordId,
+        version: &Version,
+        now: UnixMillis,
+    ) -> Result<Offer, StoreError> {
         let mut offer =
             Offer { current: encoded(record, version), earlier: Vec::new(), governing: None };
         if record.kind == Kind::Value && !record.key.is_system() {
@@ -86,9 +93,13 @@ impl Source {
             let (start, end) = rows::revisions_of(record);
             let mut revisions = self.store.scan(Column::Revisions, &start, &end);
             while offer.earlier.len() < codec::MAX_REVISIONS
-                && let Some((row_key, row)) = revisions.next()?
+                && let Some((row_key, _)) = revisions.next()?
             {
-                offer.earlier.push(rows::read_revision(row_key, row.to_vec())?.1.uuid);
+                let (_, revision) = rows::read_revision_key(row_key)?;
+                // Below a version from the future, the history also has later writes, which lost by their correct dates.
+                if version.timestamp.millis() <= now || revision.timestamp.millis() > now {
+                    offer.earlier.push(revision.uuid);
+                }
             }
         }
         Ok(offer)

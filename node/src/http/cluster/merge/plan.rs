@@ -3,13 +3,15 @@
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Seen;
 use kvs_core::store_merge::access::{opens, reveals};
-use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, is_merged, merge_record};
+use kvs_core::store_merge::{
+    MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged, merge_record,
+};
 use kvs_core::wire::VersionError;
-use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
 
 use crate::http::value::new_version_id;
 use crate::storage::records::View;
-use crate::storage::store::StoreError;
+use crate::storage::store::{Column, StoreError, rows};
 
 /// A decoded [`Offer`].
 pub(super) struct Offered {
@@ -32,6 +34,7 @@ pub(super) struct Planner {
     /// What this store had seen when it gave up the other one.
     receipt: Seen,
     purge_horizon: Timestamp,
+    latest_date: UnixMillis,
     is_dry_run: bool,
 }
 
@@ -40,6 +43,7 @@ impl Planner {
         view: &View<'_>,
         batch: MergeBatch,
         purge_horizon: Timestamp,
+        latest_date: UnixMillis,
         is_dry_run: bool,
     ) -> Result<Self, StoreError> {
         let record = batch.member.as_ref().and_then(|member| member.receipt().ok());
@@ -48,7 +52,13 @@ impl Planner {
             let Body::Value(value) = version.body else { return None };
             serde_json::from_slice(&value.bytes().ok()?).ok()
         });
-        Ok(Self { batch, receipt: receipt.unwrap_or_default(), purge_horizon, is_dry_run })
+        Ok(Self {
+            batch,
+            receipt: receipt.unwrap_or_default(),
+            purge_horizon,
+            latest_date,
+            is_dry_run,
+        })
     }
 
     pub(super) fn plan(
@@ -72,20 +82,28 @@ impl Planner {
                 || self.receipt.covers(NodeTag::of(node), timestamp)
         });
         let had_up_to = if was_here { Timestamp::MAX } else { self.batch.replicated_up_to };
+        let looks_later = ours.as_ref().is_some_and(|ours| version.rank() > ours.rank());
         let context = MergeContext {
             now: view.now,
+            latest_date: self.latest_date,
+            replicated_up_to: self.batch.replicated_up_to,
             purged_up_to: had_up_to.min(self.purge_horizon),
             is_replaced_there: ours.as_ref().is_some_and(|ours| earlier.contains(&ours.uuid)),
+            is_replaced_here: looks_later && is_in_history(view, record, version.uuid)?,
             new_id: new_version_id(),
         };
         let step = merge_record(record, ours.as_ref(), version, &context);
-        let is_opening = match (step.body(), record.kind) {
-            _ if self.batch.may_open || record.key.is_system() => false,
-            (Some(body), Kind::Meta) => opens_own_keys(view, &record.key, body)?,
-            (Some(Body::Value(_)), Kind::Value) => self.is_revealed(view, offered)?,
-            _ => false,
+        let withheld = match (step.body(), record.kind) {
+            _ if self.batch.may_open || record.key.is_system() => None,
+            (Some(body), Kind::Meta) => {
+                opens_own_keys(view, &record.key, body)?.then_some(Withheld::OpensKeys)
+            }
+            (Some(Body::Value(_)), Kind::Value) => {
+                self.is_revealed(view, offered)?.then_some(Withheld::Revealed)
+            }
+            _ => None,
         };
-        Ok(if is_opening { MergeStep::Withhold } else { step })
+        Ok(withheld.map_or(step, MergeStep::Withhold))
     }
 
     /// Whether users could read a value here who cannot in its own store.
@@ -104,6 +122,17 @@ impl Planner {
         }
         Ok(reveals(&there, &here.unwrap_or_default()))
     }
+}
+
+fn is_in_history(view: &View<'_>, record: &RecordId, id: VersionId) -> Result<bool, StoreError> {
+    let (start, end) = rows::revisions_of(record);
+    let mut revisions = view.read.scan(Column::Revisions, &start, &end);
+    while let Some((row_key, _)) = revisions.next()? {
+        if rows::read_revision_key(row_key)?.1.uuid == id {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether this store has values at or below `key` that `metadata` there would open.
