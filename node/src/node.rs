@@ -141,8 +141,8 @@ impl Node {
         self.phase().is_some_and(|phase| !phase.has_data())
     }
 
-    /// The fault of the disk because of which clients and edges should use other nodes. A full disk counts only if there
-    /// is a better node, since reads and deletes still work.
+    /// The fault of the disk because of which clients and edges should use other nodes. A full or damaged one counts only
+    /// if there is a better node, since many requests still work.
     pub fn disabling_fault(&self) -> Option<DiskFault> {
         let has_substitute = |cluster: &Cluster| cluster.engine.latest().coverage.has_substitute;
         let fault = self.database.disk().fault?;

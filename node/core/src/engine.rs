@@ -20,7 +20,7 @@
 //! - [`founding`]: whether an empty node joins a cluster or founds one.
 //! - [`bootstrap`]: admission, and copying the data of the cluster.
 //! - [`readiness`]: when a node that has data begins to serve.
-//! - [`disk_faults`]: a node whose disk is full, fails or hangs.
+//! - [`disk_faults`]: a node whose disk is damaged or full, fails or hangs.
 //! - [`failures`]: what fails between this node and a peer.
 //! - [`slow_links`]: why no sync begins during a slow transfer.
 //! - [`start_over`]: when a node gives up its store.

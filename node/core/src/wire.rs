@@ -31,6 +31,7 @@ pub use sites::{Forwarded, ForwardedWrites, GatewayReport, Heartbeat, LinkReport
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
+use crate::engine::DiskFault;
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MembershipSummary};
@@ -286,8 +287,8 @@ pub struct HelloHeader {
     pub is_leaving: bool,
     /// The node has a link to another site.
     pub is_gateway: bool,
-    /// The node has no space for new values.
-    pub is_full: bool,
+    /// Only a fault with which the node does not withdraw. It then has no backlog, so the two share their bits.
+    pub disk_fault: Option<DiskFault>,
     /// How near the starting node is to a link whose writes it lacks, from 0 (it lacks none) to 3. See
     /// `engine/site_backlog.rs`.
     pub backlog: u8,
@@ -295,8 +296,13 @@ pub struct HelloHeader {
 
 impl From<u16> for HelloHeader {
     fn from(bits: u16) -> Self {
-        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway, is_full] =
+        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway, has_fault] =
             [8, 9, 10, 11, 12, 13].map(|at| (bits >> at) & 1 == 1);
+        let (disk_fault, backlog) = match (has_fault, (bits >> 14) as u8) {
+            (false, backlog) => (None, backlog),
+            (true, 0) => (Some(DiskFault::Full), 0),
+            (true, _) => (Some(DiskFault::Damaged), 0),
+        };
         Self {
             newest_protocol: bits & 0xff,
             is_unused,
@@ -304,8 +310,8 @@ impl From<u16> for HelloHeader {
             knows_cluster,
             is_leaving,
             is_gateway,
-            is_full,
-            backlog: (bits >> 14) as u8,
+            disk_fault,
+            backlog,
         }
     }
 }
@@ -319,7 +325,7 @@ impl From<HelloHeader> for u16 {
             knows_cluster,
             is_leaving,
             is_gateway,
-            is_full,
+            disk_fault,
             backlog,
         } = header;
         let flags = [
@@ -328,9 +334,10 @@ impl From<HelloHeader> for u16 {
             (knows_cluster, 10),
             (is_leaving, 11),
             (is_gateway, 12),
-            (is_full, 13),
+            (disk_fault.is_some(), 13),
         ];
-        let numbers = newest_protocol | (Self::from(backlog) << 14);
+        let detail = disk_fault.map_or(backlog, |fault| u8::from(fault == DiskFault::Damaged));
+        let numbers = newest_protocol | (Self::from(detail) << 14);
         flags.into_iter().fold(numbers, |bits, (is_set, at)| bits | (Self::from(is_set) << at))
     }
 }

@@ -30,7 +30,7 @@ use crate::message::{Changes, Request, Response};
 use crate::status::{CopyState, Direction, REPORT_INTERVAL, RefusedKey};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-const LONGEST_RETRY: Duration = Duration::from_secs(30);
+pub const LONGEST_RETRY: Duration = Duration::from_secs(30);
 /// After this long, a comparison costs the hub less than reading its whole log for one edge.
 const CURSOR_LIFETIME: Duration = Duration::from_mins(2);
 /// During a comparison, the hub is asked for changes at most this often.

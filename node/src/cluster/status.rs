@@ -161,12 +161,12 @@ pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergen
     let is_split = status.peers.iter().any(|peer| peer.is_founded_apart);
     let mut faults =
         status.peers.iter().filter_map(|peer| peer.disk_fault).chain(database.disk().fault);
-    let is_any_withdrawn = faults.any(DiskFault::withdraws);
+    // Digests describe what was written, so they also match if it can no longer be read.
+    let has_broken_store =
+        faults.any(|fault| fault != DiskFault::Full) || database.store().damage().is_some();
     if status.phase == Phase::Serving
         && !is_split
-        && !is_any_withdrawn
-        // Digests describe what was written, so they also match if it can no longer be read.
-        && database.store().damage().is_none()
+        && !has_broken_store
         && others.all(|member| is_in_sync(member.node))
     {
         Convergence::Converged

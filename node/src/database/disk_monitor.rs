@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::engine::DiskFault;
+use kvs_system::time::monotonic;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -22,6 +23,13 @@ const HUNG_AFTER: u32 = 40;
 const RECOVERED_AFTER: u32 = 12;
 /// How many checks the store has to resume by itself once there is space again, which take 20 seconds.
 const RESUMED_WITHIN: u32 = 80;
+/// If the writer takes this long to answer, test writes show whether that is due to the disk.
+const SUSPICIOUS_DELAY: Duration = Duration::from_millis(50);
+const SLOW_WRITE: Duration = Duration::from_millis(250);
+/// The disk is slow after so many slow test writes in a row.
+const SLOW_AFTER: u32 = 5;
+/// The least pause between test writes, which must add little to the load of a slow disk.
+const TEST_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskState {
@@ -29,6 +37,9 @@ pub struct DiskState {
     /// The uptime at which the disk last became faulty.
     pub since: Duration,
     better_checks: u32,
+    slow_tests: u32,
+    /// The uptime before which the speed is not tested again.
+    next_test: Duration,
 }
 
 impl DiskState {
@@ -37,13 +48,18 @@ impl DiskState {
         self.fault.filter(|fault| fault.withdraws())
     }
 
+    /// That is no fault, since the node still makes progress.
+    pub const fn is_slow(&self) -> bool {
+        self.slow_tests >= SLOW_AFTER
+    }
+
     /// A worse result counts at once, and a better one once it has lasted. Returns whether the fault has changed.
     fn record(&mut self, found: Option<DiskFault>, uptime: Duration) -> bool {
         self.better_checks = if found < self.fault { self.better_checks + 1 } else { 0 };
         let has_changed = found > self.fault || self.better_checks == RECOVERED_AFTER;
         if has_changed {
             let since = if self.fault.is_none() { uptime } else { self.since };
-            *self = Self { fault: found, since, better_checks: 0 };
+            *self = Self { fault: found, since, better_checks: 0, ..*self };
         }
         has_changed
     }
@@ -120,14 +136,34 @@ async fn timed_check(database: &Database) -> Finding {
 }
 
 async fn check(database: &Database, was_hung: bool) -> Finding {
+    let began = database.uptime();
     database.writer.ping().await;
+    let (disk, now) = (database.disk(), database.uptime());
+    if now >= disk.next_test && (disk.slow_tests > 0 || now >= began + SUSPICIOUS_DELAY) {
+        test_speed(database).await;
+    }
     let store = database.store.clone();
     let examining = tokio::task::spawn_blocking(move || examine(&*store, was_hung));
     // A panic was logged, and is no sign of a broken disk.
     examining.await.unwrap_or(Finding::State(None))
 }
 
-/// Only a disk that is not in use because of a fault is tested with a write.
+async fn test_speed(database: &Database) {
+    let store = database.store.clone();
+    let testing = tokio::task::spawn_blocking(move || {
+        let began = monotonic();
+        store.probe_disk().is_ok() && began.elapsed() >= SLOW_WRITE
+    });
+    let is_slow = testing.await.unwrap_or(false);
+    // Subscribers wait only for faults.
+    database.disk.send_if_modified(|disk| {
+        disk.slow_tests = if is_slow { disk.slow_tests.saturating_add(1) } else { 0 };
+        disk.next_test = database.uptime() + TEST_INTERVAL;
+        false
+    });
+}
+
+/// A disk that is not in use because of a fault is tested with a write.
 fn examine(store: &dyn Store, was_hung: bool) -> Finding {
     store.check_health();
     let has_failed = store.has_failed();
@@ -138,7 +174,8 @@ fn examine(store: &dyn Store, was_hung: bool) -> Finding {
         (true, false) => Finding::NeedsReopening,
         (true, true) => Finding::State(Some(DiskFault::Failing)),
         (false, _) if is_full && !is_low && store.probe_disk().is_ok() => Finding::NotResumed,
-        (false, _) => Finding::State(is_full.then_some(DiskFault::Full)),
+        (false, _) if is_full => Finding::State(Some(DiskFault::Full)),
+        (false, _) => Finding::State(store.damage().map(|_| DiskFault::Damaged)),
     }
 }
 

@@ -41,6 +41,9 @@ pub struct OwnMirror {
     pub state: State,
     /// The node that runs the mirror.
     pub runner: Option<NodeId>,
+    /// Whether that node cannot connect or log in to the hub.
+    #[serde(default)]
+    pub is_disconnected: bool,
     pub session: Option<String>,
     /// The renewed token, encrypted with that of the invitation: a backup alone must not open the hub.
     pub token: Option<String>,

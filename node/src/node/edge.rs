@@ -4,6 +4,7 @@ mod connection;
 mod guards;
 mod host;
 pub(super) mod runner;
+mod standby;
 mod status;
 
 use std::fs::File;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_system::time::monotonic;
 use tokio::time::sleep;
 
-use crate::audit::verify::{self, VerifyOptions};
+use crate::audit::verify::{self, VerifyError, VerifyOptions};
 use crate::cluster;
 use crate::node::Node;
 use crate::storage::audit_log::archive::AuditArchives;
@@ -32,6 +32,8 @@ pub(super) struct Faults {
     /// Its path, if it cannot be used. The error may quote secrets.
     pub(super) cluster_file: Option<PathBuf>,
     pub(super) archives: BTreeMap<PathBuf, String>,
+    /// Which entries of the audit log have no archive.
+    pub(super) archive_gap: Option<String>,
 }
 
 impl FileFaults {
@@ -68,6 +70,9 @@ impl Checks {
             self.blocking(Self::check_small_files).await?;
             let damaged: Vec<_> = self.node.file_faults.lock().archives.keys().cloned().collect();
             self.read_archives(damaged).await?;
+            if self.node.file_faults.lock().archive_gap.is_some() {
+                self.paced(Self::list_archives).await?;
+            }
             self.pause(CHECK_EVERY).await?;
         }
     }
@@ -111,13 +116,13 @@ impl Checks {
         node.file_faults.lock().cluster_file = path;
     }
 
-    /// A missing archive is only logged, since people may move archives elsewhere.
+    /// Also notes whether one is missing.
     fn list_archives(&self) -> Vec<PathBuf> {
         let Some(log) = self.node.database.audit().metrics() else { return Vec::new() };
         let archives = AuditArchives::of(&self.node.database.settings().data_dir);
-        if let Err(error) = verify::archives_between(&archives, log.deleted, log.archived, drop) {
-            tracing::warn!(%error, "the archives of the audit log are not complete");
-        }
+        let error = verify::archives_between(&archives, log.deleted, log.archived, drop).err();
+        let gap = error.filter(|error| matches!(error, VerifyError::NoArchive { .. }));
+        self.node.file_faults.lock().archive_gap = gap.map(|gap| gap.to_string());
         archives.sizes().unwrap_or_default().into_iter().map(|(path, _)| path).collect()
     }
 

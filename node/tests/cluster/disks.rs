@@ -110,7 +110,7 @@ async fn a_dialling_gateway_whose_writes_fail_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_a_slow_disk_stays_ready() {
+async fn a_node_with_a_slow_disk_stays_ready_and_reports_it() {
     let home = Home::new("");
     let disk = Disk::of(&home);
     let node = disk.connect(&home).start_ready().await;
@@ -119,4 +119,7 @@ async fn a_node_with_a_slow_disk_stays_ready() {
     for _ in 0..36 {
         tokio::join!(node.put("a", "1"), async { assert!(node.client().readyz().await.unwrap()) });
     }
+    node.wait_for_problem("disk-slow").await;
+    disk.heal();
+    node.wait_for_no_problems().await;
 }

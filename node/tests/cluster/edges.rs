@@ -5,6 +5,7 @@ mod disks;
 mod losses;
 mod rules;
 mod sites;
+mod standby;
 
 use std::fs;
 

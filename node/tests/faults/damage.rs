@@ -234,22 +234,34 @@ async fn a_node_keeps_serving_after_a_compaction_has_met_damage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_starts_beside_a_damaged_one() {
+async fn a_damaged_member_is_ready_only_while_no_other_is_and_hinders_none() {
     let site = Site::new();
-    let [healthy, damaged] = site.cluster("");
+    let [healthy, damaged, empty] = site.cluster("");
     let (first, second) = tokio::join!(healthy.start_ready(), damaged.start_ready());
     put_keys(&first.client()).await;
     all_converged(&[&first, &second]).await;
     second.stop().await;
     damaged.start_ready().await.stop().await;
     flip(&files(&damaged, "sst").pop().unwrap(), 60_000);
-    let second = damaged.start_ready().await;
+    let second = damaged.start();
     for number in 0..KEYS {
         first.put(&key(number), "1").await;
     }
     second.wait_for_problem("store-damaged").await;
+    first.wait_for_problem("peer-disk").await;
+    wait::until("it is not ready", async || !second.client().readyz().await.unwrap()).await;
     first.stop().await;
+    second.wait_until_ready().await;
+    second.put("z", "1").await;
+    let new = empty.start();
+    let stalls = async || {
+        let health = new.client().full().health().await;
+        health.is_ok_and(|health| format!("{:?}", health.problems).contains("member is damaged"))
+    };
+    wait::until("a new node says why it has stalled", stalls).await;
     let first = healthy.start();
-    first.wait_until_ready().await;
-    first.put("after", "1").await;
+    for node in [&first, &new] {
+        node.wait_until_ready().await;
+        node.wait_for_value("z", "1").await;
+    }
 }

@@ -228,7 +228,7 @@ async fn a_damaged_audit_archive_is_a_problem_and_stops_nothing() {
     Fault::Missing.apply(&archive);
     node.wait_for_no_problems().await;
     node.stop().await;
-    home.start_ready().await.logs(["archives of the audit log are not complete"]).await;
+    home.start_ready().await.wait_for_problem("audit-archive-missing").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

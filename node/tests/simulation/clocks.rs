@@ -5,13 +5,14 @@
 //! 3. Timestamps and watermarks never fall, and timestamps follow no clock that is days ahead for a short time.
 //! 4. Once the clocks are right, the nodes converge unaided, and a lead ends within twice its length.
 //! 5. Nothing is purged early, and with right clocks everything that is due is purged in the end.
-//! 6. The laws for deletes, sessions and watchers hold.
+//! 6. A revoked token never works again.
+//! 7. The laws for deletes, sessions and watchers hold.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_core::engine::Phase;
-use kvs_core::{Command, Expiry, Head, Key, RecordId, Timestamp};
+use kvs_core::{Body, Command, Expiry, Head, Key, RecordId, Timestamp};
 use rand::RngExt as _;
 
 use crate::seeds::each_seed;
@@ -217,6 +218,39 @@ fn a_store_that_was_switched_off_for_days_dates_its_first_writes_correctly() {
         world.skipped += Duration::from_hours(world.rng.random_range(1..29 * 24));
         check(&mut world, Duration::from_mins(1))?;
         world.check_dates().map(|()| String::new())
+    });
+}
+
+#[test]
+fn no_clock_revives_a_revoked_token() {
+    each_seed("clocks-revoked", 20, |seed| {
+        let mut world = any_store(seed)?;
+        world.has_wild_clocks = true;
+        world.change_clock(0);
+        let revocation = world.revoke_token(0);
+        for _ in 0..5 {
+            world.change_clock(0);
+            world.run_with_clients(3 * SECOND, true);
+            world.check_revoked(0, &revocation)?;
+        }
+        check(&mut world, Duration::from_mins(3))?;
+        (0..world.machines.len()).try_for_each(|at| world.check_revoked(at, &revocation))?;
+        Ok(String::new())
+    });
+}
+
+#[test]
+fn a_member_with_timestamps_a_year_ahead_does_not_delay_the_start_of_another() {
+    each_seed("clocks-leap", 3, |seed| {
+        let mut world = cluster(seed, 2)?;
+        world.crash(0);
+        let mut version = world.write_lease(1, "ahead", SECOND)?.with_body(Body::Tombstone);
+        version.timestamp = Timestamp::at(world.true_time().after(Duration::from_hours(365 * 24)));
+        version.expires_at = None;
+        world.merge(1, &record("ahead"), version);
+        world.start_within(0, SECOND);
+        world.run(10 * SECOND);
+        world.expect(world.phase(0) == Some(Phase::Serving), "it serves").map(|()| String::new())
     });
 }
 

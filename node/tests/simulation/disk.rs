@@ -68,7 +68,7 @@ impl Disk {
 impl Store for Disk {
     fn disk_space(&self) -> Result<DiskSpace, StoreError> {
         match self.fault() {
-            None => Ok(DiskSpace::UNLIMITED),
+            None | Some(DiskFault::Damaged) => Ok(DiskSpace::UNLIMITED),
             Some(DiskFault::Full) => Ok(DiskSpace { free: 1, reserve: 2 }),
             Some(fault) => Err(StoreError::Failed(fault.reason().into())),
         }

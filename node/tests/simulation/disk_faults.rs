@@ -1,4 +1,5 @@
 //! Disks that are full or refuse writes while their nodes keep running. For peers, a hung disk is like a failing one.
+//! Damage is only announced here; `faults/damage.rs` has reads that fail.
 
 use kvs_core::engine::{DiskFault, Input, Phase};
 use kvs_core::{Command, Condition, RecordId, VersionId};
@@ -20,7 +21,8 @@ impl World {
     }
 
     fn break_disk(&mut self, at: usize) -> DiskFault {
-        let fault = if self.rng.random() { DiskFault::Full } else { DiskFault::Failing };
+        let fault =
+            [DiskFault::Damaged, DiskFault::Full, DiskFault::Failing][self.rng.random_range(0..3)];
         self.set_disk_fault(at, Some(fault));
         fault
     }

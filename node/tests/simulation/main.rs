@@ -24,6 +24,7 @@ mod many_members;
 mod network;
 mod node;
 mod partitions;
+mod revocations;
 #[expect(dead_code, reason = "a simulation makes all its random choices from the number of a seed")]
 #[path = "../support/seed.rs"]
 mod seed;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::bootstrap_progress::NextPage;
 use super::failures::Exchange;
 use super::{
-    BootstrapProgress, Cause, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Phase, RETRY,
-    RefusedBy, Report, StartOver,
+    BootstrapProgress, Cause, DiskFault, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Peer,
+    Phase, RETRY, RefusedBy, Report, StartOver,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -210,6 +210,14 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         self.bootstrap_request = None;
+        // A new handshake does not end damage, so this refusal counts as a failure, which the status shows.
+        let fault = self.peers.get(&peer).and_then(Peer::disk_fault);
+        let response = match (response, fault) {
+            (Ok(PeerResponse::Refused(Refusal::StoreFailed)), Some(DiskFault::Damaged)) => {
+                Err("the store of that member is damaged".to_owned())
+            }
+            (response, _) => response,
+        };
         if response.is_ok() {
             self.note_success(peer, Exchange::Transfer);
         }

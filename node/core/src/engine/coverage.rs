@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{DiskFault, Engine, Host, LocalStateUpdate, Peer, SiteLink};
+use super::{Engine, Host, LocalStateUpdate, Peer, SiteLink};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{NodeId, NodeTag};
 use crate::members::{Member, MemberState};
@@ -35,9 +35,9 @@ pub struct Coverage {
     pub site_members: Arc<[NodeId]>,
     /// The members at this site that can be asked to confirm writes.
     pub confirming: Arc<[NodeId]>,
-    /// The peers whose disks are full.
-    pub full: Arc<[NodeId]>,
-    /// Whether this node's disk is full, and another node of its site serves and has space.
+    /// The peers whose disks are full or damaged.
+    pub impaired: Arc<[NodeId]>,
+    /// Whether this node's disk has a fault, and another node of its site serves without one.
     pub has_substitute: bool,
     /// One for each site to which this one has a working link.
     pub links: Arc<[SiteLink]>,
@@ -150,10 +150,10 @@ impl Engine {
         };
         let replaced = self.members.iter().filter(is_replaced).map(|member| member.node);
         replace(&mut coverage.replaced, replaced);
-        let is_full = |peer: &Peer| peer.disk_fault() == Some(DiskFault::Full);
-        replace(&mut coverage.full, ids(peers, is_full));
+        let is_impaired = |peer: &Peer| peer.disk_fault().is_some_and(|fault| !fault.withdraws());
+        replace(&mut coverage.impaired, ids(peers, is_impaired));
         let is_source = |peer: &&Peer| {
-            peer.can_replicate() && peer.has_data() && !peer.is_leaving() && !is_full(peer)
+            peer.can_replicate() && peer.has_data() && !peer.is_leaving() && !is_impaired(peer)
         };
         coverage.awaits_seen = peers.values().filter(is_source).any(Peer::is_seen_due);
         replace(&mut coverage.predating_seen, ids(peers, Peer::predates_seen));

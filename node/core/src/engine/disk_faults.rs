@@ -2,10 +2,11 @@
 //!
 //! | fault | the node | its peers |
 //! | --- | --- | --- |
+//! | damaged | announces that in its hellos, and replicates what it can read, since it may have the only copy of a write | take over its roles, and wait for it only until a sync fails |
 //! | full | announces that in its hellos, and takes only deletes and system records from logs | take over its roles, and do not wait for it |
 //! | failing or hung | **withdraws**: it closes its links, sends nothing, and refuses every request | treat it like a node that is down |
 //!
-//! A full node keeps its roles if no node of its site is better off, so clients can still read and delete.
+//! A damaged or full node keeps its roles if no node of its site is better off, so clients can still read and delete.
 //!
 //! The engine may itself be waiting for a hung disk. So its driver refuses the requests of peers, with
 //! [`Refusal::StoreFailed`], and ends the streams of the log and the links.
@@ -17,6 +18,8 @@ use crate::wire::{Hello, Refusal};
 /// Why a node cannot store what it receives. The worst is last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskFault {
+    /// A part of the store cannot be read, so neither can it be replaced.
+    Damaged,
     Full,
     /// Writes fail, as on a read-only file system.
     Failing,
@@ -27,11 +30,12 @@ pub enum DiskFault {
 impl DiskFault {
     /// Whether nothing at all can be written.
     pub const fn withdraws(self) -> bool {
-        !matches!(self, Self::Full)
+        matches!(self, Self::Failing | Self::Hung)
     }
 
     pub const fn reason(self) -> &'static str {
         match self {
+            Self::Damaged => "the node's store is damaged",
             Self::Full => "the node's disk is full",
             Self::Failing => "the node's disk refuses writes",
             Self::Hung => "the node's disk does not respond",
@@ -45,7 +49,7 @@ impl Peer {
         if self.reachable && self.refusal == Some(Refusal::StoreFailed) {
             return Some(DiskFault::Failing);
         }
-        self.hello.as_ref()?.header.is_full.then_some(DiskFault::Full)
+        self.hello.as_ref()?.header.disk_fault
     }
 }
 
@@ -67,7 +71,7 @@ impl Engine {
             self.restart_all_handshakes(now);
         }
         // Like a node that was down, it may have missed a revocation. One that is starting begins its wait again.
-        let returns = before.is_some_and(DiskFault::withdraws) && fault.is_none();
+        let returns = before.is_some_and(DiskFault::withdraws) && fault <= Some(DiskFault::Damaged);
         if returns && self.phase == Phase::Serving && self.leaving.is_none() {
             self.found_at_start = Some(Vec::new());
             self.enter_phase(Phase::Syncing, now);
@@ -85,21 +89,26 @@ impl Engine {
         self.disk_fault == Some(DiskFault::Full)
     }
 
-    /// Whether the disk is full, and another node of this site serves and has space.
+    /// Whether the disk has a fault, and another node of this site serves without one.
     pub(super) fn has_substitute(&self) -> bool {
         let is_healthy = |hello: &Hello| {
-            hello.phase == Phase::Serving && !hello.header.is_full && !hello.header.is_leaving
+            hello.phase == Phase::Serving
+                && hello.header.disk_fault.is_none()
+                && !hello.header.is_leaving
         };
-        self.is_full() && self.local_hellos().any(is_healthy)
+        self.disk_fault.is_some() && self.local_hellos().any(is_healthy)
     }
 
-    /// Any peer whose hello meets a condition. One with a full disk lacks recent writes, so it is the last choice.
+    /// Any peer whose hello meets a condition. One with a faulty disk may lack recent writes, so it is the last choice.
     pub(super) fn choose_source(
         &self,
         condition: impl Fn(&Hello) -> bool,
         random: u64,
     ) -> Option<NodeId> {
-        choose(&self.peers_in(|hello| condition(hello) && !hello.header.is_full), random)
-            .or_else(|| choose(&self.peers_in(&condition), random))
+        choose(
+            &self.peers_in(|hello| condition(hello) && hello.header.disk_fault.is_none()),
+            random,
+        )
+        .or_else(|| choose(&self.peers_in(&condition), random))
     }
 }

@@ -71,12 +71,11 @@ impl Engine {
         let due: Vec<NodeId> = due.map(|(id, _)| *id).collect();
         for id in due {
             let hello = self.own_hello(now, host);
-            let is_full = hello.header.is_full;
             let request_id = self.send_request(id, PeerRequest::Hello(Box::new(hello)));
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.hello_request = Some(request_id);
                 // Hellos can be lost or overtake each other, so they are repeated while either disk has a fault.
-                peer.needs_hello = is_full || peer.disk_fault().is_some();
+                peer.needs_hello = self.disk_fault.or(peer.disk_fault()).is_some();
             }
         }
     }
@@ -111,7 +110,7 @@ impl Engine {
                 knows_cluster: knows_cluster && !self.has_data(),
                 is_leaving: self.leaving.is_some(),
                 is_gateway: self.is_gateway(),
-                is_full: self.is_full(),
+                disk_fault: self.disk_fault,
                 backlog: self.own_backlog(now),
             },
             cluster: self.config.cluster,
@@ -230,7 +229,7 @@ impl Engine {
                 peer.boot_with_data = Some(hello.boot_id);
             }
             peer.backlog = peer.backlog.max(hello.header.backlog);
-            peer.needs_hello |= hello.header.is_full;
+            peer.needs_hello |= hello.header.disk_fault.is_some();
             peer.hello = Some(hello);
             if self.has_data() && has_data {
                 return self.accept_watermarks(id, watermarks, now, host);

@@ -89,17 +89,19 @@ enum Fitness {
     Empty,
     Bootstrapping,
     Full,
+    Damaged,
     Leaving,
     Syncing,
     Serving,
 }
 
 impl Fitness {
-    const fn of(phase: Phase, is_leaving: bool, is_full: bool) -> Self {
+    fn of(phase: Phase, is_leaving: bool, fault: Option<DiskFault>) -> Self {
         match phase {
             Phase::Uninitialized => Self::Empty,
             Phase::Bootstrapping => Self::Bootstrapping,
-            _ if is_full => Self::Full,
+            _ if fault == Some(DiskFault::Damaged) => Self::Damaged,
+            _ if fault.is_some() => Self::Full,
             _ if is_leaving => Self::Leaving,
             Phase::Syncing => Self::Syncing,
             Phase::Serving => Self::Serving,
@@ -119,7 +121,7 @@ impl Engine {
         if self.is_withdrawn() {
             return self.disk_fault.map(DiskFault::reason);
         }
-        let own = Fitness::of(self.announced_phase(), self.leaving.is_some(), self.is_full());
+        let own = Fitness::of(self.announced_phase(), self.leaving.is_some(), self.disk_fault);
         // One empty node copies the data, and the others get it from that one.
         let copies_first = |hello: &Hello| {
             !self.has_data()
@@ -127,7 +129,7 @@ impl Engine {
                 && (hello.node < self.config.node || !self.is_gateway())
         };
         let is_better = |hello: &Hello| {
-            let theirs = Fitness::of(hello.phase, hello.header.is_leaving, hello.header.is_full);
+            let theirs = Fitness::of(hello.phase, hello.header.is_leaving, hello.header.disk_fault);
             theirs > own || theirs == own && copies_first(hello)
         };
         let reason = "the node does not serve, and leaves the link to another node of its site";

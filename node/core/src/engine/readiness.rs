@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use super::failures::Exchange;
 use super::peer::PeerSyncState;
-use super::{Engine, Now, PEER_WAIT, Peer, Phase, Report};
+use super::{DiskFault, Engine, Now, PEER_WAIT, Peer, Phase, Report};
 use crate::id::NodeId;
+use crate::timekeeper::LEAP;
 use crate::wire::Hello;
 
 /// How long a node waits even if no member answers. Members may be starting along with it, and those whose address it
@@ -45,7 +46,9 @@ impl Engine {
         let found = self.found_at_start.iter().flatten();
         let met =
             self.peers.keys().chain(found).copied().filter(|id| self.members.get(*id).is_none());
-        if waited >= LEAST_WAIT && self.other_members().chain(met).all(|id| self.is_settled(id)) {
+        if waited >= LEAST_WAIT
+            && self.other_members().chain(met).all(|id| self.is_settled(id, now))
+        {
             return true;
         }
         let timed_out = waited >= PEER_WAIT;
@@ -67,19 +70,35 @@ impl Engine {
     }
 
     /// Whether a node was tried, and has nothing more to give: it has synced, is empty, does not answer, has
-    /// another store, or cannot sync because of its disk.
-    fn is_settled(&self, id: NodeId) -> bool {
+    /// another store, or cannot sync because of its disk or its timestamps.
+    fn is_settled(&self, id: NodeId, now: Now) -> bool {
         let Some(found) = &self.found_at_start else { return false };
         let Some(peer) = self.peers.get(&id) else { return !found.contains(&id) };
         let may_answer = peer.reachable || found.contains(&id);
         let is_silent = peer.hello.is_none() && (!may_answer || peer.failures.has(Exchange::Hello));
-        let is_unable = peer.of_other_store.is_some() || peer.disk_fault().is_some();
+        let is_unable = peer.of_other_store.is_some() || is_faulty(peer, now);
         has_synced(peer) || peer.is_known_empty() || is_silent || is_unable
     }
 }
 
-const fn cannot_serve(hello: &Hello) -> bool {
-    hello.header.is_full || !hello.phase.has_data()
+/// Whether syncs with a peer fail because of its machine, so that waiting for it is of no use.
+fn is_faulty(peer: &Peer, now: Now) -> bool {
+    match peer.disk_fault() {
+        // The writes that this node has missed may be readable.
+        Some(DiskFault::Damaged) => peer.cannot_sync(),
+        Some(_) => true,
+        None => peer.hello.as_ref().is_some_and(|hello| has_leapt(hello, now)),
+    }
+}
+
+/// Whether a node's timestamps are too far ahead by its own clock and by that of this node.
+fn has_leapt(hello: &Hello, now: Now) -> bool {
+    let timestamp = hello.watermarks.clock;
+    now.is_leap(timestamp) && timestamp.millis().since(hello.wall) > LEAP
+}
+
+fn cannot_serve(hello: &Hello) -> bool {
+    hello.header.disk_fault == Some(DiskFault::Full) || !hello.phase.has_data()
 }
 
 pub(super) fn has_synced(peer: &Peer) -> bool {

@@ -32,6 +32,7 @@ pub struct HubConnection {
     /// Has the session, which all requests share.
     session: Client,
     renewed_token: Option<String>,
+    is_disconnected: bool,
     /// A request that waits for changes. To cancel it for each push would cost a new connection.
     waiting: Option<(Request, AbortOnDropHandle<Answer>)>,
 }
@@ -57,18 +58,24 @@ impl HubConnection {
             address,
             session,
             renewed_token,
+            is_disconnected: false,
             waiting: None,
             next_search: monotonic(),
         })
     }
 
-    /// The session and the token.
+    /// All that is saved about the connection.
     pub(super) fn to_save(&self) -> OwnMirror {
         let token = self
             .renewed_token
             .as_ref()
             .and_then(|token| Some(token_key(&self.invitation)?.encrypt(token)));
-        OwnMirror { session: self.session.session(), token, ..OwnMirror::default() }
+        OwnMirror {
+            session: self.session.session(),
+            token,
+            is_disconnected: self.is_disconnected,
+            ..OwnMirror::default()
+        }
     }
 
     pub async fn call(&mut self, request: Request) -> Answer {
@@ -76,7 +83,12 @@ impl HubConnection {
             // Its answer could have older values than this one.
             self.waiting = None;
         }
-        let answer = match time_limit(&request) {
+        let answer = self.send_in_time(request).await;
+        self.finish(answer)
+    }
+
+    async fn send_in_time(&self, request: Request) -> Answer {
+        match time_limit(&request) {
             None => send(self.client(self.http.clone())?, request).await,
             Some(limit) => {
                 // The hub is silent while a large push is on its way.
@@ -89,8 +101,7 @@ impl HubConnection {
                 let sending = tokio::time::timeout(limit, send(self.client(http)?, request));
                 sending.await.unwrap_or(Err(Fault::Unavailable(late)))
             }
-        };
-        self.finish(answer)
+        }
     }
 
     /// If this is cancelled, the next call with the same request continues it.
@@ -98,8 +109,9 @@ impl HubConnection {
         let waiting = match self.waiting.take() {
             Some(waiting) if waiting.0 == request => waiting,
             _ => {
-                let sending = tokio::runtime::Handle::current()
-                    .spawn(send(self.client(self.http.clone())?, request.clone()));
+                let (client, sent) = (self.client(self.http.clone()), request.clone());
+                let sending =
+                    tokio::runtime::Handle::current().spawn(async { send(client?, sent).await });
                 (request, AbortOnDropHandle::new(sending))
             }
         };
@@ -109,6 +121,7 @@ impl HubConnection {
     }
 
     fn finish(&mut self, answer: Answer) -> Answer {
+        self.is_disconnected = matches!(answer, Err(Fault::Unavailable(_)));
         match &answer {
             Ok(Response::Report(welcome)) if welcome.token.is_some() => {
                 self.renewed_token.clone_from(&welcome.token);

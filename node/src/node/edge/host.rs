@@ -230,7 +230,7 @@ impl Host for MirrorHost {
         self.node.cluster().is_none_or(|cluster| {
             let coverage = &cluster.engine.latest().coverage;
             !coverage.awaits_seen
-                && coverage.full.is_empty()
+                && coverage.impaired.is_empty()
                 && coverage.site_members.iter().all(|node| coverage.confirming.contains(node))
         })
     }

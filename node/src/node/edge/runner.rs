@@ -1,8 +1,8 @@
 //! Decides whether this node runs the mirror of its edge, and runs it.
 //!
-//! The saved state names the node that does. Another one takes over if it cannot reach that node, or if that node's
-//! disk has a fault. Two may run for a while, which the mirror tolerates; the one that reads the name of the other
-//! stops.
+//! The saved state names the node that does. Another one takes over if it cannot reach that node, if that node's disk has
+//! a fault, or if only that node cannot reach the hub ([`Standby`]). Two may run for a while, which the mirror tolerates;
+//! the one that reads the name of the other stops.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::host::MirrorHost;
 use super::load_invitation;
+use super::standby::Standby;
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 
@@ -36,7 +37,8 @@ pub(in crate::node) fn start(node: &Arc<Node>) {
         node.wait_until_synced().await;
         let Some(path) = path else { return resign(&node).await };
         let invitation = first_invitation(&node, &path).await;
-        Box::pin(Runner { node, path, invitation, waited: 0, saved: Box::default() }.run()).await;
+        let (standby, saved) = Default::default();
+        Box::pin(Runner { node, path, invitation, waited: 0, standby, saved }.run()).await;
     }));
 }
 
@@ -74,6 +76,7 @@ struct Runner {
     invitation: Invitation,
     /// For how many checks no node has run the mirror.
     waited: usize,
+    standby: Standby,
     /// The last saved state. It outlasts `kvs edge leave` on another node, until this one leaves too.
     saved: Box<OwnMirror>,
 }
@@ -113,7 +116,7 @@ impl Runner {
     /// Reads the invitation again, and returns whether this node is to run the mirror.
     async fn check(&mut self) -> bool {
         // The last valid one stays in use.
-        let unreadable = load(self.path.clone()).await.map(|new| self.invitation = new).err();
+        let unreadable = load(self.path.clone()).await.map(|new| self.use_invitation(new)).err();
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
         known.invited.clone_from(&self.invitation.grant.pull);
@@ -125,20 +128,26 @@ impl Runner {
             known.obstacle.get_or_insert_with(|| STARTING.to_owned());
             return true;
         }
-        known.obstacle = has_turn.err().map(str::to_owned).or(unreadable);
+        known.obstacle = has_turn.clone().err().or(unreadable);
         has_turn == Ok(true)
     }
 
-    fn has_turn(&mut self) -> Result<bool, &'static str> {
+    fn use_invitation(&mut self, new: Invitation) {
+        if new != self.invitation {
+            (self.invitation, self.standby) = (new, Standby::default());
+        }
+    }
+
+    fn has_turn(&mut self) -> Result<bool, String> {
         let database = &self.node.database;
         if database.writer().format() < Format::Four {
-            return Err("an edge needs data format 4; run `kvs cluster upgrade` first");
+            return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
         }
         if database.admin().departure().is_some() || !self.node.is_synced() {
-            return Err("this node does not serve its cluster");
+            return Err("this node does not serve its cluster".to_owned());
         }
         if let Some(fault) = self.node.disabling_fault() {
-            return Err(fault.reason());
+            return Err(fault.reason().to_owned());
         }
         let Some(cluster) = self.node.cluster() else { return Ok(true) };
         let (me, coverage) = (database.identity().node, cluster.engine.latest().coverage.clone());
@@ -146,20 +155,22 @@ impl Runner {
         if 2 * (coverage.confirming.len() + 1) <= coverage.site_members.len() {
             return Err(
                 "this node reaches fewer than half of the nodes of its edge, and leaves the mirror to \
-                        them; if they are lost, run `kvs member forget`",
+                        them; if they are lost, run `kvs member forget`".to_owned(),
             );
         }
         let is_alive = |node| {
             let is_remote =
                 coverage.others_with_data.contains(&node) && !coverage.site_members.contains(&node);
-            let is_worse_off = coverage.full.contains(&node) && database.disk().fault.is_none();
+            let is_worse_off = coverage.impaired.contains(&node) && database.disk().fault.is_none();
             node == me || is_remote || coverage.confirming.contains(&node) && !is_worse_off
         };
-        if let Some(runner) =
-            database.edges().own().and_then(|own| own.runner).filter(|node| is_alive(*node))
-        {
+        if let Some(own) = database.edges().own().filter(|own| own.runner.is_some_and(is_alive)) {
             self.waited = 0;
-            return Ok(runner == me);
+            if own.runner != Some(me) {
+                return self.standby.check(&self.invitation, &own, database.uptime());
+            }
+            self.standby = Standby::default();
+            return Ok(true);
         }
         // One after the other, since the first may have no invitation.
         self.waited += 1;

@@ -40,6 +40,7 @@ codes! {
     DiskFailing = "disk-failing", Critical, Serving;
     DiskFull = "disk-full", Critical, Writes;
     DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
+    DiskSlow = "disk-slow", Warning, Nothing;
     StoreDamaged = "store-damaged", Critical, Replication;
     ClusterFileDamaged = "cluster-file-damaged", Critical, Nothing;
     StoreKept = "store-kept", Warning, Nothing;
@@ -84,6 +85,7 @@ codes! {
     AuditArchiveDamaged = "audit-archive-damaged", Warning, Nothing;
     AuditSilent = "audit-silent", Warning, Nothing;
     AuditFillsDisk = "audit-fills-disk", Warning, Nothing;
+    AuditArchiveMissing = "audit-archive-missing", Note, Nothing;
     AuditIncomplete = "audit-incomplete", Note, Nothing;
 }
 

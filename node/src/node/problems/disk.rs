@@ -22,13 +22,18 @@ fn lack_of_space(space: DiskSpace) -> Option<Problem> {
     } else {
         return None;
     };
+    let next_step = if space.allows_deletes() {
+        "delete keys that are not needed, or enlarge the disk; no restart is needed"
+    } else {
+        "enlarge the disk, or move other files off it, since even deletes need space; no restart is needed"
+    };
     let (free, reserve) = (space.free >> 20, space.reserve >> 20);
     Some(Problem::new(
         code,
         format!(
             "this node's disk is {state}: {free} MiB are free, and `disk_reserve` is {reserve} MiB"
         ),
-        "delete keys that are not needed, or enlarge the disk; no restart is needed",
+        next_step,
     ))
 }
 
@@ -41,5 +46,11 @@ mod tests {
         let code = |free| Some(lack_of_space(DiskSpace { free, reserve: 100 })?.code);
         let nearly = Some(Code::DiskNearlyFull);
         assert_eq!([99, 100, 149, 150].map(code), [Some(Code::DiskFull), nearly, nearly, None]);
+    }
+
+    #[test]
+    fn deletes_are_advised_only_while_they_work() {
+        let advice = |free| lack_of_space(DiskSpace { free, reserve: 100 }).unwrap().next_step;
+        assert_eq!([49, 50].map(|free| advice(free).contains("delete keys")), [false, true]);
     }
 }

@@ -9,7 +9,8 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
             format!("this node's store is damaged: {damage}"),
             "check the disk, and replace this node with an empty one; if it is the only node, restore a \
              backup on a new node, and keep this one until you have copied the later values that it can still read",
-)    });
+        )
+    });
     let faults = facts.node.file_faults.lock();
     let cluster_file = faults.cluster_file.as_ref().map(|path| {
         Problem::new(
@@ -25,5 +26,12 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
             format!("replace {} with a copy, or move it elsewhere", path.display()),
         )
     });
-    [store, cluster_file, archive].into_iter().flatten().collect()
+    let gap = faults.archive_gap.as_ref().map(|gap| {
+        Problem::new(
+            Code::AuditArchiveMissing,
+            format!("an archive of this node's audit log is missing: {gap}"),
+            "put a copy of it there, unless you have moved it on purpose",
+        )
+    });
+    [store, cluster_file, archive, gap].into_iter().flatten().collect()
 }

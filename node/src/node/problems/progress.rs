@@ -6,7 +6,7 @@ use super::{Code, Facts, Problem, Subject};
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let peers = peers(facts).filter_map(|peer| of_peer(facts, peer));
-    own(facts).into_iter().chain(peers).collect()
+    own(facts).or_else(|| slow(facts)).into_iter().chain(peers).collect()
 }
 
 /// Whether a problem only follows from the fault of a disk. It would blame the network or a healthy machine.
@@ -31,6 +31,8 @@ fn peers<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = &'a PeerReplication> 
 
 fn own(facts: &Facts<'_>) -> Option<Problem> {
     Some(match facts.node.database.disk().fault? {
+        // `files.rs` reports that with the file.
+        DiskFault::Damaged => return None,
         // `disk.rs` reports that with the figures.
         DiskFault::Full if facts.disk.space.is_some_and(|space| !space.allows_writes()) => {
             return None;
@@ -53,10 +55,24 @@ fn own(facts: &Facts<'_>) -> Option<Problem> {
     })
 }
 
+fn slow(facts: &Facts<'_>) -> Option<Problem> {
+    facts.node.database.disk().is_slow().then(|| {
+        Problem::new(
+            Code::DiskSlow,
+            "the disk of this node is slow: small writes take more than a quarter of a second",
+            "check the disk, its limits and its load",
+        )
+    })
+}
+
 fn of_peer(facts: &Facts<'_>, peer: &PeerReplication) -> Option<Problem> {
-    let state = if peer.disk_fault?.withdraws() { "fails or hangs" } else { "is full" };
+    let state = match peer.disk_fault? {
+        DiskFault::Damaged => "has damaged data",
+        DiskFault::Full => "is full",
+        DiskFault::Failing | DiskFault::Hung => "fails or hangs",
+    };
     let name = facts.name(peer.node);
-    let cause = format!("the disk of {name} {state}, so it misses new writes");
+    let cause = format!("the disk of {name} {state}, so it may miss new writes");
     let next_step =
         format!("run `kvs cluster status` on {name}, and use the other nodes meanwhile");
     Some(Problem::new(Code::PeerDisk, cause, next_step).about(peer.node))

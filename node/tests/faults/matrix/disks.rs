@@ -33,6 +33,7 @@ pub(super) async fn run(role: Role, fault: DiskFault) -> Result<Vec<Violation>, 
     trial.others_serve().await;
     if fault == DiskFault::Slow {
         trial.check(Law::VictimServes, Trial::all_serve).await;
+        trial.status_names(&["disk-slow"]).await;
     } else {
         trial
             .check(Law::StatusNames, async |trial| {
