@@ -59,6 +59,7 @@ mod transfer;
 mod unread_body;
 mod value;
 mod watchers;
+mod write;
 
 pub(crate) use acks::{ACKS, SITES};
 pub use app::App;

@@ -81,7 +81,7 @@ pub struct Import {
     #[arg(long, value_name = "OLD=NEW")]
     rename: Vec<Rename>,
 
-    /// Print what would change, and write nothing
+    /// Print what would change or be refused, and write nothing
     #[arg(long, short = 'n')]
     dry_run: bool,
 
@@ -235,6 +235,11 @@ impl Import {
         let Skipped { invalid, mut left_out } = batches.skipped().await?;
         if sender.lost_flags > 0 {
             left_out.insert("flag", sender.lost_flags);
+        }
+        if sender.is_unchecked {
+            output::notice(
+                "permissions and schemas were not checked, which requires a caller that may write, and a node of release 0.3 or later",
+            );
         }
         let mut counts = sender.finish()?;
         counts.failed += invalid;

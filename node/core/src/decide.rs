@@ -192,6 +192,13 @@ impl Command {
         Self::Edit(edited, Box::new(self))
     }
 
+    pub fn is_rollback(&self) -> bool {
+        match self {
+            Self::WithContext(_, command) => command.is_rollback(),
+            command => matches!(command, Self::Rollback(..)),
+        }
+    }
+
     /// Adds a guard, if there is one.
     #[must_use]
     pub fn guarded(self, guard: Option<PermissionGuard>) -> Self {

@@ -9,10 +9,10 @@ use kvs_core::{
 use utoipa::openapi::path::OperationBuilder;
 
 use super::acks::{self, Acks};
-use super::key_access::{RestoredRevision, WriteNeeds};
 use super::kv::{self, condition};
 use super::openapi::describe::{Describe as _, count, text};
 use super::response::json;
+use super::write::{Change, Intent, Purpose, commit};
 use super::{Call, HandlerResult, Problem, denial, json_body, value};
 use crate::storage::caller::Caller;
 use crate::storage::records::{Cursor, Revision};
@@ -78,14 +78,11 @@ pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
         return Err(Problem::Content(reason));
     }
     // A deleted value comes back with the lifetime that it has left.
-    let database = call.node.database();
-    let left = version.expires_at.map(|at| at.since(database.now()));
-    let expiry = Expiry::Keep(left.or(database.default_ttl(&key).await?));
-    let restored = Some(RestoredRevision { owner: version.owner });
-    let needs = WriteNeeds { restored, ..WriteNeeds::for_condition(&condition) };
-    let new_id = consul::with_flags(value::new_version_id(), consul::flags(version.uuid));
-    let put = kv::Put { body: version.body, expiry, condition, uuid: new_id };
-    let receipt = kv::put_authorized(&call, &key, needs, put).await?;
+    let left = version.expires_at.map(|at| at.since(call.node.database().now()));
+    let intent = Intent::new(key, Change::Put(version.body, Some(Expiry::Keep(left))), condition)
+        .with_flags(consul::flags(version.uuid))
+        .with_purpose(Purpose::Restore(version.owner));
+    let receipt = commit(&call, &intent).await?;
     Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
 }
 

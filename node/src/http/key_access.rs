@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use kvs_core::access::{AccessDecision, Action, Reason, Resource};
-use kvs_core::decide::{Condition, PermissionGuard};
+use kvs_core::decide::PermissionGuard;
 use kvs_core::{Absence, Head, Key, RecordId, Right, UnixMillis, UserId, Version};
 
 use super::{Call, Denial, Problem, auth, denial};
 use crate::storage::records::AclContext;
 
 /// What a write needs besides permission to write.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct WriteNeeds {
     /// It depends on the current value, and so reveals it.
     pub(super) read: bool,
@@ -24,12 +24,6 @@ pub(super) struct WriteNeeds {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RestoredRevision {
     pub(super) owner: Option<UserId>,
-}
-
-impl WriteNeeds {
-    pub(super) fn for_condition(condition: &Condition) -> Self {
-        Self { read: *condition != Condition::Always, ..Self::default() }
-    }
 }
 
 /// Checks whether the caller may write `key`. The guard is the state of the key that the permission holds

@@ -5,8 +5,7 @@
 //! 1. `node/cli/src/put.rs` reads the arguments, and `put_with` of the client crate sends `PUT /kv/KEY`.
 //! 2. `server/connection.rs` receives the request. `http/dispatch.rs` finds its route, authenticates the caller, and
 //!    applies rate limits.
-//! 3. [`write`] reads the value and the conditions, `key_access.rs` checks the caller's permissions, and `schemas.rs`
-//!    the value.
+//! 3. [`write`] reads the value and the conditions, and `write/prepare.rs` checks the caller's permissions and the schemas.
 //! 4. The write is queued for the writer's thread (`writer/worker.rs`), which commits all queued ones as one batch. For
 //!    each, `node/core/src/decide.rs` decides what it does to the key, and `writer/apply/staging.rs` adds the rows.
 //! 5. Once the batch is on disk, the client gets its response; with `?acks=`, once other nodes have the write too.
@@ -16,16 +15,10 @@ pub(super) mod condition;
 pub(super) mod ttl;
 pub(super) mod validators;
 
-use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_RANGE;
 use kvs_client::{Stored, Written};
-use kvs_config::Settings;
-use kvs_core::decide::{Condition, Expiry};
-use kvs_core::value::{ContentType, Value};
-use kvs_core::{
-    Absence, Body, Command, Key, RecordId, Rejection, Version, VersionId, consul, json as json_text,
-};
+use kvs_core::{Absence, Body, Expiry, Key, Version, VersionId, json as json_text};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::response::ResponseBuilder;
@@ -33,15 +26,13 @@ use utoipa::openapi::schema::{AnyOfBuilder, Schema};
 
 use super::acks::{self, Acks};
 use super::consul::describe::NUMBER;
-use super::key_access::{self, WriteNeeds};
 use super::openapi::describe::{
     Describe as _, JSON, anything, bytes, reference, response_with, switch, text, text_like,
     with_header,
 };
 use super::value::{self, Shape};
-use super::{Call, HandlerResult, Problem, denial, history, json_body, past, response, schemas};
-use crate::database::Attempts;
-use crate::storage::writer::{Applied, Receipt, Write, WriteError};
+use super::write::{Change, Intent, commit};
+use super::{Call, HandlerResult, Problem, denial, history, json_body, past, response};
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
@@ -112,15 +103,8 @@ pub(super) async fn write(mut call: Call, key: Key) -> HandlerResult {
     }
     let condition = condition::of_request(&call)?;
     let body = Body::Value(value::from_request(&call).await?);
-    // A default time to live shortens a value's life as well, which requires the same permission.
-    let ttl = match ttl {
-        Some(ttl) => Some(ttl),
-        None => call.node.database().default_ttl(&key).await?,
-    };
-    let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
-    let expiry = ttl.map_or(Expiry::Never, Expiry::After);
-    let uuid = consul::with_flags(value::new_version_id(), flags);
-    let receipt = put_authorized(&call, &key, needs, Put { body, expiry, condition, uuid }).await?;
+    let intent = Intent::new(key, Change::Put(body, ttl.map(Expiry::After)), condition);
+    let receipt = commit(&call, &intent.with_flags(flags)).await?;
     let status = if receipt.created { StatusCode::CREATED } else { StatusCode::OK };
     Ok(acks.wait(&call, value::written(&receipt, status)).await)
 }
@@ -148,61 +132,9 @@ pub(super) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     let allowed = "application/merge-patch+json or application/json";
     json_body::expect_json(&call, &[MERGE_PATCH], allowed)?;
     json_text::check(&call.body, call.node.database().settings().limits.json_depth)?;
-    let receipt = write_patched(&call, &key, &condition).await?;
+    let receipt =
+        commit(&call, &Intent::new(key, Change::Patch(call.body.clone()), condition)).await?;
     Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
-}
-
-/// The result is written only over the version that was patched.
-async fn write_patched(call: &Call, key: &Key, condition: &Condition) -> Result<Receipt, Problem> {
-    let mut attempts = call.node.database().attempts();
-    loop {
-        let version = current(call, key).await?;
-        let needs = WriteNeeds { read: true, ..WriteNeeds::default() };
-        let guard = key_access::check_put(call, key, needs).await?;
-        if !condition.holds(Some(&version.head())) {
-            return Err(Problem::Precondition(Some(version.uuid)));
-        }
-        let unchanged = Condition::Is(vec![version.uuid]);
-        let patched = Body::Value(patched(call, version).await?);
-        schemas::enforce(call, key, &patched).await?;
-        let command = Command::Put {
-            body: patched,
-            expiry: Expiry::Keep(None),
-            condition: unchanged,
-            uuid: value::new_version_id(),
-            author: call.caller.user(),
-        };
-        let write = Write { record: RecordId::value(key.clone()), command: command.guarded(guard) };
-        if let Ok(receipt) = submit(call, &attempts, write).await? {
-            return Ok(receipt);
-        }
-        attempts.retry(vec![RecordId::value(key.clone())]).await?;
-    }
-}
-
-async fn patched(call: &Call, version: Version) -> Result<Value, Problem> {
-    let Body::Value(stored) = version.body else {
-        return Err(Problem::Internal(format!("version {} is no value", version.uuid)));
-    };
-    if !stored.content_type.is_json() {
-        let content_type = stored.content_type.as_str();
-        return Err(Problem::Content(format!(
-            "the value is {content_type}, and only JSON can be patched; replace the value with PUT"
-        )));
-    }
-    let (node, patch) = (call.node.clone(), call.body.clone());
-    let size = stored.len() + patch.len();
-    value::offload_if_large(size, move || apply_patch(node.database().settings(), &stored, &patch))
-        .await?
-}
-
-fn apply_patch(settings: &Settings, stored: &Value, patch: &Bytes) -> Result<Value, Problem> {
-    let target = stored.bytes().map_err(|error| Problem::Damaged(error.to_string()))?;
-    // Both were checked before, so an error means damaged data.
-    let text = |bytes| str::from_utf8(bytes).map_err(|error| Problem::Damaged(error.to_string()));
-    let merged = json_text::merge_patch(Some(text(&target)?), text(patch)?)?;
-    let merged = String::from(Box::<str>::from(merged));
-    value::build(settings, ContentType::JSON, merged.into())
 }
 
 pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
@@ -219,20 +151,7 @@ pub(super) async fn delete(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
     call.query.finish(&["acks", "sites"])?;
     let condition = condition::of_request(&call)?;
-    let needs = WriteNeeds::for_condition(&condition);
-    let mut attempts = call.node.database().attempts();
-    loop {
-        let guard = key_access::check_delete(&call, &key, needs).await?;
-        let uuid = value::new_version_id();
-        let command = Command::Delete { condition: condition.clone(), uuid }.guarded(guard);
-        let write = Write { record: RecordId::value(key.clone()), command };
-        match submit(&call, &attempts, write).await? {
-            Err(Rejection::Changed) => attempts.retry(vec![RecordId::value(key.clone())]).await?,
-            Err(rejection) => return note_rejection(&call, &key).await.and(Err(rejection.into())),
-            Ok(_) => break,
-        }
-    }
-    drop(attempts);
+    commit(&call, &Intent::new(key, Change::Delete, condition)).await?;
     Ok(acks.wait(&call, response::no_content()).await)
 }
 
@@ -244,7 +163,7 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 }
 
 /// The current version of a value, if the caller may read it.
-async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
+pub(super) async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
     if let Some(version) = call.node.database().newest(&call.caller, key).await? {
         call.session.show(&version);
         return check_present(call, version);
@@ -253,74 +172,11 @@ async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
     Err(Problem::Absent(Absence::NeverWritten))
 }
 
-/// Adds the version of a key to the session after a rejected write, which tells the client about it as a read does.
-pub(super) async fn note_rejection(call: &Call, key: &Key) -> Result<(), Problem> {
-    if let Some(version) = call.node.database().newest(&call.caller, key).await? {
-        call.session.show(&version);
-    }
-    Ok(())
-}
-
 /// Refuses tombstones and expired versions.
 fn check_present(call: &Call, version: Version) -> Result<Version, Problem> {
     match version.absence(call.node.database().now()) {
         Some(absence) => Err(Problem::Absent(absence)),
         None => Ok(version),
-    }
-}
-
-/// The value that a caller wants to write, and the condition for it.
-pub(super) struct Put {
-    pub(super) body: Body,
-    pub(super) expiry: Expiry,
-    pub(super) condition: Condition,
-    /// The id of the new version.
-    pub(super) uuid: VersionId,
-}
-
-/// Writes a value if the caller may. Checks the permission again if the key's owner changes meanwhile.
-pub(super) async fn put_authorized(
-    call: &Call,
-    key: &Key,
-    needs: WriteNeeds,
-    put: Put,
-) -> Result<Receipt, Problem> {
-    let mut attempts = call.node.database().attempts();
-    loop {
-        let guard = key_access::check_put(call, key, needs).await?;
-        schemas::enforce(call, key, &put.body).await?;
-        let command = Command::Put {
-            body: put.body.clone(),
-            expiry: put.expiry,
-            condition: put.condition.clone(),
-            uuid: put.uuid,
-            author: call.caller.user(),
-        };
-        let write = Write { record: RecordId::value(key.clone()), command: command.guarded(guard) };
-        match submit(call, &attempts, write).await? {
-            Err(Rejection::Changed) => attempts.retry(vec![RecordId::value(key.clone())]).await?,
-            Err(rejection) => return note_rejection(call, key).await.and(Err(rejection.into())),
-            Ok(receipt) => return Ok(receipt),
-        }
-    }
-}
-
-/// Submits one write and waits for its result. The outer error is one of the node, the inner one says why the
-/// record was not written.
-pub(super) async fn submit(
-    call: &Call,
-    attempts: &Attempts<'_>,
-    write: Write,
-) -> Result<Result<Receipt, Rejection>, Problem> {
-    let write = call.session.add_context(&call.node, write);
-    let results = attempts.write(call.caller.subject(), vec![write]).await?;
-    match results.into_iter().next() {
-        Some(Ok(Applied::Committed(receipt))) => Ok(Ok(receipt)),
-        Some(Err(WriteError::Rejected(rejection))) => Ok(Err(rejection)),
-        Some(Err(refused @ (WriteError::Damaged | WriteError::Full))) => Err(refused.into()),
-        Some(Ok(Applied::Lost(_) | Applied::Known)) | None => {
-            Err(Problem::Internal("a write of this node was not committed".to_owned()))
-        }
     }
 }
 

@@ -22,6 +22,7 @@ use super::acks::{self, Acks};
 use super::kv::{self, condition, ttl};
 use super::openapi::describe::{Describe as _, JSON, reference, response_with, with_header};
 use super::response::json;
+use super::write::submit_rule;
 use super::{Call, HandlerResult, Problem, denial, json_body, key_access, value};
 use crate::database::Attempts;
 use crate::storage::caller::Caller;
@@ -357,9 +358,9 @@ async fn store(
     condition: Condition,
 ) -> Result<Result<(), Rejection>, Problem> {
     let command = update.command(condition, call.caller.user());
-    match kv::submit(call, attempts, Write { record, command }).await? {
+    match submit_rule(call, attempts, Write { record, command }).await? {
         Err(Rejection::Absent(_)) => Ok(Ok(())),
-        result => Ok(result.map(drop)),
+        result => Ok(result),
     }
 }
 

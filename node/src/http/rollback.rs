@@ -9,11 +9,12 @@ use kvs_client::{RollbackAction, RollbackItem, RollbackPage};
 use kvs_core::{Kind, Prefix, Right, Timestamp, UnixMillis};
 use utoipa::openapi::path::OperationBuilder;
 
-use self::step::Step;
+use self::step::{Planned, Step};
 use super::acks::{self, AckParameters, Acks};
 use super::cursor_cipher::CursorCipher;
 use super::openapi::describe::{Describe as _, switch, text, text_like};
 use super::response::json;
+use super::write::{submit, submit_rule};
 use super::{Call, HandlerResult, Problem, auth, past, rate_limit};
 use crate::backup::BackupName;
 use crate::storage::local;
@@ -47,49 +48,42 @@ pub(super) async fn execute(mut call: Call, prefix: Prefix) -> HandlerResult {
         .map(|record| &record.key)
         .collect();
     let acks = Acks::check(&call, acks, values.into_iter()).await?;
-    let mut writes = Vec::new();
+    let attempts = call.node.database().attempts();
+    let (mut indexes, mut writes) = (Vec::new(), Vec::new());
     for difference in differences {
         let record = difference.record.clone();
-        let Step { item, command } =
+        if record.kind == Kind::Meta {
+            call.session.note_rules();
+        }
+        let Step { mut item, command } =
             Step::plan(&call, difference, UnixMillis(page.until), may_open).await?;
-        let kind = record.kind;
         match command {
-            Some(Ok(command)) => writes.push((page.items.len(), Write { record, command })),
+            Some(Ok(Planned::Value(write))) => {
+                indexes.push(page.items.len());
+                writes.push(write);
+            }
+            // Metadata decides what is allowed below it, and what is inherited there, so it is written at once.
+            Some(Ok(Planned::Metadata(command))) => {
+                let written = submit_rule(&call, &attempts, Write { record, command }).await?;
+                written.unwrap_or_else(|_rejected| mark_changed(&mut item));
+            }
             Some(Err(refusal)) => drop(call.record_denial(refusal, Some(&record.key))),
             None => {}
         }
         page.items.push(item);
-        // Metadata decides what is allowed below it, and what is inherited there.
-        if kind == Kind::Meta {
-            call.session.note_rules();
-            write(&call, std::mem::take(&mut writes), &mut page.items).await?;
-        }
     }
-    write(&call, writes, &mut page.items).await?;
-    Ok(acks.wait(&call, json(&page)?).await)
-}
-
-/// Each write comes with the index of its item.
-async fn write(
-    call: &Call,
-    writes: Vec<(usize, Write)>,
-    items: &mut [RollbackItem],
-) -> Result<(), Problem> {
-    if writes.is_empty() {
-        return Ok(());
-    }
-    let (indexes, writes): (Vec<_>, Vec<_>) = writes.into_iter().unzip();
-    let results = call.node.database().write_for(call.caller.subject(), writes).await?;
-    for (index, result) in indexes.into_iter().zip(results) {
+    for (index, result) in indexes.into_iter().zip(submit(&call, &attempts, writes).await?) {
         match result {
             Ok(_) => {}
-            Err(WriteError::Rejected(_)) => {
-                (items[index].action, items[index].reason) = (RollbackAction::Changed, None);
-            }
+            Err(WriteError::Rejected(_)) => mark_changed(&mut page.items[index]),
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(())
+    Ok(acks.wait(&call, json(&page)?).await)
+}
+
+fn mark_changed(item: &mut RollbackItem) {
+    (item.action, item.reason) = (RollbackAction::Changed, None);
 }
 
 /// Reads the records of a page, and returns them with a response that has no items yet.

@@ -5,7 +5,8 @@ use kvs_core::rules::RuleKind;
 use kvs_core::{Body, Command, ContentType, Format, Prefix, Right, Value};
 use serde::Serialize;
 
-use super::{Call, Problem, auth, kv, value};
+use super::write::submit_rule;
+use super::{Call, Problem, auth, value};
 use crate::storage::writer::Write;
 
 /// Whether a rule for `prefix` is listed for `asked`: it must concern keys there that the caller's scopes let it read.
@@ -45,8 +46,8 @@ pub(super) async fn delete(call: &Call, kind: RuleKind, path: &str) -> Result<()
 async fn write(call: &Call, kind: RuleKind, path: &str, command: Command) -> Result<(), Problem> {
     call.session.note_rules();
     let write = Write { record: kind.record(path)?, command };
-    let written = kv::submit(call, &call.node.database().attempts(), write).await?;
-    written.map(drop).map_err(|_absent| absent(kind))
+    let written = submit_rule(call, &call.node.database().attempts(), write).await?;
+    written.map_err(|_absent| absent(kind))
 }
 
 pub(super) const fn absent(kind: RuleKind) -> Problem {

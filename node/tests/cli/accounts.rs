@@ -9,7 +9,7 @@ use rcgen::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, signal, stdout, wait};
+use crate::support::{Machine, one_line, signal, stderr, stdout, wait};
 
 /// A machine with one node that has authentication enabled.
 struct SecuredNode {
@@ -41,6 +41,26 @@ impl SecuredNode {
         let kept = std::fs::read_to_string(self.machine.path("data/root-token")).unwrap();
         kept.trim().to_owned()
     }
+}
+
+#[test]
+fn the_dry_run_of_an_import_predicts_refusals_unless_its_token_can_only_read() {
+    let node = SecuredNode::new();
+    let root = node.root();
+    let mut schema = node.kvs(&root, ["schema", "set", "db/port", "-"]);
+    schema.write_stdin(r#"{"maximum": 9}"#).assert().success();
+    node.machine.file("new.yaml", "db: {host: a, port: 10}\nother: 1\n");
+    let preview = |scope| {
+        let token = node.run(&root, ["token", "create", "--scope", "read", "--scope", scope]);
+        node.kvs(&token, ["import", "new.yaml", "--split", "--dry-run"]).assert()
+    };
+    let refused = preview("write:db").code(1);
+    assert_eq!(stdout(&refused), "db/host: new, \"a\"\n3 keys: 1 to write, 2 failed\n");
+    assert!(["schema", "scope"].iter().all(|word| stderr(&refused).contains(word)), "{refused}");
+    let unchecked = preview("read").success();
+    assert!(stdout(&unchecked).ends_with("3 to write\n"));
+    assert!(stderr(&unchecked).contains("were not checked"));
+    assert_eq!(node.run(&root, ["export"]), "");
 }
 
 #[test]

@@ -306,7 +306,29 @@ impl Client {
     /// # Errors
     /// Only if the whole batch fails. A failed operation has an error in its result.
     pub async fn batch(&self, items: Vec<BatchItem>) -> Result<Vec<BatchResult>, ClientError> {
-        let request = self.request(Method::POST, self.route("kv/_batch"));
+        self.send_batch(items, false).await
+    }
+
+    /// Like [`Self::batch`], but writes nothing. A put or delete has the status 204 if permissions, limits and schemas
+    /// allow it. Its condition is not checked.
+    ///
+    /// # Errors
+    /// Also if the caller may write no key at all, and with status 400 if the node is older than release 0.3.
+    pub async fn check_batch(
+        &self,
+        items: Vec<BatchItem>,
+    ) -> Result<Vec<BatchResult>, ClientError> {
+        self.send_batch(items, true).await
+    }
+
+    async fn send_batch(
+        &self,
+        items: Vec<BatchItem>,
+        dry_run: bool,
+    ) -> Result<Vec<BatchResult>, ClientError> {
+        let mut url = self.route("kv/_batch");
+        add_parameter(&mut url, "dry_run", dry_run.then_some(true));
+        let request = self.request(Method::POST, url);
         let response: BatchResponse =
             self.call(with_json(request, &BatchRequest { items })?).await?;
         Ok(response.items)

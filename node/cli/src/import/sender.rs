@@ -35,6 +35,8 @@ pub(super) struct Sender {
     counts: Counts,
     /// Flags that the node did not take.
     pub(super) lost_flags: u64,
+    /// Whether a dry run could not ask the node about its writes.
+    pub(super) is_unchecked: bool,
     client: Client,
     /// What would change, until it is printed.
     changes: Vec<String>,
@@ -60,7 +62,16 @@ pub(super) struct Mode {
 impl Sender {
     pub(super) fn new(client: Client, journal: Journal, mode: Mode, progress: Progress) -> Self {
         let (counts, changes) = Default::default();
-        Self { counts, lost_flags: 0, client, changes, journal, mode, progress }
+        Self {
+            counts,
+            lost_flags: 0,
+            is_unchecked: false,
+            client,
+            changes,
+            journal,
+            mode,
+            progress,
+        }
     }
 
     pub(super) async fn send_all(&mut self, batches: &mut Batches) -> CommandResult {
@@ -154,29 +165,48 @@ impl Sender {
                 }
             }
         }
-        if self.mode.dry_run {
-            counts.written += written.len() as u64;
-            if self.mode.prints_changes {
-                let changes = written.iter().map(|(queued, current)| describe(queued, current));
-                self.changes.extend(changes);
-            }
-            self.counts = counts;
-            return Ok(());
-        }
-        if !unconfirmed.is_empty() {
+        if !unconfirmed.is_empty() && !self.mode.dry_run {
             self.client.batch(unconfirmed).await?;
         }
-        let outcomes = if writes.is_empty() { Vec::new() } else { self.write(writes).await? };
+        let outcomes = match self.mode.dry_run {
+            _ if writes.is_empty() => Vec::new(),
+            true => self.check(writes).await?,
+            false => self.write(writes).await?,
+        };
         self.counts = counts;
-        for ((queued, _), outcome) in written.into_iter().zip(outcomes) {
-            match outcome {
+        let mut outcomes = outcomes.into_iter();
+        for (queued, current) in written {
+            match outcomes.next() {
                 // Another client changed the key after it was read.
-                BatchOutcome::Failed { problem } if problem.status == 412 => self.counts.kept += 1,
-                BatchOutcome::Failed { problem } => self.add_error(queued, &problem.to_string()),
-                _ => self.counts.written += 1,
+                Some(BatchOutcome::Failed { problem }) if problem.status == 412 => {
+                    self.counts.kept += 1;
+                }
+                Some(BatchOutcome::Failed { problem }) => {
+                    self.add_error(queued, &problem.to_string());
+                }
+                _ => {
+                    self.counts.written += 1;
+                    self.changes
+                        .extend(self.mode.prints_changes.then(|| describe(queued, current)));
+                }
             }
         }
         Ok(())
+    }
+
+    /// Asks the node which writes it would refuse. Returns nothing if it is too old for that, or if the caller may only
+    /// read: such a dry run is still useful.
+    async fn check(&mut self, writes: Vec<Write>) -> Result<Vec<BatchOutcome>, ClientError> {
+        if self.is_unchecked {
+            return Ok(Vec::new());
+        }
+        match self.client.check_batch(writes.into_iter().map(Write::into_item).collect()).await {
+            Err(error) if matches!(error.status(), Some(400 | 401 | 403)) => {
+                self.is_unchecked = true;
+                Ok(Vec::new())
+            }
+            results => Ok(results?.into_iter().map(|result| result.outcome).collect()),
+        }
     }
 
     /// Notes in the journal what is written. If that fails, the import goes on: only a repetition could then take its own

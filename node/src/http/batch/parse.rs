@@ -2,13 +2,12 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvs_config::Settings;
-use kvs_core::decide::Condition;
+use kvs_core::decide::Expiry;
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Body, Key, json};
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
@@ -20,17 +19,12 @@ use crate::http::Problem;
 use crate::http::json_body::Object;
 use crate::http::kv::{condition, ttl};
 use crate::http::value;
+use crate::http::write::{Change, Intent};
 
 /// A valid item of a batch.
 pub(super) enum Operation {
     Get(Key),
-    Change(Key, Change),
-}
-
-/// The change of a key.
-pub(super) enum Change {
-    Put { body: Body, ttl: Option<Duration>, condition: Condition },
-    Delete { condition: Condition },
+    Write(Intent),
 }
 
 /// Deserializes the items of a batch, up to `limits.batch_items`.
@@ -167,9 +161,9 @@ fn operation(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Operat
         Op::Delete => {
             refuse_fields(&item, "delete", &[PUT_FIELDS])?;
             let condition = condition::parse(item.if_match.as_deref(), None)?;
-            Ok(Operation::Change(key, Change::Delete { condition }))
+            Ok(Operation::Write(Intent::new(key, Change::Delete, condition)))
         }
-        Op::Put => Ok(Operation::Change(key, put(item, body, settings)?)),
+        Op::Put => Ok(Operation::Write(put(key, item, body, settings)?)),
     }
 }
 
@@ -191,7 +185,7 @@ fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Pr
     }
 }
 
-fn put(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Change, Problem> {
+fn put(key: Key, item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Intent, Problem> {
     let condition = condition::parse(item.if_match.as_deref(), item.if_none_match.as_deref())?;
     let ttl = item.ttl.as_deref().map(ttl::parse).transpose();
     let ttl = ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?;
@@ -201,7 +195,7 @@ fn put(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Change, Prob
         (None, None, None) => return Err(wrong("a value is missing: give `value`, or")),
         _ => return Err(wrong("give either `value`, or")),
     };
-    Ok(Change::Put { body: Body::Value(value), ttl, condition })
+    Ok(Intent::new(key, Change::Put(Body::Value(value), ttl.map(Expiry::After)), condition))
 }
 
 fn wrong(what: &str) -> Problem {

@@ -10,7 +10,7 @@ use super::Finished;
 use crate::http::response::with_type;
 use crate::http::{Call, HandlerResult, Problem, denial, value};
 use crate::storage::records::View;
-use crate::storage::writer::{Applied, WriteResult};
+use crate::storage::writer::Receipt;
 
 /// Bytes of a typical result, for the initial capacity.
 const TYPICAL_SIZE: usize = 112;
@@ -86,13 +86,15 @@ fn write(
         // Nothing more fits, so it need not be read.
         Finished::Get(_) if out.len() >= limit => Err(Problem::TooLarge { what: "answer", limit }),
         Finished::Get(key) => read(out, view, key, hidden),
-        Finished::Deleted(result) => {
-            result?;
+        Finished::NoContent => {
             write_status(out, StatusCode::NO_CONTENT);
             out.push(b'}');
             Ok(())
         }
-        Finished::Put(result) => write_receipt(out, result),
+        Finished::Put(receipt) => {
+            write_receipt(out, &receipt);
+            Ok(())
+        }
     }
 }
 
@@ -122,15 +124,11 @@ fn read(
     Ok(())
 }
 
-fn write_receipt(out: &mut Vec<u8>, result: WriteResult) -> Result<(), Problem> {
-    let Applied::Committed(receipt) = result? else {
-        return Err(Problem::Internal("a write of this node was not committed".to_owned()));
-    };
+fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
     write_status(out, if receipt.created { StatusCode::CREATED } else { StatusCode::OK });
     out.push(b',');
     value::write_identity(out, receipt.uuid, receipt.timestamp.millis());
     out.push(b'}');
-    Ok(())
 }
 
 /// Writes the beginning of a result.

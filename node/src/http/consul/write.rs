@@ -3,23 +3,21 @@
 use bytes::Bytes;
 use http::StatusCode;
 use kvs_core::codec::MAX_REVISIONS;
-use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash, with_flags};
-use kvs_core::decide::{Condition, Expiry};
+use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash};
+use kvs_core::decide::Condition;
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{
-    Body, Command, Key, KeyError, PermissionGuard, RecordId, Rejection, Timestamp, UnixMillis,
-};
+use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
 use crate::http::acks::{AckParameters, Acks};
-use crate::http::key_access::{self, WriteNeeds};
 use crate::http::query::Query;
-use crate::http::{Call, HandlerResult, Problem, kv, response, value};
+use crate::http::write::{Change, Intent, commit, prepare, submit};
+use crate::http::{Call, HandlerResult, Problem, response, value};
 use crate::node::Node;
 use crate::storage::records::Revision;
-use crate::storage::writer::{Write, WriteError};
+use crate::storage::writer::WriteError;
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
                              clients could both succeed; `consul_cas_in_cluster` allows it nevertheless";
@@ -48,14 +46,13 @@ pub(in crate::http) async fn put(mut call: Call, path: KeyPath) -> HandlerResult
     // By default, as many nodes as the metadata of the key asks for.
     let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
     let body = Body::Value(value_of(&call).await?);
-    let ttl = call.node.database().default_ttl(&key).await?;
-    let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
-    let expiry = ttl.map_or(Expiry::Never, Expiry::After);
-    let uuid = with_flags(value::new_version_id(), flags);
-    let uuid = if path.had_double_slash() { with_double_slash(uuid) } else { uuid };
+    let mut intent = Intent::new(key, Change::Put(body, None), condition).with_flags(flags);
+    if path.had_double_slash() {
+        intent.id = with_double_slash(intent.id);
+    }
     // The same bytes are written again, too. Consul would skip that, but here another value may be on its way to this
     // node, which would win over the value that the client has written last.
-    match kv::put_authorized(&call, &key, needs, kv::Put { body, expiry, condition, uuid }).await {
+    match commit(&call, &intent).await {
         Ok(_) => acknowledge(&call, acks).await,
         Err(Problem::Precondition(_)) => response::json(&false),
         Err(problem) => Err(problem),
@@ -141,16 +138,15 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
     }
     let mut writes = Vec::with_capacity(keys.len());
     for key in &keys {
-        let guard = key_access::check_delete(call, key, WriteNeeds::default()).await?;
-        let write = tombstone(call, key, Condition::Always, guard);
-        writes.push(call.session.add_context(&call.node, write));
+        let intent = Intent::new(key.clone(), Change::Tombstone, Condition::Always);
+        writes.push(prepare(call, &intent).await?);
     }
     let acks = Acks::check(call, AckParameters::default(), keys.iter()).await?;
     let group = call.node.database().settings().limits.batch_items;
     let mut writes = writes.into_iter();
     for keys in keys.chunks(group) {
         let group = writes.by_ref().take(group).collect();
-        let results = call.node.database().write_for(call.caller.subject(), group).await?;
+        let results = submit(call, &call.node.database().attempts(), group).await?;
         for (key, result) in keys.iter().zip(results) {
             match result {
                 Ok(_) => {}
@@ -167,37 +163,12 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
 
 /// Returns whether the condition holds.
 async fn delete_key(call: &Call, key: &Key, condition: Condition) -> Result<bool, Problem> {
-    let needs = WriteNeeds::for_condition(&condition);
-    let mut attempts = call.node.database().attempts();
-    loop {
-        let guard = match key_access::check_delete(call, key, needs).await {
-            // To this caller, the key does not exist.
-            Err(Problem::Absent(_)) => return Ok(true),
-            guard => guard?,
-        };
-        match kv::submit(call, &attempts, tombstone(call, key, condition.clone(), guard)).await? {
-            Ok(_) => return Ok(true),
-            Err(Rejection::Condition { current }) => return Ok(current.is_none()),
-            Err(_changed) => attempts.retry(vec![RecordId::value(key.clone())]).await?,
-        }
+    match commit(call, &Intent::new(key.clone(), Change::Tombstone, condition)).await {
+        // To this caller, the key does not exist.
+        Ok(_) | Err(Problem::Absent(_)) => Ok(true),
+        Err(Problem::Precondition(current)) => Ok(current.is_none()),
+        Err(problem) => Err(problem),
     }
-}
-
-/// Writes a tombstone even where nothing is found, unlike `Command::Delete`: the value may be on its way to this node.
-fn tombstone(
-    call: &Call,
-    key: &Key,
-    condition: Condition,
-    guard: Option<PermissionGuard>,
-) -> Write {
-    let command = Command::Put {
-        body: Body::Tombstone,
-        expiry: Expiry::Never,
-        condition,
-        uuid: value::new_version_id(),
-        author: call.caller.user(),
-    };
-    Write { record: RecordId::value(key.clone()), command: command.guarded(guard) }
 }
 
 /// Waits for other nodes if the metadata of the key asks for that.

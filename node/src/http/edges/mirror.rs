@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_client::JSON_CONTENT_TYPE;
-use kvs_core::{Command, ContentType, Key, RecordId};
+use kvs_core::{Command, Condition, ContentType, Key};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
 use kvs_edge::message::{Differences, Entry, MAX_KEYS, Outcome, Range, Request, Response};
@@ -16,9 +16,10 @@ use super::access::EdgeCall;
 use super::{changes, report};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::response::json;
-use crate::http::{Call, HandlerResult, Problem, dispatch, json_body, rate_limit, schemas, value};
+use crate::http::write::{self, Change, Checked, Intent, Purpose};
+use crate::http::{Call, HandlerResult, Problem, dispatch, json_body, rate_limit, value};
 use crate::storage::records::mirrored::{self, RowRange};
-use crate::storage::writer::{Write, WriteError};
+use crate::storage::writer::WriteError;
 
 /// An answer ends with the value that makes its values reach this size.
 pub(super) const ANSWER_BYTES: usize = 256 << 10;
@@ -118,37 +119,34 @@ async fn write(edge: &EdgeCall, entries: Vec<Entry>) -> Result<Vec<Outcome>, Pro
         call.node.check_not_pulled(|prefix| is_within(key.as_str(), prefix))?;
         outcomes.push(match prepare(edge, &key, entry).await {
             Ok(None) => Outcome::Unchanged,
-            Ok(Some(command)) => {
-                writes.push(Write { record: RecordId::value(key), command });
+            Ok(Some(write)) => {
+                writes.push(write);
                 Outcome::Written
             }
             Err(problem) if problem.status().is_server_error() => return Err(problem),
             Err(problem) => Outcome::Refused(problem.to_string()),
         });
     }
-    if !writes.is_empty() {
-        for result in call.node.database().write_for(call.caller.subject(), writes).await? {
-            // Only the delete of a key that is gone already is rejected.
-            if let Err(error @ (WriteError::Damaged | WriteError::Full)) = result {
-                return Err(error.into());
-            }
+    for result in write::submit(call, &call.node.database().attempts(), writes).await? {
+        // Only the delete of a key that is gone already is rejected.
+        if let Err(error @ (WriteError::Damaged | WriteError::Full)) = result {
+            return Err(error.into());
         }
     }
     Ok(outcomes)
 }
 
-async fn prepare(edge: &EdgeCall, key: &Key, wanted: Entry) -> Result<Option<Command>, Problem> {
+async fn prepare(edge: &EdgeCall, key: &Key, wanted: Entry) -> Result<Option<Checked>, Problem> {
     let (database, current) = (edge.call.node.database(), edge.entry(key).await?);
     let build =
         |kind: &str, bytes| value::build(database.settings(), ContentType::parse(kind)?, bytes);
-    let command = mirrored::command(
-        &current,
-        wanted.content,
-        (Some(edge.user), database.safe_time()),
-        build,
-    )?;
-    if let Some(Command::Put { body, .. }) = &command {
-        schemas::enforce(&edge.call, key, body).await?;
-    }
-    Ok(command)
+    let intent = |change| Intent::new(key.clone(), change, Condition::Always);
+    let intent = match mirrored::command(&current, wanted.content, database.safe_time(), build)? {
+        None => return Ok(None),
+        Some(Command::Put { body, expiry, uuid, .. }) => {
+            Intent { id: uuid, ..intent(Change::Put(body, Some(expiry))) }
+        }
+        Some(_delete) => intent(Change::Delete),
+    };
+    write::prepare(&edge.call, &intent.with_purpose(Purpose::Push(edge.user))).await.map(Some)
 }

@@ -1,17 +1,21 @@
 //! What a rollback does with one record.
 
 use kvs_client::{RollbackAction as Action, RollbackItem};
-use kvs_core::access;
 use kvs_core::{Command, Condition, Expiry, Key, Kind, UnixMillis, UserId, Version, consul};
 
-use crate::http::key_access::{self, RestoredRevision, WriteNeeds};
-use crate::http::{Call, Problem, metadata, schemas, value};
+use crate::http::write::{Change, Checked, Intent, Purpose, prepare};
+use crate::http::{Call, Problem, metadata};
 use crate::storage::records::Comparison;
 
 pub(super) struct Step {
     pub(super) item: RollbackItem,
     /// The write if one is needed, or why it is refused.
-    pub(super) command: Option<Result<Command, Problem>>,
+    pub(super) command: Option<Result<Planned, Problem>>,
+}
+
+pub(super) enum Planned {
+    Value(Checked),
+    Metadata(Command),
 }
 
 impl Step {
@@ -42,9 +46,13 @@ impl Step {
         let unchanged =
             current.map_or(Condition::Absent, |current| Condition::Is(vec![current.uuid]));
         let command = match record.kind {
-            Kind::Value => value_command(call, &record.key, owner, target, unchanged).await,
+            Kind::Value => prepare(call, &intent(record.key.clone(), owner, target, unchanged))
+                .await
+                .map(Planned::Value),
             Kind::Meta => {
-                metadata::command_to_restore(call, &record.key, target, unchanged, may_open).await
+                metadata::command_to_restore(call, &record.key, target, unchanged, may_open)
+                    .await
+                    .map(Planned::Metadata)
             }
         };
         match command {
@@ -59,34 +67,18 @@ impl Step {
     }
 }
 
-async fn value_command(
-    call: &Call,
-    key: &Key,
-    current_owner: Option<UserId>,
+fn intent(
+    key: Key,
+    present: Option<UserId>,
     target: Option<Version>,
     condition: Condition,
-) -> Result<Command, Problem> {
-    let (needs, uuid) = (WriteNeeds::for_condition(&condition), value::new_version_id());
-    let Some(Version { body, expires_at, owner, uuid: earlier, .. }) = target else {
-        let guard = key_access::check_delete(call, key, needs).await?;
-        return Ok(Command::Rollback(
-            current_owner,
-            Box::new(Command::Delete { condition, uuid }.guarded(guard)),
-        ));
+) -> Intent {
+    let Some(Version { body, expires_at, owner, uuid, .. }) = target else {
+        return Intent::new(key, Change::Delete, condition)
+            .with_purpose(Purpose::Rollback { present, earlier: present });
     };
-    let ttl = expires_at.map(|at| at.since(call.node.database().now()));
-    let needs = WriteNeeds { ttl, restored: Some(RestoredRevision { owner }), ..needs };
-    let guard = key_access::check_put(call, key, needs).await?;
-    if owner != current_owner {
-        // The present owner loses the key, as if it was deleted and created again.
-        let actions = [access::Action::Delete, access::Action::Create];
-        key_access::check(call, key, &key_access::context(call, key).await?, &actions)?;
-    }
-    schemas::enforce(call, key, &body).await?;
-    let (expiry, uuid) = (
-        expires_at.map_or(Expiry::Never, Expiry::At),
-        consul::with_flags(uuid, consul::flags(earlier)),
-    );
-    let put = Command::Put { body, expiry, condition, uuid, author: owner };
-    Ok(Command::Rollback(owner, Box::new(put.guarded(guard))))
+    let expiry = expires_at.map_or(Expiry::Never, Expiry::At);
+    Intent::new(key, Change::Put(body, Some(expiry)), condition)
+        .with_flags(consul::flags(uuid))
+        .with_purpose(Purpose::Rollback { present, earlier: owner })
 }

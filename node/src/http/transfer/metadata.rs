@@ -16,7 +16,8 @@ use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, 
 
 use super::{Pass, Transfer, is_at_or_below, renamed};
 use crate::database::Attempts;
-use crate::http::{Problem, key_access, kv, value};
+use crate::http::write::submit_rule;
+use crate::http::{Problem, key_access, value};
 use crate::storage::records::{AclContext, Page};
 use crate::storage::writer::Write;
 
@@ -280,7 +281,7 @@ impl Transfer<'_> {
         let command = Command::Put { body, expiry: Expiry::Never, condition, uuid, author };
         call.session.note_rules();
         let write = Write { record, command: command.editing(edited) };
-        Ok(kv::submit(call, attempts, write).await?.is_ok())
+        Ok(submit_rule(call, attempts, write).await?.is_ok())
     }
 }
 

@@ -1,15 +1,15 @@
 //! Copies and moves values.
 
 use kvs_core::decide::{Condition, Expiry};
-use kvs_core::{Absence, Body, Command, Key, Kind, RecordId, Version, consul};
+use kvs_core::{Absence, Body, Key, Kind, RecordId, Version, consul};
 
 use super::{Pass, Transfer};
 use crate::http::acks::Acks;
-use crate::http::key_access::{self, WriteNeeds};
-use crate::http::{Problem, denial, dispatch, schemas, value};
+use crate::http::write::{Change, Checked, Intent, Purpose, prepare, submit};
+use crate::http::{Problem, denial, dispatch};
 use crate::storage::caller::Caller;
 use crate::storage::records::{Entry, Page, View};
-use crate::storage::writer::{Write, WriteError, WriteResult};
+use crate::storage::writer::{WriteError, WriteResult};
 
 impl Transfer<'_> {
     /// A page of the old values that the caller may read.
@@ -67,10 +67,9 @@ impl Transfer<'_> {
         }
         // An old key that has changed meanwhile stays, which the last stage reports.
         let deletes = deletes.into_iter().zip(&copied).filter(|(_, is_copied)| **is_copied);
-        let deletes: Vec<Write> = deletes.filter_map(|(delete, _)| delete).collect();
+        let deletes: Vec<Checked> = deletes.filter_map(|(delete, _)| delete).collect();
         if !deletes.is_empty() {
-            let author = self.call.caller.subject();
-            were_written(self.call.node.database().write_for(author, deletes).await?)?;
+            were_written(submit(self.call, &self.call.node.database().attempts(), deletes).await?)?;
             self.wait_for(acks).await?;
         }
         match entries.iter().zip(copied).find(|(_, is_copied)| !is_copied) {
@@ -107,24 +106,18 @@ impl Transfer<'_> {
     }
 
     /// The write of the new key. In [`Pass::Write`], the metadata that it needs is written now.
-    async fn prepare_copy(&self, entry: &Entry, pass: Pass) -> Result<Write, Problem> {
+    async fn prepare_copy(&self, entry: &Entry, pass: Pass) -> Result<Checked, Problem> {
         let (call, Entry { key, version }) = (self.call, entry);
         let target = self.target(key)?;
         let condition = self.condition(&target, version).await?;
         let author = self.protect_value(key, &target, &version.head(), pass).await?;
-        let ttl = version.expires_at.map(|at| at.since(call.node.database().now()));
-        let needs = WriteNeeds { ttl, ..WriteNeeds::for_condition(&condition) };
-        let guard = key_access::check_put(call, &target, needs).await?;
-        schemas::enforce(call, &target, &version.body).await?;
-        let command = Command::Put {
-            body: version.body.clone(),
-            // Not the default of the new place, by which a value that was to stay would disappear.
-            expiry: version.expires_at.map_or(Expiry::Never, Expiry::At),
-            condition,
-            uuid: consul::with_flags(value::new_version_id(), consul::flags(version.uuid)),
-            author,
-        };
-        Ok(Write { record: RecordId::value(target), command: command.guarded(guard) })
+        // Not the default of the new place, by which a value that was to stay would disappear.
+        let expiry = version.expires_at.map_or(Expiry::Never, Expiry::At);
+        let intent =
+            Intent::new(target, Change::Put(version.body.clone(), Some(expiry)), condition)
+                .with_flags(consul::flags(version.uuid))
+                .with_purpose(Purpose::Copy(author));
+        prepare(call, &intent).await
     }
 
     /// What the new key may have when it is written.
@@ -143,15 +136,14 @@ impl Transfer<'_> {
         }
     }
 
-    async fn prepare_delete(&self, entry: &Entry) -> Result<Option<Write>, Problem> {
+    async fn prepare_delete(&self, entry: &Entry) -> Result<Option<Checked>, Problem> {
         if !self.is_move() {
             return Ok(None);
         }
         let condition = Condition::Is(vec![entry.version.uuid]);
-        let needs = WriteNeeds::for_condition(&condition);
-        let guard = key_access::check_delete(self.call, &entry.key, needs).await?;
-        let command = Command::Delete { condition, uuid: value::new_version_id() }.guarded(guard);
-        Ok(Some(Write { record: RecordId::value(entry.key.clone()), command }))
+        prepare(self.call, &Intent::new(entry.key.clone(), Change::Delete, condition))
+            .await
+            .map(Some)
     }
 
     async fn required_acks(&self, entries: &[Entry]) -> Result<Acks, Problem> {
@@ -167,13 +159,13 @@ impl Transfer<'_> {
     async fn write_copies(
         &self,
         entries: &[Entry],
-        mut copies: Vec<Write>,
+        mut copies: Vec<Checked>,
     ) -> Result<Vec<bool>, Problem> {
         let mut attempts = self.call.node.database().attempts();
         let mut copied = vec![false; entries.len()];
         let mut pending: Vec<usize> = (0..entries.len()).collect();
         while !copies.is_empty() {
-            let results = attempts.write(self.call.caller.subject(), std::mem::take(&mut copies));
+            let results = submit(self.call, &attempts, std::mem::take(&mut copies));
             let written = were_written(results.await?)?;
             let (mut lost, mut records) = (Vec::new(), Vec::new());
             for (at, is_written) in std::mem::take(&mut pending).into_iter().zip(written) {

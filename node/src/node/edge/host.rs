@@ -90,19 +90,15 @@ impl MirrorHost {
         let (key, settings) =
             (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
         let current = self.local(&key).await?.entry;
-        let command = mirrored::command(
-            &current,
-            entry.content,
-            (None, self.passed_time()),
-            |kind, bytes| {
+        let command =
+            mirrored::command(&current, entry.content, self.passed_time(), |kind, bytes| {
                 let kind = ContentType::parse(kind).map_err(failed)?;
                 Ok(if settings.compression_enabled {
                     Value::compressed(kind, bytes, settings.compression_level)
                 } else {
                     Value::plain(kind, bytes)
                 })
-            },
-        )?;
+            })?;
         let guarded = |command| match expected {
             Some(version) => Command::Return(version, Box::new(command)),
             None => command,

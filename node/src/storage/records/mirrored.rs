@@ -5,8 +5,8 @@
 
 use kvs_core::flags::{flags, has_double_slash, with_double_slash, with_flags};
 use kvs_core::{
-    Body, Command, Condition, Expiry, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, UserId,
-    Value, Version, VersionId,
+    Body, Command, Condition, Expiry, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, Value,
+    Version, VersionId,
 };
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::message::{Content, Entry, Range};
@@ -104,7 +104,7 @@ pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Ent
 pub fn command<E>(
     current: &Entry,
     wanted: Option<Content>,
-    (author, now): (Option<UserId>, UnixMillis),
+    now: UnixMillis,
     build: impl FnOnce(&str, bytes::Bytes) -> Result<Value, E>,
 ) -> Result<Option<Command>, E> {
     let wanted = wanted.filter(|content| content.expires.is_none_or(|expires| now < expires));
@@ -122,6 +122,6 @@ pub fn command<E>(
         expiry: expires.map_or(Expiry::Never, Expiry::At),
         condition: Condition::Always,
         uuid: if has_double_slash { with_double_slash(uuid) } else { uuid },
-        author,
+        author: None,
     }))
 }

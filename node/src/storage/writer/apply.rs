@@ -231,7 +231,7 @@ impl Applier {
         }
         while let Some((write, author)) = writes.next_if(|(write, _)| group.takes(write)) {
             group.author = author;
-            group.is_rollback = matches!(write.command, Command::Rollback(..));
+            group.is_rollback = write.command.is_rollback();
             let result = match self.write(&mut group, write) {
                 Err(error) if error.is_damage() => {
                     tracing::error!(%error, "a write failed, because the version that it replaces is damaged");

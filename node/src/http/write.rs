@@ -1,0 +1,69 @@
+//! The one path by which requests change values: single writes, batches, Consul's API, copies, rollbacks, and the pushes
+//! of edges.
+//!
+//! A handler describes what it wants as an [`Intent`]. [`prepare`] checks permissions and schemas, and returns a
+//! [`Checked`] write, which nothing else can construct; a dry run ends there. [`submit`] hands such writes to the writer.
+//! [`commit`] and [`commit_all`] do both, and repeat that if a key has changed in between.
+
+mod commit;
+mod patch;
+mod prepare;
+
+use bytes::Bytes;
+use kvs_core::{Body, Condition, Expiry, Key, UserId, VersionId, consul};
+
+pub(super) use self::commit::{commit, commit_all, submit, submit_rule};
+pub(super) use self::prepare::{Checked, prepare};
+use super::value::new_version_id;
+
+/// What a caller wants to do with the value of a key.
+pub(super) struct Intent {
+    pub(super) key: Key,
+    pub(super) change: Change,
+    pub(super) condition: Condition,
+    /// The id of the new version, which also has its flags for clients of Consul.
+    pub(super) id: VersionId,
+    pub(super) purpose: Purpose,
+}
+
+pub(super) enum Change {
+    /// Without an expiry, the default of the key applies.
+    Put(Body, Option<Expiry>),
+    /// Applies a merge patch. The value keeps its expiry.
+    Patch(Bytes),
+    /// Fails if the key has no value.
+    Delete,
+    /// Writes a tombstone even if the key has no value, since one may be on its way to this node.
+    Tombstone,
+}
+
+/// Decides which permissions a write needs, and who owns the key afterwards.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    Plain,
+    /// The value is a revision that had this owner.
+    Restore(Option<UserId>),
+    /// If the key is new, it gets this owner instead of the caller.
+    Copy(Option<UserId>),
+    /// The key returns from its `present` owner to the `earlier` one.
+    Rollback {
+        present: Option<UserId>,
+        earlier: Option<UserId>,
+    },
+    /// The edge with this user pushes a key that it owns. Its invitation replaces scopes and modes.
+    Push(UserId),
+}
+
+impl Intent {
+    pub(super) fn new(key: Key, change: Change, condition: Condition) -> Self {
+        Self { key, change, condition, id: new_version_id(), purpose: Purpose::Plain }
+    }
+
+    pub(super) fn with_flags(self, flags: u64) -> Self {
+        Self { id: consul::with_flags(self.id, flags), ..self }
+    }
+
+    pub(super) fn with_purpose(self, purpose: Purpose) -> Self {
+        Self { purpose, ..self }
+    }
+}
