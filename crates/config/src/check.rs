@@ -14,6 +14,22 @@ use crate::{
     site::check_link,
 };
 
+/// Release 0.1 copied its defaults into the file that it created, and these two are far too low for live copies.
+pub(crate) fn outdated_defaults(settings: &Settings) -> Vec<String> {
+    let (set, default) = (&settings.limits, Settings::default().limits);
+    let limits = [
+        ("streams_per_caller", set.streams_per_caller, 16, default.streams_per_caller),
+        ("streams_total", set.streams_total, 1_000, default.streams_total),
+    ];
+    let outdated = limits.into_iter().filter(|(_, set, old, _)| set == old);
+    let warning = |(name, _, old, new)| {
+        format!(
+            "limits.{name}: {old} was the default of release 0.1; remove the setting to allow {new}"
+        )
+    };
+    outdated.map(warning).collect()
+}
+
 /// Returns a problem for each violated rule.
 pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
     let settings = &effective.settings;

@@ -37,11 +37,11 @@ pub use crate::{
     issuer::{AddressError, OidcIssuer, check_address},
     load::{Effective, Files, load},
     path::{PathError, expand},
-    print::{default_file, effective_listing, schema},
+    print::{default_file, effective_listing, first_file, schema},
     quantity::{Duration, QuantityError, Size},
     reload::{Changes, diff, may_be_live, reloadable},
     schedule::{Schedule, ScheduleError},
-    settings::{BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
+    settings::{BASIC_SETTINGS, BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
     site::{LinkAddressError, check_link},
     source::Origin,
 };

@@ -112,5 +112,6 @@ pub fn load(
     if problems.is_empty() {
         problems.extend(check::refusals(&effective));
     }
+    effective.warnings = check::outdated_defaults(&effective.settings);
     ConfigError::unless_empty(problems).map(|()| effective)
 }

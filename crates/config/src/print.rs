@@ -22,7 +22,21 @@ const HEADER: &str = "\
 # Durations are written as 100ms, 30s, 5m, 1h or 7d, sizes as 512B, 32KiB, 64MiB or 1GiB.
 ";
 
-/// The default `config.yaml`, with a description of each setting. Settings without a default value are commented out.
+const FIRST_HEADER: &str = "\
+# Configuration of a KVS node. `kvs config default` describes all settings. Add only those that you
+# change, so that the others follow the defaults of later releases.
+";
+
+/// The `config.yaml` that the first start writes.
+pub fn first_file() -> String {
+    let mut out = FIRST_HEADER.to_owned();
+    for field in ["bind_address", "port", "data_dir"].into_iter().filter_map(field::find) {
+        entry(&mut out, "", field);
+    }
+    out
+}
+
+/// A file with all defaults, and a description of each setting. Settings without a default value are commented out.
 pub fn default_file() -> String {
     let mut out = HEADER.to_owned();
     for field in FIELDS.iter().filter(|field| field.parts().0.is_none()) {

@@ -16,6 +16,11 @@ use crate::{
     value::{between, one_of},
 };
 
+/// The settings that the help of commands lists. All others are advanced: they are options too, but only the manual and
+/// `kvs config default` describe them.
+pub const BASIC_SETTINGS: [&str; 7] =
+    ["node_id", "bind_address", "port", "data_dir", "seed_nodes", "auth_enabled", "log_level"];
+
 settings! {
     /// All settings of a node.
     settings {

@@ -26,7 +26,7 @@ pub type FileCheck = fn(&Settings) -> Vec<NodeProblem>;
 Examples:
   kvs config                     with config.yaml in this folder, if it exists
   kvs config check node1.yaml    exit code 64 and the reasons if it is invalid
-  kvs config default > new.yaml"
+  kvs config default             all settings with their meanings"
 )]
 pub struct Config {
     #[command(subcommand)]
@@ -161,7 +161,8 @@ impl Args for SettingFlags {
                 .help(description)
                 .value_name("VALUE")
                 .action(ArgAction::Set)
-                .help_heading("Settings, which override the file")
+                .help_heading("Basic settings (`kvs config default` describes all)")
+                .hide(!kvs_config::BASIC_SETTINGS.contains(&path.as_str()))
                 .hide_short_help(true)
         }))
     }

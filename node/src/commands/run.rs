@@ -28,8 +28,8 @@ use self::reload::Reload;
 /// file, and the certificates of `tls` and `peer_tls`; other settings need a restart. On SIGHUP a node in the background
 /// also reopens its log file.
 ///
-/// Each setting is also an option (see --help) and a variable, such as `KVS__PORT`. Options take precedence over variables,
-/// and these over the file. A relative `data_dir` in the file is relative to the folder of the file.
+/// Each setting is also an option, such as `--limits.value-size`, and a variable, such as `KVS__PORT`. Options take
+/// precedence over variables, and these over the file. A relative `data_dir` in the file is relative to the folder of the file.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -166,7 +166,7 @@ pub fn existing(named: &Path) -> Option<PathBuf> {
 
 fn write_default(path: &Path) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
-    file.write_all(kvs_config::default_file().as_bytes())
+    file.write_all(kvs_config::first_file().as_bytes())
 }
 
 /// Returns the path of the cluster file.

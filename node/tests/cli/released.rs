@@ -189,7 +189,9 @@ fn the_configuration_file_of_every_release_is_valid() {
     for release in releases() {
         let machine = Machine::new();
         let file = machine.file("config.yaml", &read(&release.join("config-default.yaml")));
-        machine.run(["config", "check", text(&file)]);
+        let checked = machine.kvs(["config", "check", text(&file)]).assert().success();
+        let warnings = crate::support::stderr(&checked).matches("default of release 0.1").count();
+        assert_eq!(warnings, if read(&file).contains("streams_per_caller: 16") { 2 } else { 0 });
     }
 }
 

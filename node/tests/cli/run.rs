@@ -68,7 +68,19 @@ fn a_missing_configuration_is_created() {
     node.line_with("is ready at");
     assert_eq!(node.stop(Signal::INT), Some(0));
     assert!(machine.path("data").is_dir());
+    let file = std::fs::read_to_string(machine.path("config.yaml")).unwrap();
+    assert!(file.lines().count() <= 20, "{file}");
+    assert_eq!(machine.run(["config"]).matches("# config.yaml:").count(), 3);
     machine.run(["config", "check", "config.yaml"]);
+}
+
+#[test]
+fn the_help_lists_only_basic_settings_and_the_others_are_options_too() {
+    let machine = Machine::new();
+    let help = machine.run(["run", "--help"]);
+    assert!(help.lines().count() <= 80, "{help}");
+    assert_eq!(help.matches("<VALUE>").count(), kvs_config::BASIC_SETTINGS.len());
+    assert!(machine.run(["config", "--gossip-interval", "3s"]).contains("gossip_interval: 3s"));
 }
 
 #[test]
