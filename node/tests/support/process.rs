@@ -68,8 +68,11 @@ impl Process {
         self.log.lock().unwrap().clone()
     }
 
-    pub(crate) fn last_line(&self) -> String {
-        self.log().lines().last().unwrap_or_default().to_owned()
+    /// The error with which it has ended. That need not be the last line, since its two outputs are read separately.
+    pub(crate) fn exit_message(&self) -> String {
+        let log = self.log();
+        let error = log.lines().rfind(|line| line.starts_with("kvs: "));
+        error.or_else(|| log.lines().last()).unwrap_or_default().to_owned()
     }
 
     /// Whether it has ended, and its log is complete.

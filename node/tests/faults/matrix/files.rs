@@ -219,7 +219,7 @@ fn fails_to_verify(node: &Node, what: &str, path: &Path) -> Result<(), String> {
 
 /// Whether a node that has exited says where the fault is.
 pub(super) fn names_its_folder(node: &Node) -> Result<(), String> {
-    let message = node.process.last_line();
+    let message = node.process.exit_message();
     message
         .contains(node.home.data().to_str().unwrap())
         .then_some(())

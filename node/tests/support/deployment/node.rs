@@ -49,7 +49,7 @@ impl Node {
     pub(crate) async fn until_started(&mut self) -> Result<Result<(), String>, String> {
         let outcome = async || match self.get("readyz").await {
             Ok(_) => Ok(Ok(())),
-            Err(_) if self.process.has_exited() => Ok(Err(self.process.last_line())),
+            Err(_) if self.process.has_exited() => Ok(Err(self.process.exit_message())),
             Err(unready) => {
                 let reason = format!("{unready}: {}", self.get("health").await?["reason"]);
                 let is_final = reason.contains("damaged") || reason.contains("cluster file");
