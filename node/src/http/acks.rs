@@ -67,7 +67,7 @@ impl Acks {
     /// What a write needs that has no default, and no other parameters.
     pub(super) async fn of_parameter(call: &mut Call) -> Result<Self, Problem> {
         let asked = AckParameters::take(call)?;
-        call.query.finish(&["acks", "sites"])?;
+        call.query.finish()?;
         Self::check(call, asked, iter::empty()).await
     }
 

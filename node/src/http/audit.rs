@@ -39,7 +39,7 @@ impl EntryQuery {
             key: query.take("key").map(|key| Key::client(&key)).transpose()?,
             proofs: query.take_switch("proofs")?,
         };
-        query.finish(&["from", "limit", "key", "proofs"])?;
+        query.finish()?;
         Ok(parsed)
     }
 }
@@ -72,7 +72,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 /// `GET /api/audit/head`: the signed tree head, and what this node has seen of its peers' logs.
 pub(super) async fn head(mut call: Call) -> HandlerResult {
     let since = take_number(&mut call.query, "since")?;
-    call.query.finish(&["since"])?;
+    call.query.finish()?;
     let (head, key) = signed(&call.node)?;
     let size = head.head.size;
     if since.is_some_and(|since| since > size) {
@@ -152,7 +152,7 @@ fn hashes_of(read: &dyn Read, key: &Key) -> Result<Vec<KeyHash>, StoreError> {
     Ok(records.iter().map(|record| hasher.hash(record)).collect())
 }
 
-fn take_number(query: &mut Query, name: &str) -> Result<Option<u64>, Problem> {
+fn take_number(query: &mut Query, name: &'static str) -> Result<Option<u64>, Problem> {
     let Some(text) = query.take(name) else { return Ok(None) };
     match text.parse() {
         Ok(number) if number <= MAX_NUMBER as u64 => Ok(Some(number)),

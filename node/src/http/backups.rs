@@ -15,7 +15,7 @@ use crate::node::Node;
 
 /// `GET /api/backups`.
 pub(super) async fn list(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let found = run_blocking(&call.node, Backups::find).await?;
     let target = call.node.backups().storage().to_string();
     json(&BackupList { target, backups: found.iter().map(Found::view).collect() })
@@ -30,7 +30,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /api/backups`: starts a backup in the background.
 pub(super) async fn create(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let name = call.node.begin_backup()?.to_string();
     json_with_status(StatusCode::ACCEPTED, &BackupStarted { name })
 }
@@ -47,7 +47,7 @@ pub(super) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
 
 /// `DELETE /api/backups/{name}`.
 pub(super) async fn delete(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let unknown = || Problem::NoBackup(name.clone());
     let backup = BackupName::parse(&name).ok_or_else(unknown)?;
     if call.node.backups().is_making(&backup) {
@@ -68,7 +68,7 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /api/backup/status`.
 pub(super) async fn status(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json(&call.node.backups().status())
 }
 

@@ -21,7 +21,7 @@ use parse::Operation;
 pub(super) async fn execute(mut call: Call) -> HandlerResult {
     let acks = AckParameters::take(&mut call)?;
     let is_dry_run = call.query.take_switch("dry_run")?;
-    call.query.finish(&["acks", "sites"])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
     let parse = move || parse::operations(&text, node.database().settings());

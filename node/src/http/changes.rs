@@ -35,14 +35,13 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let selection = Selection::take(&mut call.query, prefix)?;
     let after = call.query.take("after").filter(|text| !text.is_empty());
     if call.accepts(sse::CONTENT_TYPE)? {
-        refuse_list_parameters(&mut call.query)?;
+        refuse_list_parameters(&call.query)?;
         return sse::open(&call, selection, after.as_deref(), heartbeat);
     }
     let items = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let range = take_range(&mut call.query)?;
     let wait = take_wait(&mut call.query)?;
-    call.query
-        .finish(&["since", "until", "limit", "after", "wait", "prefix", "values", "format"])?;
+    call.query.finish()?;
     let bounds =
         Bounds { items, bytes: call.node.database().settings().limits.answer_size.as_len() };
     if let Some(range) = range {
@@ -134,13 +133,13 @@ pub(super) fn describe(operation: OperationBuilder) -> OperationBuilder {
 }
 
 /// Refuses the parameters that streams do not support.
-fn refuse_list_parameters(query: &mut Query) -> Result<(), Problem> {
+fn refuse_list_parameters(query: &Query) -> Result<(), Problem> {
     for name in ["since", "until", "limit", "wait"] {
-        if query.take(name).is_some() {
+        if query.has(name) {
             return Err(Problem::query(name, "is not allowed for streams"));
         }
     }
-    query.finish(&["after", "prefix", "values", "format"])
+    query.finish()
 }
 
 fn take_wait(query: &mut Query) -> Result<Duration, Problem> {

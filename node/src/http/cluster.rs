@@ -23,7 +23,7 @@ use crate::node::Node;
 
 /// `GET /cluster`: replication lag and state of this node and its peers.
 pub(super) async fn status(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let status = status_of(&call.node).await?;
     json(&ClusterStatus { problems: Some(call.node.problems().await.to_api()), ..status })
 }
@@ -37,7 +37,7 @@ pub(super) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /cluster/sync`: starts a comparison with every reachable peer.
 pub(super) async fn sync(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let cluster = cluster(&call.node)?;
     // Taken first, so that clients can recognize comparisons that begin after this request.
     let now = call.node.database().now().0;
@@ -54,7 +54,7 @@ pub(super) fn describe_sync(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /members/`: this node and the nodes that it knows. Those of other sites have no address that is valid here.
 pub(super) async fn members(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let mut members = vec![this_node(&call)];
     if let Some(cluster) = call.node.cluster() {
         let status = cluster.engine.status().await;

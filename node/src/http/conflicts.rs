@@ -23,7 +23,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let after = call.query.take("after");
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let node = call.node.clone();
     let body = call.view(move |view| {

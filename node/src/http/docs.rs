@@ -95,7 +95,7 @@ fn existing(file: Option<&Bytes>) -> Result<Bytes, Problem> {
 }
 
 fn file(call: &Call, content_type: &'static str, text: Bytes) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let mut response = with_type(content_type, text);
     let headers = response.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));

@@ -21,7 +21,7 @@ use crate::database::edges::EdgeRecord;
 
 pub(super) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let position =
         |edge: &Edge| format!("{}\0{}", edge.name, edge.machine.as_deref().unwrap_or_default());
     json(&page.select(call.node.edges().into_iter().map(|edge| (position(&edge), edge))))
@@ -34,7 +34,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 }
 
 pub(super) async fn invite(call: Call, name: String) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (name, grant): (Name, Grant) = (accounts::new_name(&name)?, json_body::read(&call)?);
     grant.check().map_err(|error| Problem::Content(error.to_string()))?;
@@ -76,7 +76,7 @@ pub(super) fn describe_invite(operation: OperationBuilder) -> OperationBuilder {
 }
 
 pub(super) async fn status(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     if call.node.database().is_restart_requested() {
         return Err(Problem::Stopping);
     }
@@ -91,7 +91,7 @@ pub(super) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
 }
 
 pub(super) async fn leave(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let last = call.node.edge_status().await.ok_or(Problem::NoEdge)?;
     if call.node.database().settings().edge_file.is_some() {
         return Err(Problem::StillInvited);

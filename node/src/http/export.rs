@@ -55,7 +55,7 @@ pub(super) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         }
     };
     let time = ListTime::take(&mut call)?;
-    call.query.finish(&["as", "dialect", "at", "by_timestamp", "skip_unknown"])?;
+    call.query.finish()?;
     let limit = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: PAGE, depth: MAX_DEPTH, own: true, bytes: limit };
     let mut after = None;

@@ -21,7 +21,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `GET /livez` checks nothing but that the process answers. Whatever else fails, a restart would not help.
 pub(super) async fn live(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let mut response = json(&health(&call.node))?;
     let profile = kvs_system::profile::unless_release();
     if let Some(profile) = profile.and_then(|name| HeaderValue::from_str(name).ok()) {
@@ -38,7 +38,7 @@ pub(super) fn describe_live(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /readyz`: whether the node should receive requests.
 pub(super) async fn ready(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     check_ready(&call.node)?;
     json(&health(&call.node))
 }
@@ -90,7 +90,7 @@ pub(super) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /health`. Callers without `admin:cluster:read` see only the status, mode, version and format.
 pub(super) async fn state(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let node = &call.node;
     let format = Some(node.database().writer().format().number());
     let public = Health { status: status(node).to_owned(), format, ..health(node) };

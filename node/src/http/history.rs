@@ -26,7 +26,7 @@ pub(super) async fn list(mut call: Call, key: Key) -> HandlerResult {
     let limit = call.query.take_count("limit", MAX_LIMIT)?.unwrap_or(DEFAULT_LIMIT);
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     check_enabled(&call)?;
     let (of_key, oldest) = (key.clone(), call.node.database().oldest_revision());
     let reading = call.view(move |view| {
@@ -67,7 +67,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 /// `POST /kv/{key}/_restore`: writes the value of an older version as a new version.
 pub(super) async fn restore(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks", "sites"])?;
+    call.query.finish()?;
     let condition = condition::of_request(&call)?;
     json_body::expect_json(&call, &[], "application/json")?;
     let RestoreRequest { uuid } = json_body::read(&call)?;

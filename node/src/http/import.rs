@@ -38,7 +38,7 @@ pub(super) async fn parse(mut call: Call) -> HandlerResult {
     let renames = rules.lines().filter(|rule| !rule.is_empty()).map(str::parse::<Rename>);
     let renames = renames.collect::<Result<_, _>>();
     let renames = renames.map_err(|error| Problem::query("rename", error.to_string()))?;
-    call.query.finish(&["name", "under", "split", "key", "from", "rename"])?;
+    call.query.finish()?;
     let keys = Keys { under, renames };
     keys.check().map_err(|error| Problem::query("under", error.to_string()))?;
     let body = call.body.clone();

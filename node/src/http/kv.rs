@@ -40,7 +40,7 @@ pub(super) async fn read(mut call: Call, key: Key) -> HandlerResult {
     let shape = if call.query.take_switch("raw")? { Shape::Raw } else { Shape::Envelope };
     let revision = call.query.take("revision");
     let moment = past::take_moment(&mut call, "at")?;
-    call.query.finish(&["raw", "revision", "at", "by_timestamp"])?;
+    call.query.finish()?;
     // Boxed: the rare cases would otherwise enlarge the future of every read.
     let version = match (revision, moment) {
         (None, None) => current(&call, &key).await?,
@@ -96,7 +96,7 @@ pub(super) async fn write(mut call: Call, key: Key) -> HandlerResult {
     let ttl = ttl::of_request(&mut call)?;
     let acks = Acks::of_request(&mut call, &key).await?;
     let flags = call.query.take_number("flags")?.unwrap_or_default();
-    call.query.finish(&["ttl", "acks", "sites", "flags"])?;
+    call.query.finish()?;
     if call.headers.contains_key(CONTENT_RANGE) {
         let reason = "parts of a value cannot be written; send it whole, or PATCH".to_owned();
         return Err(Problem::Header { name: "content-range", reason });
@@ -127,7 +127,7 @@ pub(super) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
 /// Applies a merge patch (RFC 7396).
 pub(super) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks", "sites"])?;
+    call.query.finish()?;
     let condition = condition::of_request(&call)?;
     let allowed = "application/merge-patch+json or application/json";
     json_body::expect_json(&call, &[MERGE_PATCH], allowed)?;
@@ -149,7 +149,7 @@ pub(super) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
 
 pub(super) async fn delete(mut call: Call, key: Key) -> HandlerResult {
     let acks = Acks::of_request(&mut call, &key).await?;
-    call.query.finish(&["acks", "sites"])?;
+    call.query.finish()?;
     let condition = condition::of_request(&call)?;
     commit(&call, &Intent::new(key, Change::Delete, condition)).await?;
     Ok(acks.wait(&call, response::no_content()).await)

@@ -31,11 +31,9 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let answer_size = call.node.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
     let time = ListTime::take(&mut call)?;
-    let known =
-        ["limit", "after", "metadata", "match", "recurse", "at", "by_timestamp", "skip_unknown"];
     let body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
-        call.query.finish(&known)?;
+        call.query.finish()?;
         let body = time.view(&call, prefix, move |view, prefix| {
             let page = view.search(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, SearchPosition::after, metadata, answer_size, &cursors))
@@ -43,7 +41,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         body.await?
     } else {
         let after = take_after(&mut call, &prefix)?;
-        call.query.finish(&known)?;
+        call.query.finish()?;
         let body = time.view(&call, prefix, move |view, prefix| {
             let page = view.children(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, ListPosition::past, metadata, answer_size, &cursors))

@@ -43,7 +43,7 @@ struct KeyMetadata {
 
 /// `GET /kv/{key}/_metadata`.
 pub(super) async fn read(call: Call, key: Key) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let metadata = metadata(&call, key.clone()).await?;
     match (&metadata.value, &metadata.governing) {
         (Err(absence), None) => {

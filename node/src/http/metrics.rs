@@ -92,7 +92,7 @@ impl Metrics {
 
 /// `GET /metrics`.
 pub(super) async fn serve(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let problems = call.node.problems().await;
     let all = tokio::time::timeout(TIMEOUT, write_all(call, problems.clone())).await;
     let text = all.unwrap_or_else(|_late| write([Box::new(ProblemCounts(problems))]))?;

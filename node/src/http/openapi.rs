@@ -64,7 +64,7 @@ pub(super) async fn serve(call: Call) -> HandlerResult {
         // Plain structs, whose serialization cannot fail.
         document().to_json().unwrap_or_default().into()
     });
-    call.query.finish(&[])?;
+    call.query.finish()?;
     Ok(with_type(JSON, TEXT.clone()))
 }
 

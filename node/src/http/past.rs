@@ -17,7 +17,7 @@ pub(super) const BY_TIMESTAMP: &str = "The time is the timestamp of a version. T
 const NAMED_KEYS: usize = 10;
 
 /// Takes a parameter with a time that has passed.
-pub(super) fn take_moment(call: &mut Call, name: &str) -> Result<Option<Moment>, Problem> {
+pub(super) fn take_moment(call: &mut Call, name: &'static str) -> Result<Option<Moment>, Problem> {
     let is_timestamp = call.query.take_switch("by_timestamp")?;
     let Some(at) = call.query.take_time(name)? else { return Ok(None) };
     history::check_enabled(call)?;

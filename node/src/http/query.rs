@@ -14,7 +14,11 @@ const REPEATABLE: &str = "prefix";
 /// Query parameters by name. A handler takes the ones that it supports and then calls
 /// [`Self::finish`], so that a misspelt name is an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Query(Vec<(String, String)>);
+pub struct Query {
+    left: Vec<(String, String)>,
+    /// The names that the handler has asked for while any parameter was left.
+    known: Vec<&'static str>,
+}
 
 impl Query {
     /// Parses a query string.
@@ -27,18 +31,25 @@ impl Query {
         for part in text.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let (name, value) = (decode(name, part)?, decode(value, part)?);
-            if name != REPEATABLE && query.0.iter().any(|(known, _)| *known == name) {
+            if name != REPEATABLE && query.has(&name) {
                 return Err(Problem::query(name, "is given more than once"));
             }
-            query.0.push((name, value));
+            query.left.push((name, value));
         }
         Ok(query)
     }
 
+    pub fn has(&self, name: &str) -> bool {
+        self.left.iter().any(|(given, _)| given == name)
+    }
+
     /// Removes and returns a parameter.
-    pub fn take(&mut self, name: &str) -> Option<String> {
-        let at = self.0.iter().position(|(known, _)| known == name)?;
-        Some(self.0.swap_remove(at).1)
+    pub fn take(&mut self, name: &'static str) -> Option<String> {
+        if !self.left.is_empty() && !self.known.contains(&name) {
+            self.known.push(name);
+        }
+        let at = self.left.iter().position(|(given, _)| given == name)?;
+        Some(self.left.swap_remove(at).1)
     }
 
     /// Takes a flag: given without a value, `true` or `false`.
@@ -46,7 +57,7 @@ impl Query {
     /// # Errors
     ///
     /// It has another value.
-    pub fn take_switch(&mut self, name: &str) -> Result<bool, Problem> {
+    pub fn take_switch(&mut self, name: &'static str) -> Result<bool, Problem> {
         match self.take(name).as_deref() {
             None | Some("false") => Ok(false),
             Some("" | "true") => Ok(true),
@@ -61,7 +72,11 @@ impl Query {
     /// # Errors
     ///
     /// The value is not a number, or out of range.
-    pub fn take_count(&mut self, name: &str, greatest: usize) -> Result<Option<usize>, Problem> {
+    pub fn take_count(
+        &mut self,
+        name: &'static str,
+        greatest: usize,
+    ) -> Result<Option<usize>, Problem> {
         let Some(text) = self.take(name) else { return Ok(None) };
         match text.parse() {
             Ok(count) if (1..=greatest).contains(&count) => Ok(Some(count)),
@@ -74,24 +89,24 @@ impl Query {
     /// # Errors
     ///
     /// The value is not a number, or has more bits.
-    pub fn take_number(&mut self, name: &str) -> Result<Option<u64>, Problem> {
+    pub fn take_number(&mut self, name: &'static str) -> Result<Option<u64>, Problem> {
         let Some(text) = self.take(name) else { return Ok(None) };
         let invalid = |_number| Problem::query(name, "must be a whole number of at most 64 bits");
         text.parse().map(Some).map_err(invalid)
     }
 
     /// Takes a time in Unix milliseconds or RFC 3339.
-    pub fn take_time(&mut self, name: &str) -> Result<Option<UnixMillis>, Problem> {
+    pub fn take_time(&mut self, name: &'static str) -> Result<Option<UnixMillis>, Problem> {
         let allowed = "must be Unix milliseconds, or a time such as 2026-01-31T12:00:00Z";
         self.take(name)
             .map(|text| parse_time(&text).ok_or_else(|| Problem::query(name, allowed)))
             .transpose()
     }
 
-    /// Checks that no parameters are left. `known` lists those of the route for the error.
-    pub fn finish(&self, known: &[&str]) -> Result<(), Problem> {
-        let Some((name, _)) = self.0.first() else { return Ok(()) };
-        let reason = match known {
+    /// Checks that no parameters are left.
+    pub fn finish(&self) -> Result<(), Problem> {
+        let Some((name, _)) = self.left.first() else { return Ok(()) };
+        let reason = match self.known.as_slice() {
             [] => "is unknown; this route takes none".to_owned(),
             known => format!("is unknown; this route takes {}", known.join(", ")),
         };
@@ -126,12 +141,14 @@ mod tests {
         assert_eq!(query.take("a"), None);
         assert!(query.take_switch("b").unwrap());
         assert_eq!(query.take("c").as_deref(), Some("x y"));
-        assert!(query.finish(&[]).is_ok());
+        assert!(query.finish().is_ok());
     }
 
     #[test]
     fn a_misspelt_name_is_an_error_that_names_the_right_ones() {
-        let error = Query::parse("limt=3").unwrap().finish(&["limit", "after"]).unwrap_err();
+        let mut query = Query::parse("limt=3").unwrap();
+        assert_eq!(["limit", "after", "limit"].map(|name| query.take(name)), [None, None, None]);
+        let error = query.finish().unwrap_err();
         assert_eq!(
             error.to_string(),
             "query parameter limt: is unknown; this route takes limit, after"

@@ -19,7 +19,7 @@ pub(super) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     let until = call.query.take_time("until")?.map_or(Timestamp::MAX, Timestamp::at);
-    call.query.finish(&["limit", "after", "until"])?;
+    call.query.finish()?;
     let before = after
         .map_or((until, VersionId::from_bytes([0; 16])), |after| (after.timestamp, after.uuid));
     let oldest = call.node.database().oldest_revision();

@@ -14,7 +14,7 @@ use super::{Call, HandlerResult, Problem, history, json_body, rules};
 use crate::storage::local;
 
 pub(super) async fn list(call: Call, asked: Prefix) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let retentions = call.view(|view| local::retentions(view.read)).await?;
     let purge_horizon = call.node.database().purge_horizon().millis();
     let listed = retentions.iter().filter(|(prefix, retention)| {

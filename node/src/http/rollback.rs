@@ -101,15 +101,7 @@ async fn compare(
         .take("after")
         .map_or(Ok(RecordPosition::first(first)), |text| cursors.read(&text))?;
     let until = call.query.take_time("until")?;
-    call.query.finish(&[
-        "to",
-        "by_timestamp",
-        "backup",
-        "metadata",
-        "allow_wider_access",
-        "until",
-        "after",
-    ])?;
+    call.query.finish()?;
     let source = match (moment, backup) {
         (Some(moment), None) => Source::History(moment),
         (None, Some(name)) => open_backup(call, name).await?,

@@ -44,7 +44,7 @@ pub(super) async fn enforce(call: &Call, key: &Key, body: &Body) -> Result<(), P
 
 /// `POST /kv/{key}/_validate`.
 pub(super) async fn validate(call: Call, key: Key) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let schemas = call.node.database().schemas();
     let rules = schemas.of(&key);
     let violation = schemas.check(&rules, &key, &value::from_request(&call).await?).await?;
@@ -66,7 +66,7 @@ pub(super) fn describe_validate(operation: OperationBuilder) -> OperationBuilder
 
 /// `GET /kv/{prefix}/_schemas`.
 pub(super) async fn list(call: Call, asked: Prefix) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let item = |rule: Arc<SchemaRule>| SchemaItem {
         pattern: rule.pattern.0.to_string(),
         timestamp: rule.written.0,
@@ -89,7 +89,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /kv/{prefix}/_schema`. Callers can read the schemas above their scopes, too.
 pub(super) async fn read(call: Call, path: Prefix) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let pattern = pattern_of(path)?;
     auth::check_reads_within(&call.caller, &pattern.prefix())?;
     let rule = listed(&call, &Prefix::Root).find(|rule| rule.pattern == pattern);
@@ -117,7 +117,7 @@ pub(super) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     rules::check_change(&call, &prefix)?;
     let (is_dry_run, after) = (call.query.take_switch("dry_run")?, take_after(&mut call, &prefix)?);
     let acks = acks::AckParameters::take(&mut call)?;
-    call.query.finish(&["dry_run", "after", "acks", "sites"])?;
+    call.query.finish()?;
     let acks = Acks::check(&call, acks, std::iter::empty()).await?;
     let rule = compile(&call, pattern).await?;
     if !is_dry_run {
@@ -180,7 +180,7 @@ pub(super) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 pub(super) async fn violations(mut call: Call, prefix: Prefix) -> HandlerResult {
     auth::check_reads_within(&call.caller, &prefix)?;
     let after = take_after(&mut call, &prefix)?;
-    call.query.finish(&["after"])?;
+    call.query.finish()?;
     find_violations(&call, prefix, after, |key| call.node.database().schemas().of(key)).await
 }
 

@@ -11,7 +11,7 @@ use crate::auth::identities::ExternalAuthError;
 
 /// `GET /api/sign-in`.
 pub(super) async fn list(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json(&SignIns { issuers: call.node.identities().sign_ins().await })
 }
 
@@ -23,7 +23,7 @@ pub(super) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /api/sign-in`. A wrong code counts as invalid credentials.
 pub(super) async fn exchange(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let code: SignInCode = json_body::read(&call)?;
     rate_limit::check_credentials(&call.node, call.client, None)?;

@@ -57,7 +57,7 @@ fn describe(operation: OperationBuilder) -> OperationBuilder {
 async fn respond(mut call: Call, kind: TransferKind) -> HandlerResult {
     let acks = AckParameters::take(&mut call)?;
     let after = call.query.take("after");
-    call.query.finish(&["after", "acks", "sites"])?;
+    call.query.finish()?;
     let mut transfer = match Transfer::new(&call, kind, acks) {
         Ok(transfer) => transfer,
         Err(problem) => return rate_limit::take_one(&call).and(Err(problem)),

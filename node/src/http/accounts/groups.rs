@@ -16,7 +16,7 @@ use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
 /// `GET /api/groups`.
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let directory = call.node.database().authenticator().directory();
     json(&page.select(directory.groups().map(|group| (group.name.to_string(), view(group)))))
 }
@@ -47,7 +47,7 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 
 /// `GET /api/groups/{name}`.
 pub(in crate::http) async fn read(call: Call, text: String) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let name = existing_name("group", &text)?;
     let directory = call.node.database().authenticator().directory();
     let group = directory.group(&name);
@@ -103,7 +103,7 @@ fn view(group: &Group) -> GroupView {
 /// `GET /api/groups/{name}/members`.
 pub(in crate::http) async fn list_members(mut call: Call, text: String) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let name = existing_name("group", &text)?;
     let directory = call.node.database().authenticator().directory();
     let group = directory.group(&name);

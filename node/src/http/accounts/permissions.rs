@@ -17,7 +17,7 @@ use crate::storage::caller::{AuthenticatedUser, Caller};
 
 /// `GET /api/whoami`.
 pub(in crate::http) async fn whoami(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let user = call.caller.authenticated();
     let directory = call.node.database().authenticator().directory();
     let ids = user.map(|user| user.rights.groups.clone()).unwrap_or_default();
@@ -59,7 +59,7 @@ pub(in crate::http) async fn explain(mut call: Call) -> HandlerResult {
     let key = Key::client(&key)?;
     let action = parse_action(call.query.take("action").as_deref())?;
     let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
-    call.query.finish(&["key", "action", "user"])?;
+    call.query.finish()?;
     let (subject, user) = subject(&call, user)?;
     let acl = key_access::context(&call, &key).await?;
     let now = call.node.database().now();

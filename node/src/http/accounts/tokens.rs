@@ -21,7 +21,7 @@ use crate::node::accounts::{AccountError, NewToken};
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
-    call.query.finish(&["limit", "after", "user"])?;
+    call.query.finish()?;
     let now = call.node.database().now();
     let directory = call.node.database().authenticator().directory();
     let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
@@ -69,7 +69,7 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 
 /// `GET /api/tokens/{token}`.
 pub(in crate::http) async fn read(call: Call, id: String) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let id = parse_id(&id)?;
     let now = call.node.database().now();
     let directory = call.node.database().authenticator().directory();
@@ -124,7 +124,7 @@ fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
 /// `GET /api/keys`.
 pub(in crate::http) async fn list_keys(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let directory = call.node.database().authenticator().directory();
     let keys = directory.signing_keys(call.node.database().now()).map(|(_, key)| {
         let kid = key.kid.to_string();

@@ -16,7 +16,7 @@ use crate::node::accounts::{AccountError, UserChange};
 /// `GET /api/users`.
 pub(in crate::http) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
-    call.query.finish(&["limit", "after"])?;
+    call.query.finish()?;
     let directory = call.node.database().authenticator().directory();
     let users = directory.users(call.node.database().now());
     json(&page.select(users.map(|user| (user.name.to_string(), view(&directory, user)))))
@@ -51,7 +51,7 @@ pub(in crate::http) fn describe_create(operation: OperationBuilder) -> Operation
 
 /// `GET /api/users/{name}`.
 pub(in crate::http) async fn read(call: Call, text: String) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let name = existing_name("user", &text)?;
     let directory = call.node.database().authenticator().directory();
     let user = directory.user(&name, call.node.database().now());

@@ -24,7 +24,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `POST /cluster/mode`: accepts or refuses client writes.
 pub(in crate::http) async fn mode(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let ModeRequest { mode } = json_body::read(&call)?;
     call.node.database().set_read_only(mode == NodeMode::ReadOnly).await?;
@@ -42,7 +42,7 @@ pub(in crate::http) fn describe_mode(operation: OperationBuilder) -> OperationBu
 
 /// `POST /cluster/drain`: becomes unready, and waits until a peer has received all writes of this node.
 pub(in crate::http) async fn drain(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     begin_drain(&call.node);
     let to = match call.node.cluster() {
         Some(cluster) => cluster.hand_over(call.node.database(), FLUSH_TIMEOUT).await,
@@ -67,7 +67,7 @@ pub(in crate::http) fn begin_drain(node: &Node) {
 
 /// `POST /cluster/restart`: starts the node again within its process.
 pub(in crate::http) async fn restart(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     tracing::info!("restarting with the present configuration");
     call.node.database().request_restart_with_new_settings();
     health::state(call).await
@@ -83,7 +83,7 @@ pub(in crate::http) fn describe_restart(operation: OperationBuilder) -> Operatio
 
 /// `POST /cluster/leave`: leaves the cluster permanently.
 pub(in crate::http) async fn leave(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     begin_leave(&call.node, cluster(&call.node)?).await?;
     json(&status_of(&call.node).await?)
 }
@@ -117,7 +117,7 @@ pub(in crate::http) async fn begin_leave(node: &Node, cluster: &Cluster) -> Resu
 
 /// `POST /cluster/rejoin`: gives up the store, and joins as a new node.
 pub(in crate::http) async fn rejoin(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let status = status_of(&call.node).await?;
     if !call.node.database().admin().has_left()
         && !status.peers.iter().any(|peer| peer.founded_apart)
@@ -141,7 +141,7 @@ pub(in crate::http) fn describe_rejoin(operation: OperationBuilder) -> Operation
 
 /// `POST /cluster/forget`: removes a member that will not come back.
 pub(in crate::http) async fn forget(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let ForgetRequest { node } = json_body::read(&call)?;
     let cluster = cluster(&call.node)?;

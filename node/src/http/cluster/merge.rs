@@ -24,7 +24,7 @@ const MAX_LAG: Duration = Duration::from_secs(30);
 
 pub(in crate::http) async fn merge(mut call: Call) -> HandlerResult {
     let is_dry_run = call.query.take_switch("dry_run")?;
-    call.query.finish(&["dry_run"])?;
+    call.query.finish()?;
     let (batch, offers) = decode(&call.body)?;
     if call.caller.authenticated().is_some() {
         // It writes any key, and creates any user.

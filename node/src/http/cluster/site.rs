@@ -15,7 +15,7 @@ const LEAVE_WAIT: Duration = Duration::from_secs(5);
 
 /// `POST /cluster/site/leave`: all members of this site leave the cluster permanently.
 pub(in crate::http) async fn leave(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let status = status_of(&call.node).await?;
     let mut remaining = cluster(&call.node)?.leave_site(call.node.database(), &status)?;
     // Either way, the response has the progress.
@@ -35,7 +35,7 @@ pub(in crate::http) fn describe_leave(operation: OperationBuilder) -> OperationB
 
 /// `POST /cluster/site/forget`: removes all members of a site that will not come back.
 pub(in crate::http) async fn forget(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let ForgetSiteRequest { site } = json_body::read(&call)?;
     let name = site.parse().map_err(|error| Problem::Content(format!("site: {error}")))?;

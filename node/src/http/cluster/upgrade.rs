@@ -15,7 +15,7 @@ use crate::http::{Call, HandlerResult, Problem};
 use crate::storage::writer::Write;
 
 pub(in crate::http) async fn upgrade(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     let status = if call.node.phase().is_some() {
         cluster(&call.node)?.upgrade_format().await?;
         status_of(&call.node).await?

@@ -27,7 +27,7 @@ pub(super) const ANSWER_BYTES: usize = 256 << 10;
 const LONGEST_QUEUE: Duration = Duration::from_secs(20);
 
 pub(in crate::http) async fn answer(call: Call) -> HandlerResult {
-    call.query.finish(&[])?;
+    call.query.finish()?;
     rate_limit::take_one(&call)?;
     json_body::expect_json(&call, &[], "application/json")?;
     let request: Request = json_body::read(&call)?;

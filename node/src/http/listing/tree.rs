@@ -46,16 +46,7 @@ pub(in crate::http) async fn read(mut call: Call, prefix: Prefix) -> HandlerResu
     let lines = call.accepts(LINES)?;
     let format = take_format(&mut call.query, lines)?;
     let time = ListTime::take(&mut call)?;
-    call.query.finish(&[
-        "limit",
-        "after",
-        "depth",
-        "self",
-        "format",
-        "at",
-        "by_timestamp",
-        "skip_unknown",
-    ])?;
+    call.query.finish()?;
     let bytes = call.node.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
