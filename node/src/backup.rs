@@ -29,6 +29,7 @@ use std::time::Duration;
 use kvs_client::{Backup, BackupFailure, BackupProgress, BackupStatus};
 use kvs_config::{Schedule, Settings};
 use kvs_core::UnixMillis;
+use kvs_core::causes::with_causes;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::time::MissedTickBehavior;
@@ -227,7 +228,7 @@ impl Backups {
                 self.done(catalog::view(&manifest), took);
             }
             Ok(Err(error)) => {
-                let reason = chain(&error);
+                let reason = with_causes(&error);
                 tracing::error!(backup = %name, reason, "a backup was not made");
                 self.failed(&name, &database, reason);
             }
@@ -239,7 +240,7 @@ impl Backups {
     /// on it, and can wait longer for a busy S3.
     fn remove_interrupted(&self, database: &Database) {
         if let Err(error) = catalog::remove_interrupted(&*self.storage, database.identity().node) {
-            tracing::warn!(reason = chain(&error), "an interrupted backup was not removed");
+            tracing::warn!(reason = with_causes(&error), "an interrupted backup was not removed");
         }
     }
 
@@ -255,7 +256,7 @@ impl Backups {
                 }
             }
             Err(CatalogError::BackupStorage(error)) => {
-                tracing::warn!(reason = chain(&error), "old backups were not deleted");
+                tracing::warn!(reason = with_causes(&error), "old backups were not deleted");
             }
             Err(_) if stop.is_cancelled() => {}
             Err(error) => return Err(CreateError::ReadBack(error)),
@@ -285,7 +286,7 @@ impl Backups {
         let found = match database.ending_tasks().run_until_cancelled(finding).await?.ok()? {
             Ok(found) => found,
             Err(error) => {
-                let reason = chain(&error);
+                let reason = with_causes(&error);
                 tracing::warn!(reason, "the time of the last backup cannot be read");
                 return None;
             }
@@ -333,13 +334,4 @@ impl fmt::Debug for Backups {
 /// An invalid schedule was refused with the configuration.
 fn schedule_of(settings: &Settings) -> Option<Schedule> {
     settings.backup_schedule.as_deref()?.parse().ok()
-}
-
-/// An error with its causes.
-pub(super) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let causes = std::iter::successors(error.source(), |error| (*error).source());
-    causes.fold(error.to_string(), |text, cause| {
-        let cause = cause.to_string();
-        if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-    })
 }

@@ -2,6 +2,7 @@
 //! re-exports them, so that a change of a rule builds only the node again.
 
 pub mod acks;
+pub mod causes;
 pub mod clock;
 pub mod flags;
 pub mod id;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use kvs_client::{ClientError, Problem, SESSION_BEHIND};
 use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
+use kvs_types::causes::with_root_cause;
 
 use crate::local_nodes;
 
@@ -79,7 +80,7 @@ impl<E: Error + 'static> From<E> for Failure {
         {
             return Self::OutputClosed;
         }
-        let reason = with_cause(error);
+        let reason = with_root_cause(error);
         if let Some(error) = error.downcast_ref::<ClientError>() {
             return of_request(reason, error);
         }
@@ -134,16 +135,4 @@ fn credentials_hint() -> String {
             format!("; your own nodes on this machine need no token: {options}")
         }
     }
-}
-
-/// An error and its root cause in one line. The causes between them only name our libraries.
-pub fn with_cause(error: &(dyn Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let causes = std::iter::successors(error.source(), |error| (*error).source());
-    if let Some(root) = causes.last().map(ToString::to_string)
-        && !text.contains(&root)
-    {
-        text = format!("{text}: {root}");
-    }
-    text
 }

@@ -14,9 +14,10 @@ use http::HeaderValue;
 use kvs_client::{Client, http_client, with_scheme};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
+use kvs_types::causes::with_root_cause;
 
 pub(crate) use self::fitness::Fitness;
-use crate::failure::{Failure, with_cause};
+use crate::failure::Failure;
 use crate::local_nodes::{self, LocalNode};
 use crate::session::Saved;
 
@@ -386,7 +387,7 @@ fn read_authorities(path: &Path) -> Result<Vec<reqwest::Certificate>, Failure> {
     };
     let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
     let found = reqwest::Certificate::from_pem_bundle(&pem);
-    let found = found.map_err(|error| invalid(with_cause(&error)))?;
+    let found = found.map_err(|error| invalid(with_root_cause(&error)))?;
     if found.is_empty() { Err(invalid("there is none".to_owned())) } else { Ok(found) }
 }
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 use std::{fs, io};
 
 use kvs_core::UnixMillis;
+use kvs_core::causes::with_causes;
 use thiserror::Error;
 use tokio::sync::{Notify, SetOnce};
 use tokio_util::sync::CancellationToken;
 
 use super::storage::BackupStorage;
-use super::{BackupName, CatalogError, Progress, catalog, chain, create};
+use super::{BackupName, CatalogError, Progress, catalog, create};
 use crate::database::Database;
 use crate::storage::local;
 use crate::storage::records::Source;
@@ -93,7 +94,7 @@ impl Unpacked {
             (entry.name.clone(), folder.clone(), settings.disk_reserve.as_len() as u64);
         let keeping = async {
             let unpacking = tokio::task::spawn_blocking(move || {
-                unpack(&*storage, &name, &into, reserve).map_err(|error| chain(&error))
+                unpack(&*storage, &name, &into, reserve).map_err(|error| with_causes(&error))
             });
             let _ =
                 entry.result.set(unpacking.await.unwrap_or_else(|error| Err(error.to_string())));

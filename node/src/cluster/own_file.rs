@@ -6,11 +6,11 @@
 
 use std::path::{Path, PathBuf};
 
-use kvs_cli::failure::with_cause;
 use kvs_client::ClusterFile;
 use kvs_client::cluster_file::{FileError, ParseError};
 use kvs_config::Settings;
 use kvs_core::account::AccountPath;
+use kvs_core::causes::with_root_cause;
 use kvs_core::{Key, Kind, Prefix};
 use kvs_system::config;
 use thiserror::Error;
@@ -113,7 +113,7 @@ fn unusable(path: &Path, error: &FileError) -> UnusableFile {
         FileError::Wrong { wrong: ParseError::NotNames, .. } => {
             format!("the cluster file {} is empty or damaged", path.display())
         }
-        _ => with_cause(error),
+        _ => with_root_cause(error),
     };
     UnusableFile { reason }
 }

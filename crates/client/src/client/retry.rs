@@ -1,8 +1,8 @@
 //! What can help after a failed attempt, and the errors when nothing did.
 
-use std::error::Error;
 use std::time::Duration;
 
+use kvs_types::causes::with_causes;
 use reqwest::{
     Method, Request, Url,
     header::{IF_MATCH, IF_NONE_MATCH},
@@ -66,7 +66,7 @@ impl Remedy {
         let code = error.problem().and_then(|problem| problem.kind.rsplit(':').next());
         match (error, error.status(), code) {
             // The HTTP client has no type for this error.
-            (ClientError::Connect { .. }, ..) if describe(error).contains("certificate") => {
+            (ClientError::Connect { .. }, ..) if with_causes(error).contains("certificate") => {
                 Self::OtherNode
             }
             (_, Some(500), _) | (.., Some("session-invalid" | "read-only" | "disk-full")) => {
@@ -120,13 +120,7 @@ pub(super) fn unavailable(detail: String) -> ClientError {
 }
 
 pub(super) fn outcome_unknown(cause: &ClientError) -> ClientError {
-    problem(OUTCOME_UNKNOWN, 500, "The write may or may not be applied", describe(cause))
-}
-
-/// The error with its causes.
-pub(super) fn describe(error: &(dyn Error + 'static)) -> String {
-    let chain = std::iter::successors(Some(error), |&error| error.source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    problem(OUTCOME_UNKNOWN, 500, "The write may or may not be applied", with_causes(cause))
 }
 
 fn problem(kind: &str, status: u16, title: &str, detail: String) -> ClientError {

@@ -9,12 +9,13 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use kvs_client::{ChangesQuery, Client, ClientError, Watch, WatchUpdate};
 use kvs_system::config::Environment;
+use kvs_types::causes::with_root_cause;
 use tokio::time::{sleep, timeout};
 
 use super::nodes::Nodes;
 use super::outage::Outage;
 use super::trouble::{Cause, Trouble};
-use crate::failure::{Failure, with_cause};
+use crate::failure::Failure;
 use crate::remote::{Address, Remote, node_name};
 use crate::{CommandResult, output, session};
 
@@ -267,7 +268,7 @@ impl<'a> Subscription<'a> {
 async fn next_update(stream: Option<&mut Watch>) -> Result<WatchUpdate, Trouble> {
     let Some(stream) = stream else { return pending().await };
     match stream.next_update().await {
-        Some(update) => update.map_err(|error| Trouble::passing(with_cause(&error))),
+        Some(update) => update.map_err(|error| Trouble::passing(with_root_cause(&error))),
         None => Err(Trouble::passing("the node has ended the stream of changes")),
     }
 }

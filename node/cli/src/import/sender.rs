@@ -13,6 +13,7 @@ use kvs_client::{
 use kvs_formats::import::{Effect, Expiry, Record, place};
 use kvs_system::text::escaped;
 use kvs_system::time::{Clock as _, SystemClock};
+use kvs_types::causes::with_root_cause;
 use kvs_types::{Key, VersionId, flags};
 use uuid::Uuid;
 
@@ -20,7 +21,6 @@ use super::Counts;
 use super::batches::{Batch, Batches, QueuedRecord};
 use super::journal::Journal;
 use super::source::Progress;
-use crate::failure::with_cause;
 use crate::format::{MIN_TTL, excerpt};
 use crate::{CommandResult, Failure};
 
@@ -447,6 +447,6 @@ fn interrupted(batch: &[QueuedRecord], error: &ClientError) -> Failure {
     let (first, last) = (line(batch.first()), line(batch.last()));
     Failure::new(format!(
         "the import stopped between lines {first} and {last}: {}; run it again to continue",
-        with_cause(error)
+        with_root_cause(error)
     ))
 }

@@ -7,13 +7,13 @@ mod reader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvs_types::causes::with_root_cause;
 use minijinja::{Error, ErrorKind, UndefinedBehavior};
 use thiserror::Error;
 
 use self::json::Digits;
 use self::language::environment;
 use self::reader::{Reader, Reads};
-use crate::failure::with_cause;
 use crate::follow::{Selection, Snapshot};
 
 /// The most numbers that are tried one by one, in a template that calculates with some.
@@ -55,7 +55,7 @@ impl Template {
         let parsed = environment(UndefinedBehavior::Strict)
             .template_from_named_str(&template.name, &template.text)
             .map(drop);
-        parsed.map_err(|error| RenderError::Invalid(with_cause(&error)))?;
+        parsed.map_err(|error| RenderError::Invalid(with_root_cause(&error)))?;
         Ok(template)
     }
 
@@ -122,14 +122,14 @@ impl Template {
     fn explain(&self, error: &Error, missing: &BTreeSet<String>) -> RenderError {
         let keys = missing.iter().map(String::as_str).collect::<Vec<_>>().join(" or ");
         if missing.is_empty() {
-            return RenderError::Invalid(with_cause(error));
+            return RenderError::Invalid(with_root_cause(error));
         }
         // Without a detail, the undefined value is not from the template itself.
         RenderError::Missing(match (error.kind(), error.detail(), error.line()) {
             (ErrorKind::UndefinedError, None, Some(line)) => {
                 format!("{}:{line} needs a value of {keys}", self.name)
             }
-            _ => format!("{}; there is no value of {keys}", with_cause(error)),
+            _ => format!("{}; there is no value of {keys}", with_root_cause(error)),
         })
     }
 }

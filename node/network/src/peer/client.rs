@@ -14,6 +14,7 @@ use http_body_util::Full;
 use hyper::client::conn::http2::{Builder, Connection, SendRequest};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kvs_core::NodeId;
+use kvs_core::causes::root_cause;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, DnsName, ServerName};
 use tokio::io::AsyncBufReadExt as _;
@@ -31,7 +32,7 @@ pub use self::connection::{PeerConnection, PeerStream};
 use kvs_system::listener::{Tracked, prepare};
 
 pub(super) use self::activity::{Activity, Watched};
-pub(super) use self::connection::{Closing, root_cause};
+pub(super) use self::connection::Closing;
 use super::tls::{CredentialsError, PeerName, anonymous_config, name_of, refuses_certificate};
 use super::{
     CONNECTION_WINDOW, Credentials, PONG_TIMEOUT, PeerError, PeerLimits, PeerMetrics, STREAM_WINDOW,

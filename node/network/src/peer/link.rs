@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use kvs_core::causes::root_cause;
 use kvs_core::{NodeId, SiteName};
 use kvs_system::listener::{Tracked, prepare};
 use rustls::pki_types::CertificateDer;
@@ -29,7 +30,7 @@ use webpki::KeyUsage;
 pub use self::error::LinkError;
 pub use self::port::{LinkAcceptor, LinkPort};
 
-use super::client::{Activity, Closing, Watched, node_of, root_cause};
+use super::client::{Activity, Closing, Watched, node_of};
 use super::server::{RequestContext, http2_builder};
 use super::{
     Credentials, PeerCaller, PeerClient, PeerConnection, PeerError, PeerHandler, PeerRole,

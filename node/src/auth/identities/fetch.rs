@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kvs_client::http_client;
+use kvs_core::causes::root_cause;
 use kvs_system::text;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url, redirect};
@@ -207,9 +208,5 @@ pub(super) async fn read(path: &Path) -> Result<Vec<u8>, FetchError> {
 
 fn failed(url: &Url, error: &reqwest::Error) -> FetchError {
     // The innermost cause says more than that a request failed.
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    FetchError::Failed { url: url.to_string(), reason: cause.to_string() }
+    FetchError::Failed { url: url.to_string(), reason: root_cause(error) }
 }

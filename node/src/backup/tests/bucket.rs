@@ -41,7 +41,7 @@ async fn write(bucket: &Arc<Bucket>, file: &'static str, size: usize) -> Result<
         let bytes = vec![7; size];
         let written =
             bucket.write(file, &CancellationToken::new(), &mut |out| out.write_all(&bytes));
-        written.map_err(|error| chain(&error))
+        written.map_err(|error| with_causes(&error))
     })
     .await
 }
@@ -106,7 +106,7 @@ async fn writes_after_a_failure_fail_too() {
             Ok(())
         })
     });
-    let error = chain(&error.await.unwrap_err());
+    let error = with_causes(&error.await.unwrap_err());
     assert!(error.contains("AccessDenied"), "{error}");
 }
 

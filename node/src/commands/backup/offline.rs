@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use kvs_cli::failure::with_cause;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_config::{BackupTarget, Settings};
+use kvs_core::causes::with_root_cause;
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
@@ -83,7 +83,7 @@ impl Verify {
         }
         let manifest = match verified {
             Err(error) if lacks_room(&error) => {
-                let reason = with_cause(&error);
+                let reason = with_root_cause(&error);
                 return Err(Failure::new(format!(
                     "{name} was not checked: {reason}; set TMPDIR to a folder with room for it"
                 )));

@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use kvs_cli::failure::with_cause;
 use kvs_config::{Effective, PeerTls, Settings};
+use kvs_core::causes::with_root_cause;
 use kvs_system::config::{self, Sources};
 use kvs_system::logging::Logging;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -181,7 +181,7 @@ impl Reload {
             Some(cluster) => cluster.reload_credentials(node.database()).await,
             None => Ok(false),
         };
-        match reloaded.map_err(|error| with_cause(&error)) {
+        match reloaded.map_err(|error| with_root_cause(&error)) {
             Ok(has_changed) => {
                 self.peer_report = peer_report(self.settings());
                 if has_changed {
@@ -237,7 +237,7 @@ impl Reload {
             }
             return None;
         }
-        let loaded = self.sources.load().map_err(|error| with_cause(&error));
+        let loaded = self.sources.load().map_err(|error| with_root_cause(&error));
         if let Err(reason) = &loaded
             && self.configuration_report.fail(reason)
         {

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use kvs_cli::failure::with_cause;
 use kvs_client::{Client, ClientError, SESSION_BEHIND, SESSION_INVALID};
+use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Request, Response, WAIT_SECONDS, transfer_time};
@@ -203,7 +203,7 @@ fn http(invitation: &Invitation, read_timeout: Duration) -> Result<reqwest::Clie
         authorities.iter().cloned().fold(http, reqwest::ClientBuilder::tls_certs_only)
     };
     kvs_client::http_client(&invitation.hub[0], builder)
-        .map_err(|error| Fault::Unavailable(with_cause(&error)))
+        .map_err(|error| Fault::Unavailable(with_root_cause(&error)))
 }
 
 /// A new invitation cannot decrypt the saved token, and begins with its own.
@@ -219,7 +219,7 @@ fn fault(error: &ClientError) -> Fault {
     let Some(problem) = error.problem() else {
         return match error.status() {
             Some(413) => Fault::TooLarge,
-            _ => Fault::Unavailable(with_advice(with_cause(error))),
+            _ => Fault::Unavailable(with_advice(with_root_cause(error))),
         };
     };
     let text = format!("the hub answers: {}", problem.detail);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
+use kvs_types::causes::with_causes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -120,7 +121,7 @@ impl Follower {
     /// Publishes the error. Logs only the first one of an outage, and each new kind of refusal.
     fn report(&mut self, error: &ClientError) {
         let (text, kind) =
-            (retry::describe(error), error.problem().map(|problem| problem.kind.clone()));
+            (with_causes(error), error.problem().map(|problem| problem.kind.clone()));
         let is_new_refusal = Remedy::of(error) == Remedy::GiveUp && kind != self.logged_kind;
         if is_new_refusal || self.state.borrow().error.is_none() {
             let suffix = kind.as_ref().map(|kind| format!(" [{kind}]")).unwrap_or_default();

@@ -15,6 +15,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http2::SendRequest;
 use hyper::{Method, Request, Response, StatusCode, header};
 use kvs_core::NodeId;
+use kvs_core::causes::root_cause;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -249,9 +250,4 @@ impl fmt::Debug for PeerStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PeerStream").field("ended", &self.ended).finish_non_exhaustive()
     }
-}
-
-pub(in crate::peer) fn root_cause(error: &(dyn Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes.last().map_or_else(String::new, ToString::to_string)
 }
