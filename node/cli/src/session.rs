@@ -1,13 +1,14 @@
 //! Sessions across commands: `kvs get` reads what `kvs put` wrote, also if the two use different nodes.
 //! `~/.kvs/sessions` has a file for each server, and a command with several servers uses the files of all.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, IsTerminal as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use kvs_client::Client;
+use kvs_system::draft::{Draft, PRIVATE, Survives};
 
 use crate::{output, remote};
 
@@ -54,11 +55,9 @@ impl Saved {
         if tokens == saved {
             return Ok(());
         }
-        let new = path.with_extension(std::process::id().to_string());
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(tokens.join(",").as_bytes())?;
-        fs::rename(new, path)
+        let draft = Draft::beside(path, PRIVATE)?;
+        draft.file().write_all(tokens.join(",").as_bytes())?;
+        draft.publish(path, Survives::Nothing)
     }
 
     /// A command that succeeded does not fail because of a home that cannot be written: the next one may then be answered with

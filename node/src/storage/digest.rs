@@ -6,13 +6,14 @@
 
 mod saved;
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::digest::{DigestItem, DigestKey, DigestTree, Summary, TreePosition, VersionRef};
+use kvs_system::draft::{self, SHARED, Survives};
 
 use crate::storage::store::{Column, Read, StoreError, rows};
 
@@ -108,13 +109,8 @@ impl Digest {
             return Ok(());
         }
         let bytes = saved::encode(&self.lock(), sequence);
-        let temporary = data_dir.join(format!("{FILE}.new"));
-        let mut file = File::create(&temporary)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        fs::rename(temporary, data_dir.join(FILE))?;
         // After the stop, the machine may be switched off before the directory is written.
-        File::open(data_dir)?.sync_all()
+        draft::replace(&data_dir.join(FILE), &bytes, SHARED, Survives::New)
     }
 
     fn add(&self, items: &mut Vec<DigestItem>) {

@@ -10,6 +10,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use kvs_system::draft::{self, SHARED, Survives};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -78,9 +79,7 @@ impl MountCheck {
         if let Some(folder) = self.file.parent() {
             fs::create_dir_all(folder)?;
         }
-        let unfinished = self.file.with_extension("new");
-        fs::write(&unfinished, serde_json::to_vec(&saved)?)?;
-        fs::rename(&unfinished, &self.file)
+        draft::replace(&self.file, &serde_json::to_vec(&saved)?, SHARED, Survives::OldOrNew)
     }
 
     /// Whether the file is on another disk, and the disk keeps its content when the machine restarts.

@@ -5,14 +5,12 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
-use tempfile::Builder;
+use kvs_system::draft::{Draft, PRIVATE, SHARED, Survives};
 
 use crate::Failure;
 
 /// The bits of a mode without those for the type of a file.
 const MODE_BITS: u32 = 0o7777;
-/// What a program asks for when it creates a file. The umask removes some of it.
-const DEFAULT_MODE: u32 = 0o666;
 
 /// Writes a file unless it has this text already. Returns whether it was written.
 ///
@@ -40,13 +38,8 @@ pub fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failu
 }
 
 fn write(path: &Path, text: &str, mode: Option<u32>, old: Option<&Metadata>) -> io::Result<()> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let mut builder = Builder::new();
-    if mode.is_none() {
-        builder.permissions(Permissions::from_mode(DEFAULT_MODE));
-    }
-    let new = builder.prefix(".kvs-").tempfile_in(folder.unwrap_or(Path::new(".")))?;
-    let mut file: &File = new.as_file();
+    let draft = Draft::beside(path, if mode.is_some() { PRIVATE } else { SHARED })?;
+    let mut file = draft.file();
     if let Some(old) = old {
         keep_owner(file, old)?;
     }
@@ -54,9 +47,7 @@ fn write(path: &Path, text: &str, mode: Option<u32>, old: Option<&Metadata>) -> 
         file.set_permissions(Permissions::from_mode(mode))?;
     }
     file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    new.persist(path)?;
-    Ok(())
+    draft.publish(path, Survives::OldOrNew)
 }
 
 fn keep_owner(file: &File, old: &Metadata) -> io::Result<()> {

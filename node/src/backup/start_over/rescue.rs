@@ -1,10 +1,8 @@
 //! Exports the writes that only this node may have, before it starts over. Unlike the backup of the whole store, people
 //! can read this file, and `kvs import` takes it from any machine.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,6 +10,7 @@ use bytes::Bytes;
 use kvs_config::Settings;
 use kvs_core::store_merge::access::reveals;
 use kvs_core::{Body, Kind, Meta, RecordId, Timestamp, UnixMillis, Value, Version};
+use kvs_system::draft::{Draft, PRIVATE, Survives};
 use serde_json::json;
 use thiserror::Error;
 
@@ -35,31 +34,10 @@ pub(super) fn write(
     replicated_up_to: Timestamp,
     now: UnixMillis,
 ) -> Result<Option<(PathBuf, u64)>, RescueError> {
-    let partial = settings.data_dir.join(".rescue.partial");
     let path = settings.data_dir.join(format!("rescue-{now}.ndjson"));
-    let written = write_lines(store, &partial, replicated_up_to, now).and_then(|count| {
-        if count == 0 {
-            return Ok(None);
-        }
-        let moved =
-            fs::rename(&partial, &path).and_then(|()| File::open(&settings.data_dir)?.sync_all());
-        moved.map_err(|source| RescueError::Write { path: path.clone(), source })?;
-        Ok(Some((path, count)))
-    });
-    // It is gone already if all went well.
-    let _ = fs::remove_file(&partial);
-    written
-}
-
-fn write_lines(
-    store: &dyn Store,
-    path: &Path,
-    replicated_up_to: Timestamp,
-    now: UnixMillis,
-) -> Result<u64, RescueError> {
-    let failed = |source| RescueError::Write { path: path.to_owned(), source };
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
-    let mut file = BufWriter::new(file.map_err(failed)?);
+    let failed = |source| RescueError::Write { path: path.clone(), source };
+    let draft = Draft::at(&settings.data_dir.join(".rescue.partial"), PRIVATE).map_err(failed)?;
+    let mut file = BufWriter::new(draft.file());
     let mut count = 0;
     let metadata = MetaKeys::load(store)?;
     let mut rows = store.scan(Column::Data, &[], &[0xff]);
@@ -80,9 +58,12 @@ fn write_lines(
             count += 1;
         }
     }
-    let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
-    file.sync_all().map_err(failed)?;
-    Ok(count)
+    file.into_inner().map_err(|error| failed(error.into_error()))?;
+    if count == 0 {
+        return Ok(None);
+    }
+    draft.publish(&path, Survives::New).map_err(failed)?;
+    Ok(Some((path, count)))
 }
 
 /// `rescued` keeps an import from replacing what was written later, and `private` from writing the value at all.

@@ -1,11 +1,11 @@
 //! Stores backups in a folder.
 
 use std::fmt;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use kvs_system::draft::{Draft, Survives};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupStorage, BackupStorageError, Stored, is_name};
@@ -41,19 +41,13 @@ impl Folder {
 
     fn fill(
         &self,
-        partial: &Path,
         file: &str,
         stop: &CancellationToken,
         fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(MODE);
-        let opened = options.open(partial)?;
-        let mut out = LimitedFile { file: opened, unchecked: CHECK_EVERY, folder: self, stop };
-        fill(&mut out)?;
-        out.file.sync_all()?;
-        fs::rename(partial, self.path.join(file))?;
-        File::open(&self.path)?.sync_all()
+        let draft = Draft::at(&self.path.join(format!(".{file}{PARTIAL}")), MODE)?;
+        fill(&mut LimitedFile { file: draft.file(), unchecked: CHECK_EVERY, folder: self, stop })?;
+        draft.publish(&self.path.join(file), Survives::New)
     }
 
     fn check_room(&self) -> io::Result<()> {
@@ -69,7 +63,7 @@ impl Folder {
 
 /// A file that can be written until the disk is full or the node stops.
 struct LimitedFile<'a> {
-    file: File,
+    file: &'a File,
     /// Bytes written since the free space was checked.
     unchecked: u64,
     folder: &'a Folder,
@@ -134,12 +128,7 @@ impl BackupStorage for Folder {
         fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
     ) -> Result<(), BackupStorageError> {
         fs::create_dir_all(&self.path).map_err(self.failed("make"))?;
-        let partial = self.path.join(format!(".{file}{PARTIAL}"));
-        self.fill(&partial, file, stop, fill).map_err(|error| {
-            // If this fails too, the next backup deletes the file.
-            let _ = fs::remove_file(&partial);
-            self.failed(format!("write {file} in"))(error)
-        })
+        self.fill(file, stop, fill).map_err(self.failed(format!("write {file} in")))
     }
 
     fn delete(&self, file: &str) -> Result<(), BackupStorageError> {

@@ -1,9 +1,7 @@
 //! Background maintenance of accounts: creates the first user of a cluster, and seals signing keys for a new cluster
 //! secret. It changes no user or group: that could undo what a person has done on another node.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +10,7 @@ use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
 use kvs_core::audit::Subject;
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
+use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
@@ -135,10 +134,5 @@ async fn create_root_token(node: &Arc<Node>) -> Result<CreatedToken, AccountErro
 
 /// Saves a token in a file that only its owner can read.
 fn save_token(path: &Path, token: &str) -> io::Result<()> {
-    let unfinished = path.with_extension("new");
-    let _absent = fs::remove_file(&unfinished);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished)?;
-    writeln!(file, "{token}")?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)
+    draft::replace(path, format!("{token}\n").as_bytes(), PRIVATE, Survives::New)
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_core::NodeId;
 use kvs_core::audit::{SignedTreeHead, Tampered};
+use kvs_system::draft::{Draft, SHARED, Survives};
 use thiserror::Error;
 
 pub use self::format::Header;
@@ -140,21 +141,19 @@ impl AuditArchives {
     pub fn write(
         &self,
         part: &Part<'_>,
-        next: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
+        mut next: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
         sign: impl FnOnce(&ResumePoint) -> Option<SignedHeadWithKey>,
     ) -> Result<(PathBuf, ResumePoint), ArchiveError> {
         let path = self.path(part.begin.size());
-        let draft = path.with_extension("tmp");
         fs::create_dir_all(&self.folder).map_err(failed(&self.folder))?;
         self.check_room(part)?;
-        let written = write_file(&draft, part, next, sign);
-        let end = written.inspect_err(|_failed| {
-            // If this fails too, the next attempt overwrites the file.
-            let _ = fs::remove_file(&draft);
-        })?;
-        fs::rename(&draft, &path).map_err(failed(&path))?;
-        let folder = File::open(&self.folder).and_then(|folder| folder.sync_all());
-        folder.map_err(failed(&self.folder))?;
+        let draft = Draft::at(&path.with_extension("tmp"), SHARED).map_err(failed(&path))?;
+        let mut writer = ArchiveWriter::begin(draft.file(), &path, part)?;
+        for sequence in part.begin.size()..part.begin.size() + part.count {
+            writer.add(sequence, &next(sequence)?)?;
+        }
+        let end = writer.finish(sign)?;
+        draft.publish(&path, Survives::New).map_err(failed(&path))?;
         Ok((path, end))
     }
 
@@ -167,20 +166,6 @@ impl AuditArchives {
         }
         Ok(())
     }
-}
-
-/// Writes and syncs an archive.
-fn write_file(
-    draft: &Path,
-    part: &Part<'_>,
-    mut next: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
-    sign: impl FnOnce(&ResumePoint) -> Option<SignedHeadWithKey>,
-) -> Result<ResumePoint, ArchiveError> {
-    let mut writer = ArchiveWriter::begin(draft, part)?;
-    for sequence in part.begin.size()..part.begin.size() + part.count {
-        writer.add(sequence, &next(sequence)?)?;
-    }
-    writer.finish(sign)
 }
 
 /// An open archive.

@@ -9,6 +9,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use thiserror::Error;
 
 use super::{InstanceName, InstanceRecord, Registry, RegistryError};
+use crate::draft::{self, SHARED, Survives};
 
 /// Held while an instance runs.
 ///
@@ -58,10 +59,8 @@ impl InstanceLock {
     pub fn publish(&self, record: &InstanceRecord) -> Result<(), RegistryError> {
         let path = self.registry.record_file(&self.name);
         let failed = || RegistryError::new("write", &path);
-        let temporary = path.with_extension("json.new");
         let text = serde_json::to_vec(record).map_err(io::Error::from).map_err(failed())?;
-        fs::write(&temporary, text).map_err(failed())?;
-        fs::rename(&temporary, &path).map_err(failed())
+        draft::replace(&path, &text, SHARED, Survives::Nothing).map_err(failed())
     }
 
     /// Removes the files of the instance, which marks it as stopped and not crashed.

@@ -123,9 +123,9 @@ impl<'a> ArchiveReader<'a> {
 }
 
 /// Writes an archive.
-pub(super) struct ArchiveWriter {
+pub(super) struct ArchiveWriter<'a> {
     path: PathBuf,
-    file: BufWriter<File>,
+    file: BufWriter<&'a File>,
     /// `None` if entries are not verified.
     verifier: Option<Verifier>,
     position: ResumePoint,
@@ -134,9 +134,12 @@ pub(super) struct ArchiveWriter {
     at: u64,
 }
 
-impl ArchiveWriter {
-    pub(super) fn begin(path: &Path, part: &Part<'_>) -> Result<Self, ArchiveError> {
-        let file = File::create(path).map_err(failed(path))?;
+impl<'a> ArchiveWriter<'a> {
+    pub(super) fn begin(
+        file: &'a File,
+        path: &Path,
+        part: &Part<'_>,
+    ) -> Result<Self, ArchiveError> {
         let position = part.begin.clone();
         let node = part.node;
         let first = position.size();
@@ -169,7 +172,7 @@ impl ArchiveWriter {
         self.put_sized(row)
     }
 
-    /// Writes the trailer and syncs the file. Returns the position after the last entry.
+    /// Writes the trailer. Returns the position after the last entry.
     pub(super) fn finish(
         mut self,
         sign: impl FnOnce(&ResumePoint) -> Option<SignedHeadWithKey>,
@@ -180,8 +183,7 @@ impl ArchiveWriter {
         self.put(&trailer)?;
         self.put(&length(&trailer))?;
         self.put(END)?;
-        let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_all());
-        synced.map_err(failed(&self.path))?;
+        self.file.flush().map_err(failed(&self.path))?;
         Ok(self.position)
     }
 
