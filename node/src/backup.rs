@@ -172,7 +172,7 @@ impl Backups {
 
     /// Starts a backup in the background. The node must have all data of its cluster.
     pub fn begin(self: &Arc<Self>, database: &Arc<Database>) -> Result<BackupName, BeginError> {
-        if database.is_restart_requested() {
+        if database.lifecycle().is_restart_requested() {
             return Err(BeginError::NotCaughtUp);
         }
         let store = self.store.clone().ok_or(BeginError::NotOnDisk)?;
@@ -187,7 +187,7 @@ impl Backups {
         state.timetable.began(at);
         drop(state);
         let making = self.clone().make(database.clone(), store, name.clone(), at, progress);
-        database.spawn(making);
+        database.lifecycle().spawn(making);
         Ok(name)
     }
 
@@ -211,7 +211,7 @@ impl Backups {
                     name: &name,
                     node_name: &database.name(),
                     at,
-                    stop: database.ending_tasks(),
+                    stop: database.lifecycle().ending_tasks(),
                     progress: &progress,
                 };
                 backups.remove_interrupted(&database);
@@ -246,7 +246,7 @@ impl Backups {
 
     /// Deletes backups older than `backup_retention`. Fails only if the new backup turns out to be damaged.
     fn delete_old(&self, database: &Database, new: &BackupName) -> Result<(), CreateError> {
-        let (kept, stop) = ((database.identity().node, new), database.ending_tasks());
+        let (kept, stop) = ((database.identity().node, new), database.lifecycle().ending_tasks());
         let retention = database.settings().backup_retention.into();
         let now = database.safe_time();
         match catalog::prune(&*self.storage, kept, retention, now, stop) {
@@ -270,7 +270,8 @@ impl Backups {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let last = self.find_last(&database).await.unwrap_or(database.identity().first_started);
         self.lock().timetable.resume(last, database.now());
-        while database.ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
+        while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some()
+        {
             let (now, uptime) = (database.now(), database.uptime());
             let is_due = self.lock().timetable.advance(now, uptime);
             if is_due {
@@ -283,14 +284,15 @@ impl Backups {
     async fn find_last(self: &Arc<Self>, database: &Database) -> Option<UnixMillis> {
         let backups = self.clone();
         let finding = tokio::task::spawn_blocking(move || backups.find());
-        let found = match database.ending_tasks().run_until_cancelled(finding).await?.ok()? {
-            Ok(found) => found,
-            Err(error) => {
-                let reason = with_causes(&error);
-                tracing::warn!(reason, "the time of the last backup cannot be read");
-                return None;
-            }
-        };
+        let found =
+            match database.lifecycle().ending_tasks().run_until_cancelled(finding).await?.ok()? {
+                Ok(found) => found,
+                Err(error) => {
+                    let reason = with_causes(&error);
+                    tracing::warn!(reason, "the time of the last backup cannot be read");
+                    return None;
+                }
+            };
         let node = database.identity().node;
         let own = found
             .iter()

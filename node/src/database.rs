@@ -5,13 +5,14 @@ pub mod admin;
 mod attempts;
 mod disk_monitor;
 pub mod edges;
+mod lifecycle;
 mod open;
 mod read;
 pub mod schemas;
 mod tasks;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kvs_config::Settings;
@@ -20,11 +21,7 @@ use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_system::time::Clock as _;
 use thiserror::Error;
-use tokio::runtime::Handle;
-use tokio::sync::{SetOnce, watch};
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio::sync::watch;
 
 use self::attempts::RecordLocks;
 use self::edges::Edges;
@@ -41,6 +38,7 @@ use crate::storage::writer::{RecentWrites, SubmitError, Write, WriteResult, Writ
 
 pub use self::attempts::{Attempts, Contended};
 pub use self::disk_monitor::DiskState;
+pub use self::lifecycle::Lifecycle;
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
@@ -79,18 +77,8 @@ pub struct Database {
     tail: Arc<RecentWrites>,
     newest_format: Format,
     audit: Arc<Audit>,
-    /// Cancelled to request a restart.
-    restart: CancellationToken,
-    /// Whether the restart is to read the configuration again.
-    wants_new_settings: AtomicBool,
-    draining: CancellationToken,
-    ending_streams: CancellationToken,
-    finishing_requests: CancellationToken,
-    ending_tasks: CancellationToken,
     disk: watch::Sender<DiskState>,
-    /// The fatal error after which the node stops.
-    failure: SetOnce<String>,
-    tasks: TaskTracker,
+    lifecycle: Lifecycle,
 }
 
 impl Database {
@@ -176,7 +164,7 @@ impl Database {
     pub(crate) fn finish_leaving(&self) {
         self.start_leaving();
         self.admin.depart(Departure::Left);
-        self.ending_streams.cancel();
+        self.lifecycle.ending_streams().cancel();
     }
 
     /// Whether less space is free than `disk_reserve`, so that new data is refused.
@@ -222,108 +210,21 @@ impl Database {
         Attempts::new(&self.writer, &self.locks)
     }
 
-    /// Requests a restart of the node within its process, with what its store has then.
-    pub fn request_restart(&self) {
-        self.restart.cancel();
-    }
-
-    /// Like [`Self::request_restart`], with the settings that the configuration has then.
-    pub fn request_restart_with_new_settings(&self) {
-        self.wants_new_settings.store(true, Ordering::Release);
-        self.request_restart();
-    }
-
-    pub fn wants_new_settings(&self) -> bool {
-        self.wants_new_settings.load(Ordering::Acquire)
-    }
-
-    pub fn is_restart_requested(&self) -> bool {
-        self.restart.is_cancelled()
-    }
-
-    /// Waits until a restart is requested.
-    pub async fn until_restart_requested(&self) {
-        self.restart.cancelled().await;
-    }
-
-    /// Asks clients to connect elsewhere, shortly before the node stops. It still serves requests.
-    pub fn begin_draining(&self) {
-        self.draining.cancel();
-    }
-
-    /// Cancelled by [`Self::begin_draining`].
-    pub const fn draining(&self) -> &CancellationToken {
-        &self.draining
+    pub const fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
     }
 
     /// Whether clients should use other nodes: this one is about to stop, or an administrator drains it.
     pub fn is_draining(&self) -> bool {
-        self.draining.is_cancelled() || self.admin.is_draining()
+        self.lifecycle.draining().is_cancelled() || self.admin.is_draining()
     }
 
     /// Waits until clients should use other nodes.
     pub async fn until_draining(&self) {
         tokio::select! {
-            () = self.draining.cancelled() => {}
+            () = self.lifecycle.draining().cancelled() => {}
             () = self.admin.until_draining() => {}
         }
-    }
-
-    /// Cancelled when the node stops accepting connections of clients, and only finishes requests in flight. What would
-    /// keep a client waiting ends then: streams of changes and blocking queries. Replication goes on.
-    pub const fn finishing_requests(&self) -> &CancellationToken {
-        &self.finishing_requests
-    }
-
-    /// Cancelled with [`Self::finishing_requests`], or when the node has left its cluster and learns of no more changes.
-    pub const fn ending_streams(&self) -> &CancellationToken {
-        &self.ending_streams
-    }
-
-    /// Cancelled after the last request of a client, when another node was sent its writes. Replication, backups and
-    /// maintenance end then.
-    pub const fn ending_tasks(&self) -> &CancellationToken {
-        &self.ending_tasks
-    }
-
-    /// Stops the node after an error that it cannot recover from.
-    pub(crate) fn fail(&self, reason: String) {
-        tracing::error!(reason, "the node stops after a fatal error");
-        // Later errors are consequences of the first.
-        let _ = self.failure.set(reason);
-    }
-
-    /// Waits until a fatal error.
-    pub(crate) async fn until_failed(&self) {
-        self.failure.wait().await;
-    }
-
-    /// Why the node stopped by itself.
-    pub(crate) fn failure_reason(&self) -> String {
-        let known = self.failure.get().cloned();
-        known.unwrap_or_else(|| "the node ended by itself; its log has the reason".to_owned())
-    }
-
-    /// Runs a task that the node waits for when it stops. It must end once [`Self::ending_tasks`] is cancelled, or after
-    /// a bounded time.
-    pub fn spawn<T: Send + 'static>(
-        &self,
-        task: impl Future<Output = T> + Send + 'static,
-    ) -> JoinHandle<T> {
-        self.tasks.spawn(task)
-    }
-
-    /// Like [`Self::spawn`], from a thread outside the runtime.
-    pub(crate) fn spawn_on<T: Send + 'static>(
-        &self,
-        runtime: &Handle,
-        task: impl Future<Output = T> + Send + 'static,
-    ) {
-        drop(self.tasks.spawn_on(task, runtime));
-    }
-
-    pub(crate) const fn tasks(&self) -> &TaskTracker {
-        &self.tasks
     }
 
     pub fn authenticator(&self) -> &Authenticator {

@@ -106,7 +106,7 @@ fn start(settings: Settings) -> Running {
 /// Starts a node whose log only the test maintains. Which heads are signed would otherwise depend on timing.
 fn start_with(settings: Settings, clock: Arc<ManualClock>) -> Running {
     let running = Running::start(settings, clock).unwrap();
-    running.node.database().ending_tasks().cancel();
+    running.node.database().lifecycle().ending_tasks().cancel();
     running
 }
 

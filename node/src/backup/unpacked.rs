@@ -64,11 +64,11 @@ impl Unpacked {
             let mut entries = self.lock();
             entries.retain(|entry| !entry.unwanted.is_cancelled());
             entries.iter().find(|entry| entry.name == name).cloned().unwrap_or_else(|| {
-                let unwanted = database.ending_tasks().child_token();
+                let unwanted = database.lifecycle().ending_tasks().child_token();
                 let entry =
                     Arc::new(Entry { name, result: SetOnce::new(), used: Notify::new(), unwanted });
                 entries.push(entry.clone());
-                database.spawn(Self(self.0.clone()).keep(
+                database.lifecycle().spawn(Self(self.0.clone()).keep(
                     entry.clone(),
                     database.clone(),
                     storage.clone(),

@@ -134,7 +134,7 @@ pub(super) async fn follow_name(database: Arc<Database>, failure_detector: Failu
             Ok(ip) if ip == current => {}
             Ok(ip) if !listens_on_ipv6 && listener::bound_for(bound, Some(ip)).is_ipv6() => {
                 tracing::warn!("{name} now has the address {ip}: restarting to listen on IPv6");
-                database.request_restart();
+                database.lifecycle().request_restart();
                 return;
             }
             Ok(ip) => {

@@ -102,11 +102,14 @@ pub(super) async fn request_from_seeds(
     seeds: &[Seed],
 ) -> Option<ClusterFile> {
     tracing::info!("no cluster file: waiting for a seed on this machine to send its own");
-    let (tasks, shutdown) = (database.tasks().clone(), database.ending_tasks().clone());
+    let (tasks, shutdown) =
+        (database.lifecycle().tasks().clone(), database.lifecycle().ending_tasks().clone());
     let metrics = Arc::new(PeerMetrics::default());
     let client = PeerClient::anonymous(metrics, PeerLimits::default(), tasks, shutdown.clone());
     let client = client
-        .map_err(|error| database.fail(format!("the cluster file cannot be requested: {error}")))
+        .map_err(|error| {
+            database.lifecycle().fail(format!("the cluster file cannot be requested: {error}"))
+        })
         .ok()?;
     let mut ticks = tokio::time::interval(REQUEST_INTERVAL);
     let settings = database.settings();
@@ -160,7 +163,7 @@ fn save(database: &Database, file: ClusterFile) -> Option<ClusterFile> {
     let path = config::cluster_file(database.settings());
     if let Some(found) = database.identity().cluster.filter(|own| *own != file.cluster()) {
         let data_dir = database.settings().data_dir.clone();
-        database.fail(ClusterError::FileGone { data_dir, found, path }.to_string());
+        database.lifecycle().fail(ClusterError::FileGone { data_dir, found, path }.to_string());
         return None;
     }
     let saved = file.save_new(&path).map_err(|error| error.to_string()).and_then(|()| {
@@ -170,7 +173,9 @@ fn save(database: &Database, file: ClusterFile) -> Option<ClusterFile> {
     match saved {
         Ok(()) => Some(file),
         Err(error) => {
-            database.fail(format!("cannot save the cluster file {}: {error}", path.display()));
+            database
+                .lifecycle()
+                .fail(format!("cannot save the cluster file {}: {error}", path.display()));
             None
         }
     }

@@ -51,7 +51,7 @@ impl Discovery {
         let mut events = self.failure_detector.events();
         let mut views = self.failure_detector.watch();
         let mut repeat = tokio::time::interval(REPEAT_INTERVAL);
-        let end = self.database.ending_tasks().clone();
+        let end = self.database.lifecycle().ending_tasks().clone();
         let mut logged_seeds = Vec::new();
         loop {
             tokio::select! {

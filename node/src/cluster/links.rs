@@ -60,14 +60,16 @@ impl Links {
             error = serving => error,
             never = closing => never,
         };
-        if !self.api.database.ending_tasks().is_cancelled() {
+        if !self.api.database.lifecycle().ending_tasks().is_cancelled() {
             engine.link_closed(connection, error).await;
         }
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let database = &self.api.database;
-        database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(task));
+        database
+            .lifecycle()
+            .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(task));
     }
 }
 

@@ -96,7 +96,7 @@ impl PeerApi {
         } else {
             let (database, engine) = (self.database.clone(), self.engine.clone());
             // A task of its own: the engine must learn of the request even if the peer disconnects.
-            let serving = self.database.spawn(serve_from_store(
+            let serving = self.database.lifecycle().spawn(serve_from_store(
                 database,
                 engine,
                 peer,

@@ -43,8 +43,12 @@ impl Cluster {
                 engine: self.engine.clone(),
                 connections: self.connections.clone(),
             };
-            database.spawn(
-                database.ending_tasks().clone().run_until_cancelled_owned(leave.run(sender)),
+            database.lifecycle().spawn(
+                database
+                    .lifecycle()
+                    .ending_tasks()
+                    .clone()
+                    .run_until_cancelled_owned(leave.run(sender)),
             );
             remaining
         };

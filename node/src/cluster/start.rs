@@ -82,13 +82,15 @@ pub fn start(
         Source::Local(file) => start_with(&file, database, slot, seeds, port, client),
         Source::Seeds => {
             let (database, slot) = (database.clone(), slot.clone());
-            database.clone().spawn(async move {
+            database.clone().lifecycle().spawn(async move {
                 let requested =
                     Box::pin(cluster_file::request_from_seeds(&database, &slot, &seeds));
                 let Some(file) = requested.await else { return };
                 let started = start_with(&file, &database, &slot, seeds, port, client);
                 if let Err(error) = started {
-                    database.fail(format!("this node cannot join the cluster: {error}"));
+                    database
+                        .lifecycle()
+                        .fail(format!("this node cannot join the cluster: {error}"));
                 }
             });
             Ok(())
@@ -114,7 +116,8 @@ fn start_with(
     let credentials = Arc::new(Credentials::new(name, &trust, database.clock())?);
     let peer_metrics = Arc::new(PeerMetrics::default());
     let limits = PeerLimits { shutdown: PEER_SHUTDOWN, ..PeerLimits::default() };
-    let (tasks, shutdown) = (database.tasks().clone(), database.ending_tasks().clone());
+    let (tasks, shutdown) =
+        (database.lifecycle().tasks().clone(), database.lifecycle().ending_tasks().clone());
 
     let peer_client = PeerClient::new(
         credentials.clone(),
@@ -172,10 +175,10 @@ fn start_with(
         metrics: peer_metrics.clone(),
         limits,
     };
-    database.spawn(server.serve(serving, shutdown));
+    database.lifecycle().spawn(server.serve(serving, shutdown));
     let acks = Arc::new(Acks::new(engine.clone(), connections.clone()));
     let spread = Arc::new(Spread::new(engine.clone(), connections.clone()));
-    database.spawn(audit_heads::run(
+    database.lifecycle().spawn(audit_heads::run(
         database.clone(),
         connections.clone(),
         failure_detector.clone(),
@@ -190,10 +193,14 @@ fn start_with(
         seeds,
         addresses: discovery.addresses().peers.clone(),
     };
-    database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(search.run()));
-    database.spawn(discovery.run());
+    database
+        .lifecycle()
+        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(search.run()));
+    database.lifecycle().spawn(discovery.run());
     let following = address::follow_name(database.clone(), failure_detector.clone());
-    database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(following));
+    database
+        .lifecycle()
+        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(following));
 
     let id = file.borrow().cluster();
     database.audit().set_cluster(id);
@@ -215,7 +222,9 @@ fn start_with(
     // This runs once for each node.
     let _already_set = slot.cluster.set(cluster);
     let reporting = secrets::report(database.clone(), slot.clone());
-    database.spawn(database.ending_tasks().clone().run_until_cancelled_owned(reporting));
+    database
+        .lifecycle()
+        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(reporting));
     Ok(())
 }
 

@@ -107,12 +107,18 @@ pub(super) async fn run(database: Arc<Database>) {
             Finding::NotResumed | Finding::NeedsReopening => break,
         };
         database.record_disk(found);
-        if database.ending_tasks.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_none() {
+        if database
+            .lifecycle()
+            .ending_tasks()
+            .run_until_cancelled(sleep(CHECK_INTERVAL))
+            .await
+            .is_none()
+        {
             return;
         }
     }
     tracing::error!("the store accepts no more writes after an error: it is reopened");
-    database.request_restart();
+    database.lifecycle().request_restart();
 }
 
 /// Reports a hung disk while a check does not return. A long queue of writes is no fault as long as it moves.

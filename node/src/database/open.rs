@@ -1,7 +1,7 @@
 //! Opens a node's database.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
 use std::thread;
 
@@ -9,13 +9,11 @@ use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
 use kvs_core::{Format, UnixMillis, timekeeper};
 use kvs_system::time::{Clock, monotonic};
-use tokio::sync::{SetOnce, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio::sync::watch;
 
 use super::edges::Edges;
 use super::schemas::Schemas;
-use super::{Database, disk_monitor, tasks};
+use super::{Database, Lifecycle, disk_monitor, tasks};
 use crate::audit::Audit;
 use crate::auth::{self, Authenticator};
 use crate::database::admin::AdminState;
@@ -106,9 +104,6 @@ impl Opened {
         })?;
         let admin = AdminState::new(local::read_only(&*store)?);
         let audit = Arc::new(Audit::open(&settings, &state.identity, &store, &writer, &clock)?);
-        let ending_tasks = CancellationToken::new();
-        // A node without a server for clients stops all at once.
-        let finishing_requests = ending_tasks.child_token();
         let database = Arc::new(Database {
             store,
             writer,
@@ -124,27 +119,21 @@ impl Opened {
             tail,
             newest_format: newest,
             audit,
-            restart: CancellationToken::new(),
             purge_horizon: AtomicU64::new(state.purge_horizon.bits()),
             authenticator,
             metadata,
             schemas,
             edges,
-            draining: CancellationToken::new(),
-            wants_new_settings: AtomicBool::new(false),
-            ending_streams: finishing_requests.child_token(),
-            finishing_requests,
-            ending_tasks,
             disk: watch::Sender::default(),
-            failure: SetOnce::new(),
-            tasks: TaskTracker::new(),
+            lifecycle: Lifecycle::new(),
         });
-        database.spawn(tasks::save_time(database.clone()));
-        database.spawn(tasks::prune(database.clone()));
-        database.spawn(tasks::scrub(database.clone()));
-        database.spawn(disk_monitor::run(database.clone()));
-        database.spawn(tasks::reclaim_space(database.clone()));
-        database.spawn(database.audit.clone().run(database.ending_tasks.clone()));
+        let lifecycle = database.lifecycle();
+        lifecycle.spawn(tasks::save_time(database.clone()));
+        lifecycle.spawn(tasks::prune(database.clone()));
+        lifecycle.spawn(tasks::scrub(database.clone()));
+        lifecycle.spawn(disk_monitor::run(database.clone()));
+        lifecycle.spawn(tasks::reclaim_space(database.clone()));
+        lifecycle.spawn(database.audit.clone().run(lifecycle.ending_tasks().clone()));
         Ok((database, thread))
     }
 }

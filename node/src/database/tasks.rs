@@ -27,14 +27,14 @@ const PRUNE_PAUSE_FACTOR: u32 = 100;
 pub(crate) async fn reclaim_space(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(RECLAIM_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while database.ending_tasks.run_until_cancelled(ticks.tick()).await.is_some() {
+    while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
         let reclaiming = database.clone();
         let reclaim = move || {
             let tuned = reclaiming.store.tune_compactions();
             if !reclaiming.is_disk_full() && !reclaiming.store.has_shrunk() {
                 return tuned;
             }
-            reclaiming.store.reclaim(&|| reclaiming.ending_tasks.is_cancelled())
+            reclaiming.store.reclaim(&|| reclaiming.lifecycle().ending_tasks().is_cancelled())
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(reclaim).await {
             static FAILURES: LogThrottle<()> = LogThrottle::new();
@@ -49,7 +49,13 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
 pub(crate) async fn scrub(database: Arc<Database>) {
     let mut at = ScrubPosition::default();
     let mut pause = Duration::ZERO;
-    while database.ending_tasks.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+    while database
+        .lifecycle()
+        .ending_tasks()
+        .run_until_cancelled(tokio::time::sleep(pause))
+        .await
+        .is_some()
+    {
         let began = monotonic();
         let scrubbed = scrub_part(&database, &at).await;
         pause = ((monotonic() - began) * SCRUB_PAUSE_FACTOR).clamp(SCRUB_PAUSE.0, SCRUB_PAUSE.1);
@@ -87,7 +93,12 @@ async fn scrub_part(
 
 /// Saves the running time, so that a crash does not delay deletion.
 pub(crate) async fn save_time(database: Arc<Database>) {
-    while database.ending_tasks.run_until_cancelled(tokio::time::sleep(PURGE_EVERY)).await.is_some()
+    while database
+        .lifecycle()
+        .ending_tasks()
+        .run_until_cancelled(tokio::time::sleep(PURGE_EVERY))
+        .await
+        .is_some()
     {
         let saving = database.clone();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || saving.save_time()).await {
@@ -115,7 +126,7 @@ pub(crate) async fn prune(database: Arc<Database>) {
             next_pass = began + began.elapsed() * PRUNE_PAUSE_FACTOR;
         }
     };
-    database.ending_tasks.run_until_cancelled(passes).await;
+    database.lifecycle().ending_tasks().run_until_cancelled(passes).await;
 }
 
 async fn prune_all(database: &Database) -> Result<(), SubmitError> {
@@ -137,10 +148,11 @@ pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(PURGE_EVERY);
     loop {
         tokio::select! {
-            () = database.ending_tasks.cancelled() => return,
+            () = database.lifecycle().ending_tasks().cancelled() => return,
             _ = ticks.tick() => {}
         }
-        let purged = database.ending_tasks.run_until_cancelled(purge_alone(&database)).await;
+        let purged =
+            database.lifecycle().ending_tasks().run_until_cancelled(purge_alone(&database)).await;
         match purged.unwrap_or(Ok(0)) {
             Ok(0) => {}
             Ok(count) => tracing::debug!(count, "purged deleted and expired records"),

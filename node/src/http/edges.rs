@@ -77,7 +77,7 @@ pub(super) fn describe_invite(operation: OperationBuilder) -> OperationBuilder {
 
 pub(super) async fn status(call: Call) -> HandlerResult {
     call.query.finish()?;
-    if call.node.database().is_restart_requested() {
+    if call.node.database().lifecycle().is_restart_requested() {
         return Err(Problem::Stopping);
     }
     json(&call.node.edge_status().await.ok_or(Problem::NoEdge)?)

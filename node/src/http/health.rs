@@ -44,7 +44,7 @@ pub(super) async fn ready(call: Call) -> HandlerResult {
 }
 
 pub(super) fn check_ready(node: &Node) -> Result<(), Problem> {
-    if node.database().finishing_requests().is_cancelled() {
+    if node.database().lifecycle().finishing_requests().is_cancelled() {
         return Err(Problem::NotReady("it is stopping"));
     }
     if node.database().writer().has_ended() {
@@ -121,7 +121,7 @@ pub(super) fn describe_state(operation: OperationBuilder) -> OperationBuilder {
 }
 
 fn status(node: &Node) -> &'static str {
-    if node.database().finishing_requests().is_cancelled() {
+    if node.database().lifecycle().finishing_requests().is_cancelled() {
         return "stopping";
     }
     let draining = node.database().admin().is_draining().then_some("draining");

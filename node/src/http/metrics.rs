@@ -103,7 +103,7 @@ async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
     let turn = call.shared.metrics.turn.clone().lock_owned().await;
     let database = call.node.database().clone();
     // A task of its own, which keeps the turn after its request has given up.
-    let collecting = database.spawn(async move {
+    let collecting = database.lifecycle().spawn(async move {
         let _turn = turn;
         let cluster = super::cluster::status_of(&call.node).await.ok();
         let edge = call.node.edge_status().await;

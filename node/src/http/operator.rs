@@ -54,13 +54,15 @@ impl PeerHandler for OperatorApi {
         Box::pin(async move {
             let stopping = || ErrorReply::new(503, "stopping", "it is stopping");
             let Some(node) = self.node.upgrade() else { return PeerReply::Error(stopping()) };
-            if route == PeerRoute::Relay && node.database().finishing_requests().is_cancelled() {
+            if route == PeerRoute::Relay
+                && node.database().lifecycle().finishing_requests().is_cancelled()
+            {
                 // Another node may never be sent what is written from here on.
                 return PeerReply::Error(stopping());
             }
             let app = self.app.attach(node.clone()).for_admin_socket();
             // What was begun is finished even if the operator closes the connection.
-            let answering = node.database().spawn(async move {
+            let answering = node.database().lifecycle().spawn(async move {
                 match (route, caller.role) {
                     (PeerRoute::Relay, PeerRole::Operator(name)) => {
                         Ok(json(&relay(app, name, &body).await?))

@@ -91,7 +91,9 @@ impl Server {
         async move {
             let drain_timeout = node.database().settings().drain_timeout.into();
             if let Some(tls) = &self.tls {
-                node.database().spawn(tls.clone().watch_files(node.clone(), shutdown.clone()));
+                node.database()
+                    .lifecycle()
+                    .spawn(tls.clone().watch_files(node.clone(), shutdown.clone()));
             }
             let app = App::new(node.clone()).at(self.address);
             node.set_operator_api(Arc::new(OperatorApi::new(&app)));
@@ -118,7 +120,7 @@ impl Server {
                 connections.serve(stream, peer.ip());
             };
             tokio::join!(accept_until(self.listener, begin, &shutdown), admin_socket);
-            node.database().finishing_requests().cancel();
+            node.database().lifecycle().finishing_requests().cancel();
             finish_requests(connections, drain_timeout).await;
         }
     }

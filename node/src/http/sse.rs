@@ -48,7 +48,7 @@ pub(super) fn open(
         (None, Some(text)) => Some(After::parse(text)?),
         (None, None) => Some(After::Now),
     };
-    if call.node.database().finishing_requests().is_cancelled() {
+    if call.node.database().lifecycle().finishing_requests().is_cancelled() {
         return Err(Problem::Stopping);
     }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);

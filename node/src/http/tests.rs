@@ -62,7 +62,7 @@ async fn a_node_whose_store_failed_is_not_ready_and_starts_over() {
     node.store.fail();
     assert_eq!(node.call("GET /readyz", "").await, (503, "not-ready".to_owned()));
     assert_eq!(node.call("GET /livez", "").await.0, 200);
-    let starting_over = node.running.node.database().until_restart_requested();
+    let starting_over = node.running.node.database().lifecycle().until_restart_requested();
     tokio::time::timeout(DEADLINE, starting_over).await.expect("the failure is not noticed");
     node.running.stop().await.unwrap();
 }

@@ -111,7 +111,11 @@ impl Watchers {
             let progress = SharedProgress::at_end(node.present());
             self.announced.send_replace(progress.position.sequence);
             self.cut_off.send_replace(node.cut_off_for());
-            node.database().spawn(reader::run(self.clone(), node.clone(), progress.position));
+            node.database().lifecycle().spawn(reader::run(
+                self.clone(),
+                node.clone(),
+                progress.position,
+            ));
             state.progress = Some(Arc::new(progress));
         }
         state

@@ -50,7 +50,7 @@ struct Checks {
 
 pub(super) fn start(node: &Arc<Node>, store: Arc<RocksStore>) {
     let checks = Checks { node: node.clone(), store };
-    node.database.spawn(async move {
+    node.database.lifecycle().spawn(async move {
         tokio::join!(checks.save_state(), checks.check_often(), checks.read_everything());
     });
 }
@@ -155,6 +155,6 @@ impl Checks {
     }
 
     async fn pause(&self, time: Duration) -> Option<()> {
-        self.node.database.ending_tasks().run_until_cancelled(sleep(time)).await
+        self.node.database.lifecycle().ending_tasks().run_until_cancelled(sleep(time)).await
     }
 }

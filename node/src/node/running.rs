@@ -145,7 +145,7 @@ impl Running {
             database.authenticator().set_cluster_file(&file);
         }
         if auth || plan.is_some() {
-            node.database().spawn(accounts::maintain(node.clone()));
+            node.database().lifecycle().spawn(accounts::maintain(node.clone()));
         }
         let scheduled = node.clone();
         // The newest backup in a shared target must not be one of old data.
@@ -154,15 +154,17 @@ impl Running {
                 let _still_due = scheduled.begin_backup();
             }
         };
-        node.database().spawn(node.backups().clone().run_schedule(database.clone(), begin));
+        node.database()
+            .lifecycle()
+            .spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
         } else if is_only_node {
             // With other members, clustering is only switched off: they still have to receive deletes.
-            database.spawn(purge_without_cluster(database.clone()));
+            database.lifecycle().spawn(purge_without_cluster(database.clone()));
         }
         edge::runner::start(&node);
-        database.spawn(problems::log_changes(node.clone()));
+        database.lifecycle().spawn(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })
     }
 
@@ -181,9 +183,9 @@ impl Running {
             }
             cluster.announce_stop().await;
         }
-        self.node.database().ending_tasks().cancel();
-        self.node.database().tasks().close();
-        with_timeout("tasks", self.node.database().tasks().wait()).await;
+        self.node.database().lifecycle().ending_tasks().cancel();
+        self.node.database().lifecycle().tasks().close();
+        with_timeout("tasks", self.node.database().lifecycle().tasks().wait()).await;
         if let Some(cluster) = self.node.cluster.get() {
             with_timeout("replication", cluster.stop()).await;
         }

@@ -100,7 +100,7 @@ async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
     let foreign = BackupName::new(kvs_core::NodeId::new(Uuid::nil()), UnixMillis(NOW - 99));
     std::fs::write(home.path("backups").join(foreign.archive()), "another node's").unwrap();
     home.clock.advance(100 * HOUR);
-    let (id, stop) = (node.database().identity().node, node.database().ending_tasks());
+    let (id, stop) = (node.database().identity().node, node.database().lifecycle().ending_tasks());
     let prune =
         |kept| catalog::prune(&home.storage(), (id, kept), HOUR, node.database().now(), stop);
     let [third, newest] = [2, 3].map(|at| BackupName::parse(&names[at]).unwrap());

@@ -207,7 +207,7 @@ pub fn start(
         saved_status: watch::Sender::new((engine.status(now), now.uptime)),
         forwarded: Arc::default(),
     };
-    database.spawn(send_ticks(database.clone(), wake_times, handle.clone()));
+    database.lifecycle().spawn(send_ticks(database.clone(), wake_times, handle.clone()));
     let driver = Driver {
         engine,
         host,
@@ -387,17 +387,19 @@ impl Driver {
         };
         tracing::warn!("{reason}, so it starts over as an empty node");
         match local::start_over::schedule(self.database.store(), start_over) {
-            Ok(()) => self.database.request_restart(),
+            Ok(()) => self.database.lifecycle().request_restart(),
             Err(error) => {
-                self.database.fail(format!("{reason}, but it cannot start over: {error}"));
+                self.database
+                    .lifecycle()
+                    .fail(format!("{reason}, but it cannot start over: {error}"));
             }
         }
     }
 
     /// The task is cancelled when the node stops.
     fn spawn(&self, task: impl Future<Output: Send> + Send + 'static) {
-        let shutdown = self.database.ending_tasks().clone();
-        self.database.spawn_on(&self.runtime, shutdown.run_until_cancelled_owned(task));
+        let shutdown = self.database.lifecycle().ending_tasks().clone();
+        self.database.lifecycle().spawn_on(&self.runtime, shutdown.run_until_cancelled_owned(task));
     }
 
     fn compare_clocks(&self) {
@@ -463,7 +465,7 @@ async fn send_ticks(
         // `Duration::MAX` stands for never, and cannot be added to an instant.
         let at = started + at.min(Duration::from_hours(24 * 365));
         tokio::select! {
-            () = database.ending_tasks().cancelled() => return,
+            () = database.lifecycle().ending_tasks().cancelled() => return,
             changed = wake_times.changed() => {
                 if changed.is_err() {
                     return;

@@ -256,7 +256,7 @@ impl LogSender {
                 continue;
             }
             tokio::select! {
-                () = self.database.ending_tasks().cancelled() => return Ok(None),
+                () = self.database.lifecycle().ending_tasks().cancelled() => return Ok(None),
                 () = tokio::time::sleep_until(self.heartbeat_at) => {}
                 () = grown => {}
             }

@@ -107,8 +107,10 @@ impl Spread {
         let progress = members.entry(member).or_default();
         progress.wanted.merge(content);
         if !std::mem::replace(&mut progress.is_asked, true) {
-            let (spread, shutdown) = (self.clone(), database.ending_tasks().clone());
-            database.spawn(shutdown.run_until_cancelled_owned(spread.ask_repeatedly(member)));
+            let (spread, shutdown) = (self.clone(), database.lifecycle().ending_tasks().clone());
+            database
+                .lifecycle()
+                .spawn(shutdown.run_until_cancelled_owned(spread.ask_repeatedly(member)));
         }
     }
 

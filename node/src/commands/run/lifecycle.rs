@@ -71,7 +71,8 @@ pub(super) async fn run(
         let running = start(&settings, platform, &server, &reload)?;
         let node = running.node.clone();
         let shutdown = CancellationToken::new();
-        let serving = node.database().spawn(server.serve(node.clone(), shutdown.clone()));
+        let serving =
+            node.database().lifecycle().spawn(server.serve(node.clone(), shutdown.clone()));
         let end = serve(&node, serving, &shutdown, signals.handle(&mut reload, &node));
         let greeted = greet(&node, url, &settings, instance);
         let ended = greet_and_serve(&mut has_greeted, greeted, end).await;
@@ -79,8 +80,12 @@ pub(super) async fn run(
         stop(running).await?;
         match ended? {
             Ended::Signal => return Ok(()),
-            Ended::Failed => return Err(Failure::new(node.database().failure_reason())),
-            Ended::Restart if node.database().wants_new_settings() => reload.replace_settings(),
+            Ended::Failed => {
+                return Err(Failure::new(node.database().lifecycle().failure_reason()));
+            }
+            Ended::Restart if node.database().lifecycle().wants_new_settings() => {
+                reload.replace_settings()
+            }
             Ended::Restart => {}
         }
         if node.database().store().has_failed() && !store_failures.may_reopen(monotonic()) {
@@ -178,8 +183,8 @@ async fn serve(
             tracing::error!("stopping: the writer has ended");
             Ended::Failed
         }
-        () = node.database().until_restart_requested() => Ended::Restart,
-        () = node.database().until_failed() => Ended::Failed,
+        () = node.database().lifecycle().until_restart_requested() => Ended::Restart,
+        () = node.database().lifecycle().until_failed() => Ended::Failed,
         signal = signal => {
             wait_for_load_balancers(node, signal).await;
             tracing::info!(signal, "stopping after requests in flight");
@@ -199,12 +204,12 @@ async fn wait_for_load_balancers(node: &Node, signal: &'static str) {
         return;
     }
     tracing::info!(signal, ?delay, "draining: clients are asked to use other nodes");
-    node.database().begin_draining();
+    node.database().lifecycle().begin_draining();
     tokio::select! {
         () = tokio::time::sleep(delay) => {}
         () = node.database().writer().ended() => {}
-        () = node.database().until_restart_requested() => {}
-        () = node.database().until_failed() => {}
+        () = node.database().lifecycle().until_restart_requested() => {}
+        () = node.database().lifecycle().until_failed() => {}
     }
 }
 
@@ -250,8 +255,11 @@ mod tests {
         assert!(matches!(written, Err(SubmitError::Stopping)), "{written:?}");
 
         let shutdown = CancellationToken::new();
-        let serving =
-            running.node.database().spawn(server.serve(running.node.clone(), shutdown.clone()));
+        let serving = running
+            .node
+            .database()
+            .lifecycle()
+            .spawn(server.serve(running.node.clone(), shutdown.clone()));
         let end = serve(&running.node, serving, &shutdown, std::future::pending());
         let ended = tokio::time::timeout(TIMEOUT, end).await.expect("it stops by itself");
         assert_eq!(ended, Ended::Failed);

@@ -69,7 +69,8 @@ async fn long_poll(
     let batch = loop {
         let batch = watcher.read(bounds).await?.ok_or(Problem::CursorUnknown)?;
         let now = Instant::now();
-        let is_over = deadline <= now || call.node.database().ending_streams().is_cancelled();
+        let is_over =
+            deadline <= now || call.node.database().lifecycle().ending_streams().is_cancelled();
         if is_over || batch.items.iter().any(is_listed) {
             break batch;
         }

@@ -116,7 +116,7 @@ impl Watcher {
             biased;
             () = self.subscription.delivered() => {}
             Ok(()) = self.accounts.changed(), if token_expiry.is_some() => {}
-            () = self.node.database().ending_streams().cancelled() => {}
+            () = self.node.database().lifecycle().ending_streams().cancelled() => {}
             () = sleep_until(now + left) => {}
         }
     }

@@ -69,7 +69,7 @@ pub(in crate::http) fn begin_drain(node: &Node) {
 pub(in crate::http) async fn restart(call: Call) -> HandlerResult {
     call.query.finish()?;
     tracing::info!("restarting with the present configuration");
-    call.node.database().request_restart_with_new_settings();
+    call.node.database().lifecycle().request_restart_with_new_settings();
     health::state(call).await
 }
 

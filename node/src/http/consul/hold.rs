@@ -90,7 +90,7 @@ impl Blocking {
             let wait = if is_empty { wait.min(EMPTY_WAIT) } else { wait };
             let end = started + self.hold_time(&node, &answer)?.min(wait);
             let is_draining = node.database().is_draining() && !was_draining;
-            if is_draining || node.database().finishing_requests().is_cancelled() {
+            if is_draining || node.database().lifecycle().finishing_requests().is_cancelled() {
                 let index = self.response_index(&node, selection, &answer);
                 return Ok((answer, index));
             }
@@ -107,7 +107,7 @@ impl Blocking {
                 () = until(&node, expiry) => {}
                 () = until_everywhere(&node, spreading) => {}
                 () = node.database().until_draining(), if !was_draining => {}
-                () = node.database().ending_streams().cancelled() => {}
+                () = node.database().lifecycle().ending_streams().cancelled() => {}
                 Ok(()) = accounts.changed(), if has_rights => {}
             }
             if node.database().admin().has_left() {
@@ -129,7 +129,7 @@ impl Blocking {
             && !self.is_provisional(&answer)
         {
             let spreading = node.wait_until_on_reachable_members(&answer.shown, SPREADING_TIME);
-            node.database().finishing_requests().run_until_cancelled(spreading).await;
+            node.database().lifecycle().finishing_requests().run_until_cancelled(spreading).await;
         }
         let index = self.response_index(node, selection, &answer);
         (answer, index)
@@ -188,7 +188,7 @@ pub(super) async fn hold_constant(node: &Node, blocking: Blocking) {
     tokio::select! {
         () = sleep(wait) => {}
         () = node.database().until_draining(), if !node.database().is_draining() => {}
-        () = node.database().finishing_requests().cancelled() => {}
+        () = node.database().lifecycle().finishing_requests().cancelled() => {}
     }
 }
 

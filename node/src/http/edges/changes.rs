@@ -49,7 +49,7 @@ pub(super) async fn answer(
             || changes.is_cut_off != was_cut_off
             || !changes.is_empty()
             || deadline <= now
-            || node.database().ending_streams().is_cancelled()
+            || node.database().lifecycle().ending_streams().is_cancelled()
         {
             let mut response = json(&Response::Changes(changes))?;
             response.extensions_mut().insert(HeldTime(held));

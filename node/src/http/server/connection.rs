@@ -195,7 +195,7 @@ async fn serve_requests(
     let timeout = HeaderTimeout::new(requests.unread().clone(), timeouts);
     let state = Arc::new(ConnectionState::default());
     let service_state = state.clone();
-    let closing = requests.node().database().draining().child_token();
+    let closing = requests.node().database().lifecycle().draining().child_token();
     let mut departure = requests.node().database().admin().watch_departure();
     let takeover = stream.takeover().clone();
     let service = service_fn(move |request: Request<Incoming>| {

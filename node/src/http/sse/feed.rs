@@ -81,7 +81,7 @@ impl Feed {
                     () = self.contact.changed() => {}
                 }
             }
-            if self.watcher.node().database().ending_streams().is_cancelled() {
+            if self.watcher.node().database().lifecycle().ending_streams().is_cancelled() {
                 return Ok(None);
             }
             let scan = self.lacks_content.then(|| self.watcher.cursor().clone());

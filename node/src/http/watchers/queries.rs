@@ -104,7 +104,8 @@ impl RowWatch {
         let last = *node.database().writer().committed().borrow();
         let mut announced = self.watchers.announced.subscribe();
         let waiting = announced.wait_for(|position| *position >= last);
-        let _finishing = node.database().finishing_requests().run_until_cancelled(waiting).await;
+        let _finishing =
+            node.database().lifecycle().finishing_requests().run_until_cancelled(waiting).await;
     }
 
     /// A number that is the same for all who watch these rows, until they change. That ends the next [`Self::changed`].

@@ -40,7 +40,7 @@ pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: 
     let database = node.database();
     let mut committed = database.writer().committed();
     let mut numbered = 0;
-    while !database.finishing_requests().is_cancelled() {
+    while !database.lifecycle().finishing_requests().is_cancelled() {
         // First, so that a later commit ends the wait.
         committed.mark_unchanged();
         let round = read(&watchers, &node, position, numbered).await;
@@ -60,7 +60,7 @@ pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: 
         tokio::select! {
             Ok(()) = committed.changed() => {}
             () = sleep(longest) => {}
-            () = database.finishing_requests().cancelled() => {}
+            () = database.lifecycle().finishing_requests().cancelled() => {}
         }
     }
 }

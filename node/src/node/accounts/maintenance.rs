@@ -32,7 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maintains the accounts of a node until it stops. Without authentication, only signing keys are maintained: the
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
-    let shutdown = node.database().ending_tasks().clone();
+    let shutdown = node.database().lifecycle().ending_tasks().clone();
     let auth_enabled = node.database().settings().auth_enabled;
     if auth_enabled && shutdown.run_until_cancelled(create_first_accounts(&node)).await.is_none() {
         return;

@@ -45,7 +45,7 @@ fn draining(database: &Database) -> Option<Problem> {
         ("this node is leaving", "keep it running until it has left, and use another node")
     } else if database.admin().is_draining() {
         ("this node is draining", "restart it, or run `kvs cluster mode normal`")
-    } else if database.is_draining() || database.finishing_requests().is_cancelled() {
+    } else if database.is_draining() || database.lifecycle().finishing_requests().is_cancelled() {
         ("this node is stopping", "use another node")
     } else {
         return None;

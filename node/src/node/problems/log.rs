@@ -27,7 +27,7 @@ pub(in crate::node) async fn log_changes(node: Arc<Node>) {
             before = now;
         }
     };
-    node.database.ending_tasks().run_until_cancelled(checks).await;
+    node.database.lifecycle().ending_tasks().run_until_cancelled(checks).await;
 }
 
 /// Among several problems with the same code and subject, such as two certificates, only the cause shows which is new.

@@ -205,6 +205,7 @@ async fn a_stream_has_only_readable_changes_and_ends_with_the_token() {
         .running
         .node
         .database()
+        .lifecycle()
         .spawn(server.serve(node.running.node.clone(), shutdown.clone()));
     let client = Client::new(&url, Some(&ann)).unwrap();
     let mut events = client.watch("", None).await.unwrap();

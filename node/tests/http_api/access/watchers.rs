@@ -22,7 +22,8 @@ async fn each_stream_gets_only_the_values_that_its_caller_may_read_now() {
     let server = Server::bind(running.database().settings()).unwrap();
     let url = format!("http://{}/kv/a/_changes?values&after=start", server.local_addr());
     let shutdown = CancellationToken::new();
-    let serving = running.database().spawn(server.serve(running.clone(), shutdown.clone()));
+    let serving =
+        running.database().lifecycle().spawn(server.serve(running.clone(), shutdown.clone()));
     let mut streams = Vec::new();
     for token in [&node.root, &ann, &ben] {
         let mut events = Events::open(Client::new().get(&url).bearer_auth(token)).await;

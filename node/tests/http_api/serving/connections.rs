@@ -257,7 +257,7 @@ async fn before_it_stops_a_node_closes_connections_after_their_next_response() {
     open.write_all(request).await.unwrap();
     assert!(!read_head(&mut open).await.contains("connection: close"));
 
-    served.node.database().begin_draining();
+    served.node.database().lifecycle().begin_draining();
     open.write_all(request).await.unwrap();
     let last = read_to_end(&mut open).await;
     assert!(last.starts_with("HTTP/1.1 200") && last.contains("connection: close"), "{last}");

@@ -39,7 +39,7 @@ async fn a_read_only_node_is_ready() {
 #[tokio::test]
 async fn a_stopping_node_is_alive_and_not_ready() {
     let served = serve().await;
-    served.node.database().finishing_requests().cancel();
+    served.node.database().lifecycle().finishing_requests().cancel();
     assert_eq!(served.get("/livez").await.status, 200);
     let answered = served.get("/readyz").await;
     assert_eq!((answered.status.as_u16(), answered.problem().as_str()), (503, "not-ready"));

@@ -129,7 +129,7 @@ impl<F: Future<Output: Send> + Send + 'static> Future for RunToCompletion<F> {
 impl<F: Future<Output: Send> + Send + 'static> Drop for RunToCompletion<F> {
     fn drop(&mut self) {
         if let Some(work) = self.work.take() {
-            self.node.database().spawn(work);
+            self.node.database().lifecycle().spawn(work);
         }
     }
 }
