@@ -17,6 +17,7 @@
 //! - [`rounds`]: how often a node syncs and purges.
 //! - [`coverage`]: what this node has seen of each node's writes.
 //! - [`sessions`]: checkpoints, and syncs for requests that wait.
+//! - [`stage`]: the stages of a start, which the next three files implement.
 //! - [`founding`]: whether an empty node joins a cluster or founds one.
 //! - [`bootstrap`]: admission, and copying the data of the cluster.
 //! - [`readiness`]: when a node that has data begins to serve.
@@ -56,6 +57,7 @@ mod site_backlog;
 mod site_status;
 mod sites;
 mod slow_links;
+mod stage;
 mod start_over;
 mod status;
 mod sync_schedule;
@@ -90,12 +92,14 @@ pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
 
 use admin::LeaveState;
-use bootstrap::UnwrittenPage;
+use bootstrap::Bootstrap;
+use founding::Founding;
 use initiator::RunningSync;
 use peer::{Path, Peer, ReportedIssue, SyncPriority};
 use received::{check_timestamp, contains_members, decode_versions};
 use sessions::{Checkpoints, origins};
 use sites::Sites;
+use stage::{SourceRequests, Stage};
 
 /// Approximate bytes of versions in one message.
 pub const MESSAGE_BYTES: usize = 1 << 20;
@@ -115,7 +119,7 @@ const RETRY: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Engine {
     config: Config,
-    phase: Phase,
+    stage: Stage,
     /// The first phase begins when the engine is made: before that, no peer can be heard.
     phase_since: Duration,
     members: MemberRecords,
@@ -124,25 +128,8 @@ pub struct Engine {
     /// The last writes of each peer that have arrived in its log without a gap.
     log_intervals: BTreeMap<NodeId, LogInterval>,
     peers: BTreeMap<NodeId, Peer>,
-    /// The seeds that have not answered; nothing until the failure detector has reported that.
-    silent_seeds: Option<Vec<String>>,
-    reported_waiting: Option<Waiting>,
     rejoining: Rejoining,
-    bootstrap: BootstrapProgress,
-    /// The peer that the last request to join or for a page of data went to, while it is
-    /// unanswered.
-    bootstrap_request: Option<(NodeId, RequestId)>,
-    unwritten_page: Option<UnwrittenPage>,
-    /// When the next page of data may be requested.
-    next_page_at: Duration,
-    /// Since when every peer that was asked for a page refused, because it is behind this node's
-    /// purge horizon.
-    sources_stale_since: Option<Duration>,
-    /// Since when no reachable node has had the data that this node is to copy.
-    no_source_since: Option<Duration>,
-    /// The last value of `no_source_since` that was reported.
-    reported_no_source: Option<Duration>,
-    /// See [`Input::Searched`]; without the nodes that have become unreachable since.
+    /// See [`Input::Searched`]; without the nodes that have become unreachable since. It can arrive in any stage.
     found_at_start: Option<Vec<NodeId>>,
     sites: Sites,
     /// The syncs that this node has started, by peer: at most one within its site, and one over a link.
@@ -184,10 +171,12 @@ impl Engine {
             seen,
             rejoining,
         } = resumed;
-        let phase = match (initialized, &bootstrap) {
-            (false, _) => Phase::Uninitialized,
-            (true, Some(_)) => Phase::Bootstrapping,
-            (true, None) => Phase::Syncing,
+        let stage = match (initialized, bootstrap) {
+            (false, _) => Stage::Founding(Founding::default(), SourceRequests::default()),
+            (true, Some(progress)) => {
+                Stage::Bootstrap(Bootstrap::new(progress), SourceRequests::default())
+            }
+            (true, None) => Stage::CatchingUp,
         };
         let members = host.members()?;
         let left = members.get(config.node).is_some_and(|me| me.state == MemberState::Left);
@@ -202,23 +191,14 @@ impl Engine {
         let first_advance = if may_be_stale { PEER_WAIT } else { Duration::ZERO };
         let mut engine = Self {
             config,
-            phase,
+            stage,
             phase_since: now.uptime,
             members,
             tracker,
             log_positions,
             log_intervals,
             peers: BTreeMap::new(),
-            silent_seeds: None,
-            reported_waiting: None,
             rejoining,
-            bootstrap: bootstrap.unwrap_or_default(),
-            bootstrap_request: None,
-            unwritten_page: None,
-            next_page_at: Duration::ZERO,
-            sources_stale_since: None,
-            no_source_since: None,
-            reported_no_source: None,
             found_at_start: None,
             sites: Sites::default(),
             syncs: BTreeMap::new(),
@@ -259,8 +239,8 @@ impl Engine {
                 .and_then(|()| self.run_due_work(now, random, host));
             if let Err(error) = done {
                 self.abort_syncs(now);
-                self.bootstrap_request = None;
-                self.next_page_at = now.uptime + RETRY;
+                self.stage.set_unanswered(None);
+                self.stage.request_next_at(now.uptime + RETRY);
                 self.report_failure(error.to_string(), now);
             }
         }
@@ -271,14 +251,18 @@ impl Engine {
     /// last step: what was due then and not done waits for another input.
     pub fn wake_at(&self) -> Duration {
         let peers = self.peers.values().flat_map(Peer::wake_times);
-        let phase = match self.phase {
-            Phase::Serving => None,
-            Phase::Syncing => {
+        let phase = match &self.stage {
+            Stage::Serving => None,
+            Stage::CatchingUp => {
                 let ends = [readiness::LEAST_WAIT, PEER_WAIT].map(|wait| self.phase_since + wait);
                 ends.into_iter().find(|at| *at > self.last_step_at)
             }
-            _ if self.unwritten_page.is_some() => Some(self.last_step_at + Duration::from_nanos(1)),
-            Phase::Uninitialized | Phase::Bootstrapping => Some(self.next_page_at),
+            Stage::Bootstrap(bootstrap, _) if bootstrap.has_unwritten_page() => {
+                Some(self.last_step_at + Duration::from_nanos(1))
+            }
+            Stage::Founding(_, requests) | Stage::Bootstrap(_, requests) => {
+                Some(requests.next_at())
+            }
         };
         let all = peers.chain(phase).chain(self.leave_retry_at()).chain([
             self.next_sync_at,
@@ -296,10 +280,6 @@ impl Engine {
             has_data: self.has_data() && !self.stopped,
             message_bytes: MESSAGE_BYTES,
         }
-    }
-
-    pub const fn phase(&self) -> Phase {
-        self.phase
     }
 
     fn handle_input<H: Host>(
@@ -352,7 +332,7 @@ impl Engine {
                 self.peers.entry(peer).or_default().is_of_earlier_release = true;
             }
             Input::Seed(peer) => self.peers.entry(peer).or_default().is_seed = true,
-            Input::SilentSeeds(seeds) => self.silent_seeds = Some(seeds),
+            Input::SilentSeeds(seeds) => self.note_silent_seeds(seeds),
             Input::CreateCluster => self.found_on_request(now, host)?,
             Input::JoinOnly(join_only) => self.config.join_only = join_only,
             Input::Forget(node) => self.forget(self.member_to_forget(node), now, host)?,
@@ -374,7 +354,7 @@ impl Engine {
             return Ok(());
         }
         self.note_clock_comparison();
-        self.advance_phase(now, random, host)?;
+        self.advance_stage(now, random, host)?;
         self.advance_sites(now, random, host)?;
         self.send_hellos(now, host);
         if self.has_data() {
@@ -400,7 +380,7 @@ impl Engine {
         if let Some(peer) = self.hello_sent_to(request_id) {
             return self.handle_hello_response(peer, response, now, host);
         }
-        if let Some((peer, _)) = self.bootstrap_request.filter(|(_, sent)| *sent == request_id) {
+        if let Some((peer, _)) = self.stage.unanswered().filter(|(_, sent)| *sent == request_id) {
             return self.handle_bootstrap_response(peer, response, now, host);
         }
         if let Some(sync) = self.syncs.values().find(|sync| sync.request_id == request_id) {
@@ -456,7 +436,7 @@ impl Engine {
     }
 
     fn has_data(&self) -> bool {
-        self.phase.has_data() && !self.has_left()
+        self.phase().has_data() && !self.has_left()
     }
 
     fn send_request(&mut self, peer: NodeId, request: PeerRequest) -> RequestId {

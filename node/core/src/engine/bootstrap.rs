@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use super::bootstrap_progress::NextPage;
-use super::failures::Exchange;
+use super::failures::{Exchange, LASTING};
 use super::{
     BootstrapProgress, Cause, DiskFault, Engine, Host, LocalStateUpdate, Now, PEER_WAIT, Peer,
-    Phase, RETRY, RefusedBy, Report, StartOver,
+    Phase, RETRY, RefusedBy, Report, Stage, Stall, StartOver,
 };
 use crate::clock::Timestamp;
 use crate::format::Format;
@@ -18,38 +18,42 @@ use crate::version::Version;
 use crate::watermarks::Watermarks;
 use crate::wire::{Admission, Hello, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch};
 
+#[derive(Debug, Default)]
+pub(super) struct Bootstrap {
+    progress: BootstrapProgress,
+    unwritten_page: Option<UnwrittenPage>,
+    /// Since when no reachable node has had the data that this node is to copy.
+    no_source_since: Option<Duration>,
+    has_reported_no_source: bool,
+}
+
+impl Bootstrap {
+    pub(super) fn new(progress: BootstrapProgress) -> Self {
+        Self { progress, ..Self::default() }
+    }
+
+    pub(super) const fn has_unwritten_page(&self) -> bool {
+        self.unwritten_page.is_some()
+    }
+
+    /// Returns whether that is to be reported, which it is once, after a while.
+    fn note_no_source(&mut self, now: Now) -> bool {
+        let is_lasting = now.uptime >= *self.no_source_since.get_or_insert(now.uptime) + LASTING;
+        !std::mem::replace(&mut self.has_reported_no_source, is_lasting) && is_lasting
+    }
+}
+
 /// A page that has arrived, and is written in the next step.
 #[derive(Debug)]
-pub(super) struct UnwrittenPage {
+struct UnwrittenPage {
     versions: Vec<(RecordId, Version)>,
     /// The progress once it is written.
     progress: BootstrapProgress,
 }
 
 impl Engine {
-    pub(super) fn advance_phase<H: Host>(
-        &mut self,
-        now: Now,
-        random: u64,
-        host: &mut H,
-    ) -> Result<(), H::Error> {
-        match self.phase {
-            _ if self.has_left() => Ok(()),
-            Phase::Uninitialized => self.join_or_found(now, random, host),
-            Phase::Bootstrapping => self.request_page(now, random, host),
-            Phase::Syncing => {
-                self.serve_if_synced(now);
-                Ok(())
-            }
-            Phase::Serving => Ok(()),
-        }
-    }
-
-    pub(super) fn enter_phase(&mut self, phase: Phase, now: Now) {
-        self.phase = phase;
-        self.phase_since = now.uptime;
-        self.send_new_hellos();
-        self.report(Report::Phase(phase));
+    const fn bootstrap(&self) -> Option<&Bootstrap> {
+        if let Stage::Bootstrap(bootstrap, _) = &self.stage { Some(bootstrap) } else { None }
     }
 
     /// The peers whose hello meets a condition.
@@ -80,7 +84,7 @@ impl Engine {
         if let Some(refusal) = self.incompatibility(hello, host) {
             return Ok(PeerResponse::Refused(refusal));
         }
-        if self.phase != Phase::Serving {
+        if self.phase() != Phase::Serving {
             return Ok(PeerResponse::Refused(Refusal::NotReady));
         }
         if let Some(refusal) = self.check_remote_join(hello.node, now) {
@@ -128,33 +132,37 @@ impl Engine {
         boot ^ u64::from_be_bytes(first)
     }
 
-    fn request_page<H: Host>(
+    pub(super) fn request_page<H: Host>(
         &mut self,
         now: Now,
         random: u64,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        if self.bootstrap_request.is_some() || self.next_page_at > now.uptime {
-            return Ok(());
-        }
         let Some(peer) = self.choose_bootstrap_source(random) else {
             if self.has_no_bootstrap_source() {
                 return self.finish_bootstrap(now, host);
             }
-            self.report_missing_source(now);
+            if let Stage::Bootstrap(bootstrap, _) = &mut self.stage
+                && bootstrap.note_no_source(now)
+            {
+                self.report(Report::Stalled(Stall::NoSource));
+            }
             self.repeat_hellos(now);
-            self.next_page_at = now.uptime + RETRY;
+            self.stage.request_next_at(now.uptime + RETRY);
             return Ok(());
         };
-        self.no_source_since = None;
-        let progress = self.unwritten_page.as_ref().map_or(&self.bootstrap, |page| &page.progress);
+        let scans = self.peers_in(can_scan).contains(&peer);
+        let Stage::Bootstrap(bootstrap, _) = &mut self.stage else { return Ok(()) };
+        bootstrap.no_source_since = None;
+        let progress =
+            bootstrap.unwritten_page.as_ref().map_or(&bootstrap.progress, |page| &page.progress);
         let request = progress.request(
-            self.peers_in(can_scan).contains(&peer),
+            scans,
             self.tracker.watermarks(host.clock()),
             now.safe.before(self.config.bootstrap_revision_age),
         );
         let request_id = self.send_request(peer, request);
-        self.bootstrap_request = Some((peer, request_id));
+        self.stage.set_unanswered(Some((peer, request_id)));
         Ok(())
     }
 
@@ -170,15 +178,16 @@ impl Engine {
     }
 
     fn is_of_joined_cluster(&self, hello: &Hello) -> bool {
-        self.bootstrap.is_of_cluster(&hello.membership)
+        self.bootstrap()
+            .is_some_and(|bootstrap| bootstrap.progress.is_of_cluster(&hello.membership))
             || hello.membership.departed.contains(&self.config.node)
     }
 
     /// Whether the store that admitted this node has been gone for [`PEER_WAIT`], and the sender of `hello` serves
     /// another one. The first may have given way to it, or lost its disks.
     pub(super) fn is_stranded_beside(&self, hello: &Hello, now: Now) -> bool {
-        self.phase == Phase::Bootstrapping
-            && self.no_source_since.is_some_and(|since| now.uptime >= since + PEER_WAIT)
+        let since = self.bootstrap().and_then(|bootstrap| bootstrap.no_source_since);
+        since.is_some_and(|since| now.uptime >= since + PEER_WAIT)
             && hello.phase == Phase::Serving
             && !self.is_of_joined_cluster(hello)
     }
@@ -195,7 +204,8 @@ impl Engine {
         let empty = self.peers_in(|hello| !hello.phase.has_data() && !had_data(hello));
         let gone =
             |node: &NodeId| self.members.get(*node).is_some() && !self.members.is_joined(*node);
-        let listed = self.bootstrap.members.iter().copied().filter(|node| !gone(node));
+        let listed = self.bootstrap().into_iter().flat_map(|bootstrap| &bootstrap.progress.members);
+        let listed = listed.copied().filter(|node| !gone(node));
         let known = self.members.joined().map(|member| member.node);
         let mut others = listed.chain(known).filter(|node| *node != self.config.node);
         others.all(|node| empty.contains(&node))
@@ -209,7 +219,7 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        self.bootstrap_request = None;
+        self.stage.set_unanswered(None);
         // A new handshake does not end damage, so this refusal counts as a failure, which the status shows.
         let fault = self.peers.get(&peer).and_then(Peer::disk_fault);
         let response = match (response, fault) {
@@ -222,16 +232,16 @@ impl Engine {
             self.note_success(peer, Exchange::Transfer);
         }
         match response {
-            Ok(PeerResponse::Admitted(admission)) if self.phase == Phase::Uninitialized => {
+            Ok(PeerResponse::Admitted(admission)) if self.phase() == Phase::Uninitialized => {
                 self.accept_admission(&admission, now, host)
             }
             Ok(PeerResponse::FetchedAll(watermarks, batch, next))
-                if self.phase == Phase::Bootstrapping =>
+                if self.phase() == Phase::Bootstrapping =>
             {
                 self.apply_page(peer, watermarks, &batch, next.map(NextPage::InTree), now, host)
             }
             Ok(PeerResponse::Scanned(watermarks, batch, rest))
-                if self.phase == Phase::Bootstrapping =>
+                if self.phase() == Phase::Bootstrapping =>
             {
                 self.apply_page(peer, watermarks, &batch, rest.map(NextPage::ByKey), now, host)
             }
@@ -244,37 +254,34 @@ impl Engine {
                 self.start_over(StartOver::new(cause, Timestamp::MAX));
                 Ok(())
             }
+            // An empty node has nothing to lose, so it starts over with their data. A member that is away and missed
+            // nothing will make them start over in turn.
             Ok(PeerResponse::Refused(Refusal::RefusingNodeIsStale))
-                if self.are_sources_stale_too_long(now) =>
+                if self
+                    .stage
+                    .requests_mut()
+                    .is_some_and(|sources| sources.are_stale_too_long(now)) =>
             {
                 self.start_over(StartOver::new(Cause::Stale, Timestamp::MAX));
                 Ok(())
             }
             Ok(PeerResponse::Refused(refusal)) => {
-                self.next_page_at = now.uptime + RETRY;
+                self.stage.request_next_at(now.uptime + RETRY);
                 self.restart_handshake(peer, now);
                 self.report_refusal(peer, refusal, RefusedBy::Peer);
                 Ok(())
             }
             Ok(_) => {
-                self.next_page_at = now.uptime + RETRY;
+                self.stage.request_next_at(now.uptime + RETRY);
                 self.report_protocol_error(peer, "its response does not match the request");
                 Ok(())
             }
             Err(error) => {
-                self.next_page_at = now.uptime + RETRY;
+                self.stage.request_next_at(now.uptime + RETRY);
                 self.note_failure(peer, Exchange::Transfer, error, now);
                 Ok(())
             }
         }
-    }
-
-    /// Whether all peers have refused for [`PEER_WAIT`] because they are behind this node's purge
-    /// horizon. An empty node has nothing to lose, so it starts over with their data. A member that
-    /// is away and missed nothing will make them start over in turn.
-    fn are_sources_stale_too_long(&mut self, now: Now) -> bool {
-        let since = *self.sources_stale_since.get_or_insert(now.uptime);
-        now.uptime >= since + PEER_WAIT
     }
 
     fn accept_admission<H: Host>(
@@ -287,17 +294,18 @@ impl Engine {
         self.tracker.start_from_admission(&members, admission);
         self.members = members;
         self.log_positions.clone_from(&admission.log_positions);
-        self.bootstrap = BootstrapProgress::new(&self.members.summary());
+        let progress = BootstrapProgress::new(&self.members.summary());
         let mut updates: Vec<LocalStateUpdate<'_>> = self
             .log_positions
             .iter()
             .map(|(node, position)| LocalStateUpdate::LogPosition(*node, *position))
             .collect();
         updates.push(LocalStateUpdate::Watermarks(self.tracker.saved()));
-        updates.push(LocalStateUpdate::Bootstrap(Some(&self.bootstrap)));
+        updates.push(LocalStateUpdate::Bootstrap(Some(&progress)));
         let format = Format::of(admission.format).unwrap_or(self.config.newest_format);
         host.initialize(Some(admission), format, &updates)?;
-        self.enter_phase(Phase::Bootstrapping, now);
+        let requests = self.stage.requests_mut().map(std::mem::take).unwrap_or_default();
+        self.enter_stage(Stage::Bootstrap(Bootstrap::new(progress), requests), now);
         Ok(())
     }
 
@@ -312,7 +320,7 @@ impl Engine {
     ) -> Result<(), H::Error> {
         if watermarks.replicated_up_to < self.tracker.purge_horizon() {
             // The peer is stale: its data may include keys whose tombstones were purged elsewhere.
-            self.next_page_at = now.uptime + RETRY;
+            self.stage.request_next_at(now.uptime + RETRY);
             self.report_refusal(peer, Refusal::RefusedNodeIsStale, RefusedBy::ThisNode);
             return Ok(());
         }
@@ -321,50 +329,55 @@ impl Engine {
         let versions = match super::decode_versions(batch, now) {
             Ok(versions) => versions,
             Err(refusal) => {
-                self.next_page_at = now.uptime + self.config.catchup_interval;
+                self.stage.request_next_at(now.uptime + self.config.catchup_interval);
                 self.report_refusal(peer, refusal, RefusedBy::ThisNode);
                 return Ok(());
             }
         };
-        self.sources_stale_since = None;
+        let Stage::Bootstrap(bootstrap, requests) = &mut self.stage else { return Ok(()) };
+        requests.note_page();
         let Some(next) = next else {
             host.apply(versions, &[])?;
             return self.finish_bootstrap(now, host);
         };
-        let mut progress = self.bootstrap.clone();
+        let mut progress = bootstrap.progress.clone();
         progress.versions += versions.len() as u64;
         progress.advance(next, versions.chunk_by(|one, other| one.0 == other.0).count());
-        self.next_page_at = now.uptime + self.page_delay(batch.len());
-        self.unwritten_page = Some(UnwrittenPage { versions, progress });
+        bootstrap.unwritten_page = Some(UnwrittenPage { versions, progress });
+        self.stage.request_next_at(now.uptime + self.page_delay(batch.len()));
         Ok(())
     }
 
     /// Writes a page in the step after its arrival. The next one is then on its way already, so a link does not idle.
     pub(super) fn write_page<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
-        let Some(UnwrittenPage { versions, progress }) = self.unwritten_page.take() else {
+        let Stage::Bootstrap(bootstrap, _) = &mut self.stage else { return Ok(()) };
+        let Some(UnwrittenPage { versions, progress }) = bootstrap.unwritten_page.take() else {
             return Ok(());
         };
         let updates = [
             LocalStateUpdate::Bootstrap(Some(&progress)),
             LocalStateUpdate::Watermarks(self.tracker.saved()),
         ];
-        // The response with the next page is ignored then, and this one is requested again.
-        host.apply(versions, &updates).inspect_err(|_| self.bootstrap_request = None)?;
-        if progress.tenths() > self.bootstrap.tenths() {
-            let percent = 10 * progress.tenths();
-            self.report(Report::BootstrapProgress { percent, versions: progress.versions });
+        if let Err(error) = host.apply(versions, &updates) {
+            // The response with the next page is ignored then, and this one is requested again.
+            self.stage.set_unanswered(None);
+            return Err(error);
         }
-        self.bootstrap = progress;
+        let (tenths, versions) = (progress.tenths(), progress.versions);
+        if tenths > std::mem::replace(&mut bootstrap.progress, progress).tenths() {
+            self.report(Report::BootstrapProgress { percent: 10 * tenths, versions });
+        }
         Ok(())
     }
 
     fn finish_bootstrap<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
+        self.write_page(host)?;
         host.persist(&[
             LocalStateUpdate::Bootstrap(None),
             LocalStateUpdate::Watermarks(self.tracker.saved()),
         ])?;
         self.reload_members(now, host)?;
-        self.enter_phase(Phase::Syncing, now);
+        self.enter_stage(Stage::CatchingUp, now);
         self.restart_all_handshakes(now);
         Ok(())
     }
@@ -387,7 +400,16 @@ impl Engine {
 
     /// In [`Phase::Bootstrapping`]: the share of the data received, from 0 to 1.
     pub(super) fn bootstrap_share(&self) -> Option<f64> {
-        (self.phase == Phase::Bootstrapping).then(|| self.bootstrap.share())
+        Some(self.bootstrap()?.progress.share())
+    }
+
+    pub(super) fn stall(&self) -> Option<Stall> {
+        if self.bootstrap()?.no_source_since.is_some() {
+            return Some(Stall::NoSource);
+        }
+        let sources = self.peers.values().filter(|peer| peer.can_replicate() && peer.has_data());
+        let errors: Option<Vec<_>> = sources.map(|peer| peer.failures.error()).collect();
+        errors?.pop().cloned().map(Stall::Failing)
     }
 }
 

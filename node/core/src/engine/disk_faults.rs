@@ -11,7 +11,7 @@
 //! The engine may itself be waiting for a hung disk. So its driver refuses the requests of peers, with
 //! [`Refusal::StoreFailed`], and ends the streams of the log and the links.
 
-use super::{Engine, Now, Peer, Phase, choose};
+use super::{Engine, Now, Peer, Phase, Stage, choose};
 use crate::id::NodeId;
 use crate::wire::{Hello, Refusal};
 
@@ -67,15 +67,15 @@ impl Engine {
         // After a fault, logs are followed again from their saved positions, and syncs bring the rest.
         if self.is_withdrawn() || before.is_some() {
             self.abort_syncs(now);
-            self.bootstrap_request = None;
+            self.stage.set_unanswered(None);
             self.restart_all_handshakes(now);
         }
         // Like a node that was down, it may have missed a revocation. One that is starting begins its wait again.
         let returns = before.is_some_and(DiskFault::withdraws) && fault <= Some(DiskFault::Damaged);
-        if returns && self.phase == Phase::Serving && self.leaving.is_none() {
+        if returns && self.phase() == Phase::Serving && self.leaving.is_none() {
             self.found_at_start = Some(Vec::new());
-            self.enter_phase(Phase::Syncing, now);
-        } else if before.is_some() && self.phase == Phase::Syncing {
+            self.enter_stage(Stage::CatchingUp, now);
+        } else if before.is_some() && self.phase() == Phase::Syncing {
             self.phase_since = now.uptime;
         }
         self.send_new_hellos();

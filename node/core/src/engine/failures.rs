@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Engine, Now, Phase, Report};
+use super::{Engine, Now, Report};
 use crate::id::NodeId;
 
 /// What fails for this long is reported. A peer that stops or restarts causes failures for a shorter time.
-const LASTING: Duration = Duration::from_secs(10);
+pub(super) const LASTING: Duration = Duration::from_secs(10);
 
 /// Each fails and recovers by itself: small messages may pass where large ones do not. The most basic one is first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,26 +81,6 @@ impl Engine {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.failures.clear(exchange);
             peer.failures.clear(Exchange::Hello);
-        }
-    }
-
-    pub(super) fn stall(&self) -> Option<Stall> {
-        if self.phase != Phase::Bootstrapping {
-            return None;
-        }
-        if self.no_source_since.is_some() {
-            return Some(Stall::NoSource);
-        }
-        let sources = self.peers.values().filter(|peer| peer.can_replicate() && peer.has_data());
-        let errors: Option<Vec<_>> = sources.map(|peer| peer.failures.error()).collect();
-        errors?.pop().cloned().map(Stall::Failing)
-    }
-
-    /// Reports once that the initial sync has had no source for a while.
-    pub(super) fn report_missing_source(&mut self, now: Now) {
-        let since = *self.no_source_since.get_or_insert(now.uptime);
-        if now.uptime >= since + LASTING && self.reported_no_source.replace(since) != Some(since) {
-            self.report(Report::Stalled(Stall::NoSource));
         }
     }
 }

@@ -15,12 +15,19 @@ use std::sync::Arc;
 
 use super::{
     Config, Effect, Engine, FOUND_AFTER, Host, LocalStateUpdate, Now, PEER_WAIT, Peer, Phase,
-    RETRY, Report,
+    RETRY, Report, Stage,
 };
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Member, MemberState};
 use crate::wire::{Hello, LinkState, PeerRequest};
+
+#[derive(Debug, Default)]
+pub(super) struct Founding {
+    /// The seeds that have not answered; nothing until the failure detector has reported that.
+    silent_seeds: Option<Vec<String>>,
+    reported: Option<Waiting>,
+}
 
 /// What an empty node waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +67,12 @@ impl fmt::Display for Waiting {
 }
 
 impl Engine {
+    pub(super) fn note_silent_seeds(&mut self, seeds: Vec<String>) {
+        if let Stage::Founding(founding, _) = &mut self.stage {
+            founding.silent_seeds = Some(seeds);
+        }
+    }
+
     /// Asks a member to admit this node, or founds the cluster.
     pub(super) fn join_or_found<H: Host>(
         &mut self,
@@ -68,17 +81,19 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         let Some(delay) = self.config.founding_delay else { return self.found(now, host) };
-        if self.bootstrap_request.is_some() || self.next_page_at > now.uptime {
-            return Ok(());
-        }
-        self.next_page_at = now.uptime + RETRY;
+        let seeds_answered = match &self.stage {
+            Stage::Founding(founding, requests) if requests.is_due(now) => {
+                founding.silent_seeds.as_ref().is_some_and(Vec::is_empty)
+            }
+            _ => return Ok(()),
+        };
+        self.stage.request_next_at(now.uptime + RETRY);
         if let Some(peer) = self.choose_admitting_member(now, random) {
             let hello = self.own_hello(now, host);
             let request_id = self.send_request(peer, PeerRequest::Join(Box::new(hello)));
-            self.bootstrap_request = Some((peer, request_id));
+            self.stage.set_unanswered(Some((peer, request_id)));
             return Ok(());
         }
-        let seeds_answered = self.silent_seeds.as_ref().is_some_and(Vec::is_empty);
         let delay = if self.config.has_seeds && seeds_answered { FOUND_AFTER } else { delay };
         if self.time_in_phase(now) >= delay && self.is_founder() {
             return self.found(now, host);
@@ -148,21 +163,24 @@ impl Engine {
 
     /// Nothing once the node is a member.
     pub(super) fn waiting(&self) -> Option<Waiting> {
-        let mut silent_seeds = self.silent_seeds.clone().unwrap_or_default();
+        let Stage::Founding(founding, _) = &self.stage else { return None };
+        let mut silent_seeds = founding.silent_seeds.clone().unwrap_or_default();
         silent_seeds.extend(self.sites.reported.iter().filter_map(|link| match &link.state {
             LinkState::Down(error) => Some(format!("{} ({error})", link.address.as_ref()?)),
             LinkState::Up { .. } => None,
         }));
-        let waiting = Waiting { reason: self.wait_reason(), silent_seeds };
-        (self.phase == Phase::Uninitialized).then_some(waiting)
+        Some(Waiting { reason: self.wait_reason(), silent_seeds })
     }
 
     /// Reports each change, but not in the first second, in which most nodes find their cluster.
     fn report_waiting(&mut self, now: Now) {
         let waiting = self.waiting();
-        if self.time_in_phase(now) > FOUND_AFTER && waiting != self.reported_waiting {
+        if self.time_in_phase(now) > FOUND_AFTER
+            && let Stage::Founding(founding, _) = &mut self.stage
+            && waiting != founding.reported
+        {
             self.effects.extend(waiting.clone().map(Report::Waiting).map(Effect::Report));
-            self.reported_waiting = waiting;
+            founding.reported = waiting;
         }
     }
 
@@ -172,8 +190,8 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let is_possible = self.phase == Phase::Uninitialized
-            && self.bootstrap_request.is_none()
+        let is_possible = self.phase() == Phase::Uninitialized
+            && self.stage.unanswered().is_none()
             && self.are_all_peers_empty();
         if is_possible { self.found(now, host) } else { Ok(()) }
     }
@@ -185,10 +203,10 @@ impl Engine {
         Arc::make_mut(&mut self.coverage.seen).raise_complete_up_to(host.clock());
         host.write_members(&[self.own_member()], &[])?;
         self.reload_members(now, host)?;
-        self.enter_phase(Phase::Syncing, now);
+        self.enter_stage(Stage::CatchingUp, now);
         self.restart_all_handshakes(now);
         if self.is_synced(now) {
-            self.enter_phase(Phase::Serving, now);
+            self.enter_stage(Stage::Serving, now);
         }
         Ok(())
     }
@@ -202,7 +220,7 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         let known = self.members.get(self.config.node).is_some();
-        if known || self.phase != Phase::Serving || !self.has_compared_clock {
+        if known || self.phase() != Phase::Serving || !self.has_compared_clock {
             return Ok(());
         }
         host.write_members(&[self.own_member()], &[])?;

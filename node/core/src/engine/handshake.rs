@@ -61,7 +61,7 @@ impl Engine {
             self.peers.remove(&id);
         }
         self.abort_sync_with(id, now);
-        self.bootstrap_request = self.bootstrap_request.filter(|(source, _)| *source != id);
+        self.stage.set_unanswered(self.stage.unanswered().filter(|(source, _)| *source != id));
     }
 
     /// Sends a hello to every reachable peer that has not met this node, or knows its previous phase.
@@ -89,7 +89,7 @@ impl Engine {
 
     /// A node that has left introduces itself as an empty one: no peer may take its old list of members for a cluster.
     pub(super) fn announced_phase(&self) -> Phase {
-        if self.has_left() { Phase::Uninitialized } else { self.phase }
+        if self.has_left() { Phase::Uninitialized } else { self.phase() }
     }
 
     /// Has a hello sent to every peer, since something in it has changed.
@@ -131,7 +131,7 @@ impl Engine {
     pub(super) fn incompatibility<H: Host>(&self, hello: &Hello, host: &H) -> Option<Refusal> {
         // An empty node writes in the format of the cluster that it joins.
         let format =
-            if self.phase == Phase::Uninitialized { Format::ALL[0] } else { host.format() };
+            if self.phase() == Phase::Uninitialized { Format::ALL[0] } else { host.format() };
         hello.incompatibility(self.config.cluster, format, self.config.newest_format)
     }
 
@@ -187,8 +187,9 @@ impl Engine {
             self.refuse_other_store(hello, now, host);
             return Ok(refusal);
         }
-        self.rejoining.knows_cluster |=
-            self.phase == Phase::Uninitialized && hello.phase.has_data() && !hello.header.is_unused;
+        self.rejoining.knows_cluster |= self.phase() == Phase::Uninitialized
+            && hello.phase.has_data()
+            && !hello.header.is_unused;
         let is_stranded = refusal.is_none() && self.is_stranded_beside(&hello, now);
         if is_stranded && host.is_unused() {
             self.give_way_to(&hello);
@@ -341,7 +342,7 @@ impl Engine {
         host: &mut H,
     ) -> Result<PeerResponse, H::Error> {
         let id = hello.node;
-        if self.phase == Phase::Uninitialized {
+        if self.phase() == Phase::Uninitialized {
             // The founder of a cluster must know every candidate.
             self.reachable(id, now);
         }

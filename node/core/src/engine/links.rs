@@ -188,7 +188,7 @@ impl Engine {
         (peer.link, peer.refusal) = (Some(link), None);
         if self.config.has_seeds {
             // Another empty node of this site may have opened a link at the same time.
-            self.next_page_at = self.next_page_at.max(now.uptime + START_DELAY);
+            self.stage.request_not_before(now.uptime + START_DELAY);
         }
         self.reachable(id, now);
         self.send_new_hellos();

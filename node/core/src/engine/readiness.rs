@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::failures::Exchange;
 use super::peer::PeerSyncState;
-use super::{DiskFault, Engine, Now, PEER_WAIT, Peer, Phase, Report};
+use super::{DiskFault, Engine, Now, PEER_WAIT, Peer, Report, Stage};
 use crate::id::NodeId;
 use crate::timekeeper::LEAP;
 use crate::wire::Hello;
@@ -21,7 +21,7 @@ impl Engine {
     pub(super) fn serve_if_synced(&mut self, now: Now) {
         self.track_backlog(now);
         if self.is_synced(now) {
-            self.enter_phase(Phase::Serving, now);
+            self.enter_stage(Stage::Serving, now);
             if self.cut_off().is_some() {
                 self.report(Report::CutOff);
             }

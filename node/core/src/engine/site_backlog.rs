@@ -41,7 +41,7 @@ impl Engine {
 
     /// The number for this node's hellos.
     pub(super) fn own_backlog(&self, now: Now) -> u8 {
-        if self.phase != Phase::Syncing || self.disk_fault.is_some() {
+        if self.phase() != Phase::Syncing || self.disk_fault.is_some() {
             return 0;
         }
         let has_link = self.is_gateway() || !self.coverage.links.is_empty();

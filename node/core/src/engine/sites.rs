@@ -106,7 +106,7 @@ impl Engine {
 
     fn update_node_records<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
         let may_write =
-            self.phase == Phase::Serving && self.leaving.is_none() && self.has_compared_clock;
+            self.phase() == Phase::Serving && self.leaving.is_none() && self.has_compared_clock;
         let Some(site) = self.site().filter(|_| may_write).cloned() else { return Ok(()) };
         let node = self.config.node;
         let stored = self.members.node(node);

@@ -75,7 +75,7 @@ impl Engine {
 
     /// Starts over if the records of the members say that this node was removed.
     pub(super) fn start_over_if_removed(&mut self) {
-        if self.phase != Phase::Uninitialized && self.members.has_departed(self.config.node) {
+        if self.phase() != Phase::Uninitialized && self.members.has_departed(self.config.node) {
             let replicated_up_to = if self.has_data() {
                 let others = self.members.joined().map(|member| member.node);
                 self.tracker.saved().replicated_to(&self.members, self.config.node, others)

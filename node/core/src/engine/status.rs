@@ -118,7 +118,7 @@ impl Engine {
         let remote = remote.map(|member| self.remote_status(member.node, now));
         let links = self.link_status(now);
         ReplicationStatus {
-            phase: self.phase,
+            phase: self.phase(),
             waiting: self.waiting(),
             bootstrap_share: self.bootstrap_share(),
             stall: self.stall(),

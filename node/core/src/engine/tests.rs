@@ -199,7 +199,7 @@ fn engine(host: &Empty, has_seeds: bool, born: bool) -> Engine {
     };
     let resumed = PersistedState { initialized: born, ..PersistedState::default() };
     let mut engine = Engine::new(config, resumed, at(0), host).unwrap();
-    engine.silent_seeds = Some(Vec::new());
+    engine.note_silent_seeds(Vec::new());
     engine
 }
 

@@ -20,7 +20,7 @@ fn greet(engine: &mut Engine, host: &mut Empty, phase: Phase) {
 
 /// Answers after [`RETRY`], so that the next request is due at once.
 fn answer(engine: &mut Engine, host: &mut Empty, response: PeerResponse) {
-    let (_, request_id) = engine.bootstrap_request.unwrap();
+    let (_, request_id) = engine.stage.unanswered().unwrap();
     engine.step(Input::Response { request_id, response: Ok(response) }, at(3), 0, host);
 }
 

@@ -115,7 +115,7 @@ fn a_log_is_shown_as_open_only_while_its_frames_arrive() {
 #[test]
 fn a_stalled_initial_sync_is_shown_and_reported() {
     let (mut engine, mut host) = restarted();
-    engine.phase = Phase::Bootstrapping;
+    engine.stage = Stage::Bootstrap(Bootstrap::default(), SourceRequests::default());
     let is_stalled = |effect: &Effect| matches!(effect, Effect::Report(Report::Stalled(_)));
     let effects = (1..40).flat_map(|second| engine.step(Input::Tick, at(second), 0, &mut host));
     assert_eq!(effects.filter(is_stalled).count(), 1);
@@ -123,7 +123,7 @@ fn a_stalled_initial_sync_is_shown_and_reported() {
     meet(&mut engine, &mut host, at(40));
     run_until(&mut engine, &mut host, 41);
     assert_eq!(engine.status(at(41)).stall, None);
-    let (_, request_id) = engine.bootstrap_request.unwrap();
+    let (_, request_id) = engine.stage.unanswered().unwrap();
     fail(&mut engine, &mut host, request_id, at(50));
     assert_eq!(engine.status(at(50)).stall, Some(Stall::Failing("timeout".into())));
 }
