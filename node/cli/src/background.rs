@@ -11,7 +11,8 @@ use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use rustix::process::{Pid, Signal};
 
 use crate::failure::FAILED;
-use crate::{CommandResult, Failure, format, local_nodes, output};
+use crate::local_nodes::{self, LocalNodes};
+use crate::{CommandResult, Failure, format, output};
 
 /// How long a node may take to close its store, after its requests have finished.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -124,7 +125,7 @@ impl Reload {
 
 fn not_running(name: &InstanceName, environment: &Environment) -> Failure {
     let has_name = |file: &str| InstanceName::of(Path::new(file)).is_ok_and(|other| other == *name);
-    let mut running = local_nodes::running(environment).into_iter();
+    let mut running = LocalNodes::find(environment).started.into_iter();
     if let Some(node) = running.find(|node| has_name(&node.name)) {
         let url = node.url;
         return Failure::not_running(format!(

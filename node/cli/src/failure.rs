@@ -9,7 +9,7 @@ use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
 use kvs_types::causes::with_root_cause;
 
-use crate::local_nodes;
+use crate::local_nodes::{self, LocalNodes};
 
 pub(crate) const FAILED: u8 = 1;
 pub const USAGE: u8 = 2;
@@ -122,7 +122,7 @@ fn is_unknown_request(Problem { kind, detail, .. }: &Problem) -> bool {
 }
 
 fn credentials_hint() -> String {
-    match local_nodes::choices(&Environment::read()).as_slice() {
+    match LocalNodes::find(&Environment::read()).choices().as_slice() {
         [] if local_nodes::has_service() => {
             "; the service on this machine needs no token from root: try it with sudo".to_owned()
         }

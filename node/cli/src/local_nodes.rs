@@ -8,14 +8,13 @@ use std::thread;
 use std::time::Duration;
 
 use kvs_config::POD_FILE;
-use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE, Sources};
-use kvs_system::daemon::{InstanceLock, InstanceRecord, Registry, State};
+use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE};
+use kvs_system::daemon::{InstanceLock, InstanceName, InstanceRecord, Registry, State};
 use kvs_system::data_dir::{SOCKET, is_in_use};
 use kvs_system::listener::local_url;
 use kvs_system::time::monotonic;
 
 use crate::Failure;
-use crate::background::{Target, registry};
 use crate::config::sources;
 use crate::format::shell_word;
 use crate::remote::DEFAULT_SERVER;
@@ -24,18 +23,43 @@ use crate::remote::DEFAULT_SERVER;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A running node that this user started, or whose configuration is in the current folder, or is that of the pod or
-/// the package.
 #[derive(Clone, Debug)]
-pub(crate) struct LocalNode {
+pub struct LocalNode {
     /// The argument of `--local` that selects it.
     pub(crate) name: String,
-    config: PathBuf,
+    pub(crate) config: PathBuf,
     pub(crate) url: String,
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
 }
 
 impl LocalNode {
+    /// The node that a configuration file describes. In a container or as a service, a node is not in the registry of
+    /// this user.
+    fn of_file(file: &Path, environment: Environment) -> Result<Self, Failure> {
+        let sources = sources(Some(file), environment, Vec::new())?;
+        let (settings, config) = (sources.load()?.settings, sources.file.unwrap_or_default());
+        let scheme = if settings.tls.cert_file.is_some() { "https" } else { "http" };
+        let url = local_url(scheme, SocketAddr::new(settings.bind_address, settings.port));
+        Ok(Self {
+            name: config.to_string_lossy().into_owned(),
+            config,
+            url,
+            data_dir: settings.data_dir,
+        })
+    }
+
+    fn of_package() -> Option<Self> {
+        Self::of_file(Path::new(PACKAGED_FILE), Environment::default()).ok()
+    }
+
+    pub fn port(&self) -> Option<u16> {
+        self.url.rsplit(':').next()?.parse().ok()
+    }
+
+    fn answers(&self) -> bool {
+        opens(|| self.open_socket().is_some(), || is_in_use(&self.data_dir))
+    }
+
     /// The admin socket, which grants all rights. `None` if this user cannot open it.
     pub(crate) fn open_socket(&self) -> Option<PathBuf> {
         let socket = self.data_dir.join(SOCKET);
@@ -64,45 +88,120 @@ pub(crate) fn check_socket(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// The node that a command uses without `--server`, `--local` and `KVS_SERVER`.
-///
-/// `None` stands for [`DEFAULT_SERVER`], also if that is one of several nodes. A command then needs a token, so that
-/// it never has the rights of an owner on a node that the user did not choose.
-pub(crate) fn choose(environment: &Environment) -> Result<Option<LocalNode>, Failure> {
-    let mut nodes = choices(environment);
-    match nodes.as_slice() {
-        [] | [_] => Ok(nodes.pop()),
-        several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
-        several => {
-            Err(Failure::new(format!("several nodes run here; choose one: {}", options(several))))
+/// The nodes of this machine: those that this user has started, with the paths that they really use, and behind them
+/// those that only a configuration file leads to. Each way of selecting a node is a method.
+#[derive(Debug)]
+pub struct LocalNodes<'a> {
+    /// First those in the background, then those in the foreground.
+    pub(crate) started: Vec<LocalNode>,
+    environment: &'a Environment,
+}
+
+impl<'a> LocalNodes<'a> {
+    pub fn find(environment: &'a Environment) -> Self {
+        Self { started: started_except(environment, None), environment }
+    }
+
+    /// The node that a command uses without `--server`, `--local` and `KVS_SERVER`.
+    ///
+    /// `None` stands for [`DEFAULT_SERVER`], also if that is one of several nodes. A command then needs a token, so that
+    /// it never has the rights of an owner on a node that the user did not choose.
+    pub(crate) fn for_requests(&self) -> Result<Option<LocalNode>, Failure> {
+        let mut nodes = self.choices();
+        match nodes.as_slice() {
+            [] | [_] => Ok(nodes.pop()),
+            several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
+            several => Err(Failure::new(format!(
+                "several nodes run here; choose one: {}",
+                options(several)
+            ))),
         }
     }
-}
 
-/// The nodes that this user started and, if there are any, the service of the package too. Otherwise a node that root
-/// starts for a restore would silently get the commands that are meant for the service. If there are none, the node that
-/// one of the usual configuration files leads to.
-pub(crate) fn choices(environment: &Environment) -> Vec<LocalNode> {
-    let mut nodes = running(environment);
-    if nodes.is_empty() {
-        let files = [DEFAULT_FILE, POD_FILE].map(Path::new);
-        nodes.extend(first_with_config(&files, environment).or_else(service));
-    } else if let Some(service) = service()
-        && nodes.iter().all(|node| node.data_dir != service.data_dir)
-    {
-        nodes.push(service);
+    /// The started nodes and, if there are any, the service of the package too. Otherwise a node that root starts for a
+    /// restore would silently get the commands that are meant for the service. If there are none, the node that one of the
+    /// usual configuration files leads to.
+    pub(crate) fn choices(&self) -> Vec<LocalNode> {
+        let mut nodes = self.started.clone();
+        if nodes.is_empty() {
+            nodes.extend(
+                self.running_with(&[DEFAULT_FILE, POD_FILE].map(Path::new)).or_else(service),
+            );
+        } else {
+            nodes.extend(service().filter(|service| {
+                self.started.iter().all(|node| node.data_dir != service.data_dir)
+            }));
+        }
+        nodes
     }
-    nodes
-}
 
-/// The node of the first of these configuration files whose socket this user can open.
-fn first_with_config(files: &[&Path], environment: &Environment) -> Option<LocalNode> {
-    files.iter().find_map(|file| with_config(file, environment.clone()))
+    /// The node that `--local` selects by its name or its configuration file. It may be stopped.
+    pub(crate) fn named(&self, name: &Path) -> Result<LocalNode, Failure> {
+        match self.started_as(name).or_else(|| self.started_with(name)) {
+            Some(node) => Ok(node.clone()),
+            None => LocalNode::of_file(name, self.environment.clone()),
+        }
+    }
+
+    /// The configuration file that a command such as `kvs cluster join` changes.
+    ///
+    /// The default is `config.yaml` in this folder, else the file of the package, else that of the only started node.
+    /// Files come before names, because a stopped node can be prepared too.
+    pub fn file_to_change(&self, name: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
+        if let Some(name) = name {
+            return Ok(
+                config::existing(name).or_else(|| Some(self.started_as(name)?.config.clone()))
+            );
+        }
+        let file =
+            [DEFAULT_FILE, PACKAGED_FILE].map(Path::new).into_iter().find_map(config::existing);
+        if file.is_none() && self.started.len() > 1 {
+            let names: Vec<_> = self.started.iter().map(|node| shell_word(&node.name)).collect();
+            return Err(Failure::new(format!(
+                "several nodes run here; name one: {}",
+                names.join(" or ")
+            )));
+        }
+        Ok(file.or_else(|| Some(self.started.first()?.config.clone())))
+    }
+
+    /// The node with this admin socket. `name` is a further file that may lead to it.
+    pub(crate) fn with_socket(&self, socket: &Path, name: Option<&Path>) -> Option<LocalNode> {
+        let of_file = self.running_with(&[name.unwrap_or(Path::new(DEFAULT_FILE))]);
+        let mut nodes = self.started.iter().cloned().chain(of_file).chain(service());
+        nodes.find(|node| is_same_file(&node.data_dir.join(SOCKET), socket))
+    }
+
+    /// The node that was started with this configuration file. Options may have given it other settings.
+    pub fn started_with(&self, file: &Path) -> Option<&LocalNode> {
+        let file = config::existing(file)?;
+        self.started.iter().find(|node| is_same_file(&node.config, &file))
+    }
+
+    /// The node in the background with this name. An existing file in another folder is not a name.
+    fn started_as(&self, name: &Path) -> Option<&LocalNode> {
+        let is_file = name.components().count() > 1 && config::existing(name).is_some();
+        let name = InstanceName::of(name).ok().filter(|_| !is_file)?;
+        self.started.iter().find(|node| node.name == name.as_str())
+    }
+
+    /// The node of the first of these configuration files whose socket this user can open.
+    fn running_with(&self, files: &[&Path]) -> Option<LocalNode> {
+        let of_file = |file: &&Path| LocalNode::of_file(file, self.environment.clone()).ok();
+        files.iter().filter_map(of_file).find(LocalNode::answers)
+    }
 }
 
 /// The node of the package, if this user can open its socket.
 fn service() -> Option<LocalNode> {
-    with_config(Path::new(PACKAGED_FILE), Environment::default())
+    LocalNode::of_package().filter(LocalNode::answers)
+}
+
+/// Links to one file are different configurations, since relative paths begin at the folder of the link.
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    let folder = |file: &Path| std::path::absolute(file).ok()?.parent()?.canonicalize().ok();
+    one.file_name() == other.file_name()
+        && folder(one).is_some_and(|one| Some(one) == folder(other))
 }
 
 /// The options that select these nodes.
@@ -113,53 +212,12 @@ pub(crate) fn options(nodes: &[LocalNode]) -> String {
 
 /// The option that selects the node of this process. Empty if no other node runs.
 pub fn own_option(environment: &Environment, lock: &InstanceLock, name: &str) -> String {
-    let others = running_except(environment, Some(&lock.pid_file()));
+    let others = started_except(environment, Some(&lock.pid_file()));
     if others.is_empty() { String::new() } else { format!(" --local {}", shell_word(name)) }
 }
 
-/// The nodes that this user started, in the background and in the foreground.
-pub(crate) fn running(environment: &Environment) -> Vec<LocalNode> {
-    running_except(environment, None)
-}
-
-/// The configuration file that a command such as `kvs cluster join` changes.
-///
-/// `named` is a file, or the name of a running node. The default is `config.yaml` in this folder, else the file of the
-/// package, else that of the only running node. Files come first, because a stopped node can be prepared too.
-pub fn find_config(
-    named: Option<&Path>,
-    environment: &Environment,
-) -> Result<Option<PathBuf>, Failure> {
-    let mut nodes = running(environment);
-    if let Some(named) = named {
-        let node = nodes.into_iter().find(|node| named == Path::new(&node.name));
-        return Ok(config::existing(named).or(node.map(|node| node.config)));
-    }
-    let file = [DEFAULT_FILE, PACKAGED_FILE].map(Path::new).into_iter().find_map(config::existing);
-    if file.is_none() && nodes.len() > 1 {
-        let names =
-            nodes.iter().map(|node| shell_word(&node.name)).collect::<Vec<_>>().join(" or ");
-        return Err(Failure::new(format!("several nodes run here; name one: {names}")));
-    }
-    Ok(file.or_else(|| Some(nodes.pop()?.config)))
-}
-
-/// The configuration file of the node with this admin socket. `named` is a further file that may be the one.
-pub(crate) fn config_of_socket(
-    socket: &Path,
-    named: Option<&Path>,
-    environment: &Environment,
-) -> Option<PathBuf> {
-    let socket = socket.canonicalize().ok()?;
-    let of_file = with_config(named.unwrap_or(Path::new(DEFAULT_FILE)), environment.clone());
-    let mut nodes = running(environment).into_iter().chain(of_file).chain(service());
-    nodes
-        .find(|node| node.data_dir.join(SOCKET).canonicalize().is_ok_and(|own| own == socket))
-        .map(|node| node.config)
-}
-
 /// `own` is the pid file of this process, which would lose its lock by opening the file.
-fn running_except(environment: &Environment, own: Option<&Path>) -> Vec<LocalNode> {
+fn started_except(environment: &Environment, own: Option<&Path>) -> Vec<LocalNode> {
     let Some(home) = &environment.home else { return Vec::new() };
     let background = ready_instances(&Registry::below(home), own);
     let mut foreground = ready_instances(&Registry::foreground(home), own);
@@ -199,23 +257,6 @@ fn opens(mut connect: impl FnMut() -> bool, is_starting: impl Fn() -> bool) -> b
     true
 }
 
-/// The node with this configuration, if this user can open its socket. In a container or as a service, a node is not in
-/// the registry of this user.
-fn with_config(file: &Path, environment: Environment) -> Option<LocalNode> {
-    let file = config::existing(file)?;
-    let name = file.to_string_lossy().into_owned();
-    let sources = Sources { file: Some(file.clone()), environment, ..Sources::default() };
-    let settings = sources.load().ok()?.settings;
-    let socket = settings.data_dir.join(SOCKET);
-    let connect = || UnixStream::connect(&socket).is_ok();
-    if !opens(connect, || is_in_use(&settings.data_dir)) {
-        return None;
-    }
-    let scheme = if settings.tls.cert_file.is_some() { "https" } else { "http" };
-    let url = local_url(scheme, SocketAddr::new(settings.bind_address, settings.port));
-    Some(LocalNode { name, config: file, url, data_dir: settings.data_dir })
-}
-
 /// Whether this process runs in a pod of the operator.
 pub(crate) fn is_in_pod() -> bool {
     Path::new(POD_FILE).exists()
@@ -228,24 +269,7 @@ pub(crate) fn has_service() -> bool {
 
 /// The port of that service. `None` if there is none, or if its configuration cannot be read.
 pub fn service_port() -> Option<u16> {
-    let file = config::existing(Path::new(PACKAGED_FILE))?;
-    let sources = Sources { file: Some(file), ..Sources::default() };
-    Some(sources.load().ok()?.settings.port)
-}
-
-/// The data directory of the running node with this name or configuration file, or the one that the file sets.
-pub fn data_dir(config: &Path, environment: &Environment) -> Result<PathBuf, Failure> {
-    let target = Target::new(Some(config))?;
-    if let Ok(State::Running { record: Some(record), .. }) = target.state(&registry(environment)?) {
-        return Ok(record.data_dir);
-    }
-    let file = config::existing(config).map(std::path::absolute).transpose()?;
-    let is_of_file = |node: &LocalNode| file.as_deref() == Some(Path::new(&node.name));
-    if let Some(node) = running(environment).into_iter().find(is_of_file) {
-        return Ok(node.data_dir);
-    }
-    let sources = sources(Some(config), environment.clone(), Vec::new())?;
-    Ok(sources.load()?.settings.data_dir)
+    LocalNode::of_package()?.port()
 }
 
 #[cfg(test)]
@@ -261,7 +285,8 @@ mod tests {
         std::fs::write(&stray, "data_dir: nowhere\n").unwrap();
         // The operator writes JSON.
         std::fs::write(&pod, r#"{"port": 8081, "data_dir": "kvs"}"#).unwrap();
-        let find = || first_with_config(&[&absent, &stray, &pod], &Environment::default());
+        let find =
+            || LocalNodes::find(&Environment::default()).running_with(&[&absent, &stray, &pod]);
         assert!(find().is_none());
 
         let data_dir = folder.path().join("kvs");

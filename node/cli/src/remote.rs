@@ -18,7 +18,7 @@ use kvs_types::causes::with_root_cause;
 
 pub(crate) use self::fitness::Fitness;
 use crate::failure::Failure;
-use crate::local_nodes::{self, LocalNode};
+use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::session::Saved;
 
 pub(crate) const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
@@ -160,7 +160,9 @@ impl Remote {
     pub fn local_config(&self, environment: &Environment) -> Result<Option<PathBuf>, Failure> {
         let addresses = self.addresses(environment)?;
         let [Address::Socket(socket)] = addresses.as_slice() else { return Ok(None) };
-        Ok(local_nodes::config_of_socket(socket, self.local.as_deref(), environment))
+        Ok(LocalNodes::find(environment)
+            .with_socket(socket, self.local.as_deref())
+            .map(|node| node.config))
     }
 
     /// The file with the CA certificates for the nodes.
@@ -235,7 +237,7 @@ impl Remote {
     /// on which nodes run now.
     pub(crate) fn addresses(&self, environment: &Environment) -> Result<Vec<Address>, Failure> {
         if let Some(config) = &self.local {
-            let data_dir = local_nodes::data_dir(config, environment)?;
+            let data_dir = LocalNodes::find(environment).named(config)?.data_dir;
             return Ok(vec![Address::Socket(data_dir.join(SOCKET))]);
         }
         if let Some(servers) = self.server(environment) {
@@ -246,7 +248,7 @@ impl Remote {
             }
             return servers.split(',').map(|server| Address::parse(server.trim(), home)).collect();
         }
-        let node = local_nodes::choose(environment)?;
+        let node = LocalNodes::find(environment).for_requests()?;
         // With credentials, the request is made as their user and not as the owner of the data.
         let has_credentials =
             self.token(environment)?.is_some() || self.certificates(environment).cert.is_some();

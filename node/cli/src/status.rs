@@ -14,10 +14,11 @@ use serde::Serialize;
 use crate::background::{Target, registry, uptime};
 use crate::cluster::status::{is_joined, is_lag_known, lag};
 use crate::failure::NOT_RUNNING;
+use crate::local_nodes::{self, LocalNodes};
 use crate::output::{self, Table};
 use crate::remote::{self, Certificates};
 use crate::site::report;
-use crate::{CommandResult, Failure, format, local_nodes, problems};
+use crate::{CommandResult, Failure, format, problems};
 
 /// How long to wait for the response of each node.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -202,7 +203,7 @@ impl ClusterSummary {
 
 async fn print_nodes_elsewhere(environment: &Environment) -> CommandResult {
     output::line(nodes_elsewhere(environment))?;
-    for node in local_nodes::choices(environment) {
+    for node in LocalNodes::find(environment).choices() {
         let Some(socket) = node.open_socket() else { continue };
         let health = remote::connect_socket(&socket, TIMEOUT)?.full().health().await;
         problems::print(Some(&node.name), &problems::texts(health.ok().as_ref(), None))?;
@@ -212,7 +213,7 @@ async fn print_nodes_elsewhere(environment: &Environment) -> CommandResult {
 
 /// What to print if no node runs in the background: where else one does, or how to start one.
 fn nodes_elsewhere(environment: &Environment) -> String {
-    let foreground = local_nodes::running(environment);
+    let foreground = LocalNodes::find(environment).started;
     let nodes: Vec<_> =
         foreground.iter().map(|node| format!("{} ({})", node.url, node.name)).collect();
     let hint = if !nodes.is_empty() {

@@ -9,9 +9,10 @@ use kvs_types::name::ROOT_USER;
 
 use crate::accounts::ChangeTarget;
 use crate::id_prefix::IdPrefix;
+use crate::local_nodes::LocalNodes;
 use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, local_nodes};
+use crate::{CommandResult, Failure, format};
 
 /// Create, list and revoke tokens.
 ///
@@ -166,7 +167,8 @@ impl Create {
         if config::existing(Path::new(DEFAULT_FILE)).is_some() {
             self.target.remote.local = Some(PathBuf::from(DEFAULT_FILE));
         } else {
-            self.target.remote.server = local_nodes::choose(environment)?.map(|node| node.socket());
+            self.target.remote.server =
+                LocalNodes::find(environment).for_requests()?.map(|node| node.socket());
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ mod offline;
 mod programs;
 mod released;
 mod run;
+mod starts;
 mod texts;
 mod tombstones;
 mod transfer;

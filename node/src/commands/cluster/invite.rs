@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::cluster::file::protect_redirected_output;
-use kvs_cli::{CommandResult, Failure, local_nodes, output};
+use kvs_cli::local_nodes::LocalNodes;
+use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Settings};
@@ -54,9 +55,9 @@ pub(super) struct Invite {
 impl Invite {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
         let config =
-            local_nodes::find_config(self.config.as_deref(), &environment)?.ok_or_else(|| {
-                Failure::new("found no node: start it, or name its configuration file")
-            })?;
+            LocalNodes::find(&environment).file_to_change(self.config.as_deref())?.ok_or_else(
+                || Failure::new("found no node: start it, or name its configuration file"),
+            )?;
         let node = OwnNode::load(config, environment, Vec::new())?;
         let client = node.client()?.ok_or_else(|| {
             Failure::new(format!(

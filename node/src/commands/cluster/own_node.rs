@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvs_cli::config::{edit, sources};
+use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::render::output::replace;
-use kvs_cli::{CommandResult, Failure, local_nodes, remote, terminal};
+use kvs_cli::{CommandResult, Failure, remote, terminal};
 use kvs_client::{Client, ClusterFile};
-use kvs_config::Settings;
+use kvs_config::{Origin, Settings};
 use kvs_system::config::{self, Environment};
-use kvs_system::data_dir::SOCKET;
+use kvs_system::data_dir::{SOCKET, is_in_use};
 use serde_json::{Value, json};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,13 +27,13 @@ pub(crate) struct OwnNode {
 pub(crate) type Changes = Vec<(&'static str, Value)>;
 
 impl OwnNode {
-    /// The node of [`local_nodes::find_config`], or else a new one in this folder.
+    /// The node of [`LocalNodes::file_to_change`], or else a new one in this folder.
     pub(crate) fn find_or_create(
         named: Option<&Path>,
         environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
-        let found = local_nodes::find_config(named, &environment)?;
+        let found = LocalNodes::find(&environment).file_to_change(named)?;
         Self::load(config::find(found.as_deref().or(named))?.path, environment, flags)
     }
 
@@ -41,7 +42,18 @@ impl OwnNode {
         environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
-        let settings = sources(Some(&config), environment, flags)?.load()?.settings;
+        let started = LocalNodes::find(&environment).started_with(&config).cloned();
+        let effective = sources(Some(&config), environment, flags)?.load()?;
+        let is_of_file =
+            matches!(effective.origin("data_dir"), Origin::File { .. } | Origin::Default);
+        let mut settings = effective.settings;
+        // Options or variables may have given the running node another folder and port than its file has.
+        if let Some(node) = started
+            && (node.data_dir == settings.data_dir || is_of_file && !is_in_use(&settings.data_dir))
+        {
+            settings.port = node.port().filter(|_| settings.port != 0).unwrap_or(settings.port);
+            settings.data_dir = node.data_dir;
+        }
         Ok(Self { config, settings })
     }
 
