@@ -87,7 +87,7 @@ enum Command {
     History(history::History),
     Diff(diff::Diff),
     Conflicts(conflicts::Conflicts),
-    #[command(visible_alias = "undo", alias = "revert")]
+    #[command(alias = "undo", alias = "revert")]
     Restore(history::Restore),
     Rollback(rollback::Rollback),
     Retention(retention::Retentions),

@@ -3,11 +3,12 @@
 use clap::{Args, Subcommand};
 use kvs_client::{Client, Group, GroupPatch, NewAccount, User, UserPatch};
 use kvs_system::config::Environment;
+use kvs_types::name::ROOT_USER;
 
 use crate::acks::AckOptions;
 use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format};
+use crate::{CommandResult, Failure, format, terminal};
 
 /// Create, list, change and delete users.
 ///
@@ -41,7 +42,14 @@ enum UserAction {
     /// Enable a disabled user
     Enable(Changed),
     /// Delete a user permanently, with their tokens
-    Delete(Changed),
+    Delete {
+        #[command(flatten)]
+        user: Changed,
+
+        /// Delete the user root without asking on a terminal
+        #[arg(long, short)]
+        yes: bool,
+    },
 }
 
 /// Create, list, change and delete groups of users.
@@ -162,7 +170,12 @@ impl Users {
             UserAction::Show(Name { name, remote }) => {
                 print_user(&remote.client(environment)?.user(&name).await?, &remote)
             }
-            UserAction::Delete(Changed { name, target }) => {
+            UserAction::Delete { user: Changed { name, target }, yes } => {
+                // Scripts of earlier releases have no `--yes`, so nothing else requires it.
+                let question = "Delete the user root? All of its tokens stop working.";
+                if name == ROOT_USER && !yes && terminal::ask(question) == Some(false) {
+                    return Err(Failure::new("nothing was changed"));
+                }
                 Ok(target.client(environment)?.delete_user(&name).await?)
             }
             UserAction::List(All { remote }) => {

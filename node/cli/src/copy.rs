@@ -171,7 +171,7 @@ impl Transfer {
             _ if self.request.recursive => {
                 Failure::new(format!("there is no key at or below {from}"))
             }
-            _ => get::explain_absence(&self.client, remote, from, error).await,
+            _ => get::explain_absence(&self.client, remote, from, error, "ls").await,
         }
     }
 }

@@ -66,7 +66,9 @@ impl Delete {
                 None => Condition::Always,
             };
             if let Err(error) = client.delete_with(key, condition).await {
-                return Err(get::explain_absence(&client, &self.remote, key, error).await);
+                return Err(
+                    get::explain_absence(&client, &self.remote, key, error, "delete -r").await
+                );
             }
         }
         Ok(())

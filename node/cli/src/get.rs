@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 
 use clap::Args;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use kvs_client::{Absence, Client, ClientError, ListOptions, Problem, Value};
+use kvs_client::{Absence, Client, ClientError, ListOptions, PageOptions, Problem, Value};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped_lines;
 
@@ -69,7 +69,9 @@ impl Get {
             (None, None) => match client.get(&self.key).await {
                 Ok(stored) => stored,
                 Err(error) => {
-                    return Err(explain_absence(&client, &self.remote, &self.key, error).await);
+                    return Err(
+                        explain_absence(&client, &self.remote, &self.key, error, "ls").await
+                    );
                 }
             },
         };
@@ -105,23 +107,35 @@ fn print_on_terminal(value: &Value, string: Option<&str>) -> CommandResult {
     output::line(format::excerpt(value))
 }
 
-/// On a terminal, adds what the user may have meant: a deleted key, a key with others below it, or a similar one.
+/// Adds what the user may have meant: a deleted key, a similar one, or the keys below it, with the command `for_folders`.
 pub(crate) async fn explain_absence(
     client: &Client,
     remote: &Remote,
     key: &str,
     error: ClientError,
+    for_folders: &str,
 ) -> Failure {
-    if error.absence().is_none() || !io::stderr().is_terminal() {
+    if error.absence().is_none() {
         return Failure::for_key(key, error);
     }
-    let removed = error.problem().and_then(removal).map(|removal| format!("{key}: {removal}"));
+    // Scripts get only the hint about a folder, and the node's own text.
+    let is_terminal = io::stderr().is_terminal();
+    let removed = error
+        .problem()
+        .filter(|_| is_terminal)
+        .and_then(removal)
+        .map(|removal| format!("{key}: {removal}"));
     let hint = match removed {
         Some(_) if history::previous(client, key).await.is_ok() => {
             Some(format!("to restore it: kvs restore {}{}", shell_word(key), remote.to_options()))
         }
-        Some(_) => None,
-        None => similar_key(client, remote, key).await,
+        _ if is_folder(client, key).await => Some(format!(
+            "there are keys below it: kvs {for_folders} {}{}",
+            shell_word(key),
+            remote.to_options()
+        )),
+        None if is_terminal => similar_key(client, key).await,
+        _ => None,
     };
     match Failure::for_key(key, error) {
         Failure::Reason { text, code } => {
@@ -143,14 +157,12 @@ fn removal(problem: &Problem) -> Option<String> {
     Some(format!("{verb} {}", format::relative_time(problem.since?)))
 }
 
-async fn similar_key(client: &Client, remote: &Remote, key: &str) -> Option<String> {
-    if client.ls_all(key, ListOptions::default()).try_next().await.ok()?.is_some() {
-        return Some(format!(
-            "there are keys below it: kvs ls {}{}",
-            shell_word(key),
-            remote.to_options()
-        ));
-    }
+async fn is_folder(client: &Client, key: &str) -> bool {
+    let first = ListOptions { page: PageOptions { limit: Some(1), after: None }, metadata: false };
+    matches!(client.ls_all(key, first).try_next().await, Ok(Some(_)))
+}
+
+async fn similar_key(client: &Client, key: &str) -> Option<String> {
     let (folder, name) = key.rsplit_once('/').unwrap_or(("", key));
     let siblings = client.ls_all(folder, ListOptions::default()).take(COMPARED_KEYS);
     let siblings: Vec<_> = siblings.try_collect().await.ok()?;

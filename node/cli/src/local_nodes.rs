@@ -52,6 +52,10 @@ impl LocalNode {
         Self::of_file(Path::new(PACKAGED_FILE), Environment::default()).ok()
     }
 
+    pub(crate) fn is_in_foreground(&self) -> bool {
+        self.config == Path::new(&self.name)
+    }
+
     pub fn port(&self) -> Option<u16> {
         self.url.rsplit(':').next()?.parse().ok()
     }
@@ -105,17 +109,21 @@ impl<'a> LocalNodes<'a> {
     /// The node that a command uses without `--server`, `--local` and `KVS_SERVER`.
     ///
     /// `None` stands for [`DEFAULT_SERVER`], also if that is one of several nodes. A command then needs a token, so that
-    /// it never has the rights of an owner on a node that the user did not choose.
+    /// it never has the rights of an owner on a node that the user did not choose. Working in its folder is a choice.
     pub(crate) fn for_requests(&self) -> Result<Option<LocalNode>, Failure> {
         let mut nodes = self.choices();
-        match nodes.as_slice() {
-            [] | [_] => Ok(nodes.pop()),
-            several if several.iter().any(|node| node.url == DEFAULT_SERVER) => Ok(None),
-            several => Err(Failure::new(format!(
-                "several nodes run here; choose one: {}",
-                options(several)
-            ))),
+        if nodes.len() <= 1 {
+            return Ok(nodes.pop());
         }
+        // Beside the service of the package, the node of this folder may be one for a restore.
+        let has_service = nodes.len() > self.started.len();
+        let here = self.started_with(Path::new(DEFAULT_FILE)).filter(|_| !has_service).cloned();
+        if nodes.iter().any(|node| node.url == DEFAULT_SERVER) {
+            return Ok(here.filter(|node| node.url == DEFAULT_SERVER));
+        }
+        let several =
+            || Failure::new(format!("several nodes run here; choose one: {}", options(&nodes)));
+        here.map(Some).ok_or_else(several)
     }
 
     /// The started nodes and, if there are any, the service of the package too. Otherwise a node that root starts for a

@@ -48,7 +48,7 @@ const TOKEN_FILE_HELP: &str = "File with the token; commands that run for long r
 const LOCAL_HELP: &str =
     "Node on this machine, by its name or configuration file; no token is needed";
 
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Node")]
 pub struct Remote {
     #[arg(long, value_name = "URL", help = SERVER_HELP)]

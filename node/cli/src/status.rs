@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::background::{Target, registry, uptime};
 use crate::cluster::status::{is_joined, is_lag_known, lag};
 use crate::failure::NOT_RUNNING;
-use crate::local_nodes::{self, LocalNodes};
+use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::output::{self, Table};
 use crate::remote::{self, Certificates};
 use crate::site::report;
@@ -104,7 +104,10 @@ impl Status {
         match (self.json, instances.is_empty()) {
             (true, _) => output::json(&instances),
             (false, true) => print_nodes_elsewhere(environment).await,
-            (false, false) => print(&instances),
+            (false, false) => {
+                print(&instances)?;
+                in_foreground(environment).map_or(Ok(()), output::line)
+            }
         }
     }
 }
@@ -211,13 +214,17 @@ async fn print_nodes_elsewhere(environment: &Environment) -> CommandResult {
     Ok(())
 }
 
+fn in_foreground(environment: &Environment) -> Option<String> {
+    let nodes =
+        LocalNodes::find(environment).started.into_iter().filter(LocalNode::is_in_foreground);
+    let nodes: Vec<_> = nodes.map(|node| format!("{} ({})", node.url, node.name)).collect();
+    (!nodes.is_empty()).then(|| format!("In the foreground: {}", nodes.join(", ")))
+}
+
 /// What to print if no node runs in the background: where else one does, or how to start one.
 fn nodes_elsewhere(environment: &Environment) -> String {
-    let foreground = LocalNodes::find(environment).started;
-    let nodes: Vec<_> =
-        foreground.iter().map(|node| format!("{} ({})", node.url, node.name)).collect();
-    let hint = if !nodes.is_empty() {
-        format!("In the foreground: {}", nodes.join(", "))
+    let hint = if let Some(nodes) = in_foreground(environment) {
+        nodes
     } else if local_nodes::is_in_pod() {
         "For the node of this pod: kvs cluster status".to_owned()
     } else if local_nodes::has_service() {

@@ -46,6 +46,29 @@ fn commands_find_the_only_node_and_its_owner_needs_no_token() {
 }
 
 #[test]
+fn first_mistakes_get_a_hint_or_a_question() {
+    let machine = Machine::new();
+    start(&machine, "node1");
+    machine.run(["put", "home/lamp", "1"]);
+    one_line(&machine.kvs(["get", "home"]).assert().code(1), ["kvs ls home"]);
+    one_line(&machine.kvs(["rm", "home"]).assert().code(1), ["kvs delete -r home"]);
+    for (answer, code) in [("n\n", 1), ("y\n", 0)] {
+        let (shown, ended) = machine.typing(["user", "delete", "root"], answer, "");
+        assert!(shown.contains("Delete the user root?") && ended == code, "{shown}");
+    }
+}
+
+#[test]
+fn a_backup_is_verified_by_the_name_in_its_list() {
+    let machine = Machine::new();
+    start(&machine, "node1");
+    machine.run(["backup", "create"]);
+    let list = machine.run(["backup", "list"]);
+    let name = list.split_whitespace().find(|word| word.starts_with("kvs-")).unwrap();
+    assert!(machine.run(["backup", "verify", name]).contains("is valid"));
+}
+
+#[test]
 fn the_hint_for_a_missing_configuration_names_a_yaml_file() {
     for named in ["node1", "node1.yaml"] {
         let refused = Machine::new().kvs(["run", named]).assert().code(64);
@@ -84,6 +107,7 @@ fn with_several_nodes_a_command_requires_a_choice() {
     let file = machine.path("node2.yaml");
     let file = file.to_str().unwrap();
     assert!(greeting.contains(&format!("tree --local {file}")), "{}", greeting);
+    assert!(machine.run(["status"]).contains(&format!("({file})")));
     let refused = machine.kvs(["put", "a", "1"]).assert().code(1);
     one_line(&refused, ["--local node1 (http://127.0.0.1:", &format!("--local {file} (http")]);
     machine.kvs(["put", "a", "2", "--local", file]).current_dir("/").assert().success();
@@ -98,6 +122,9 @@ fn with_several_nodes_a_command_requires_a_choice() {
     assert!(left.exists());
     foreground(&machine, "node3").0.stop(Signal::TERM);
     assert!(!left.exists());
+    start(&machine, "config");
+    machine.run(["put", "a", "3"]);
+    assert_eq!(machine.run(["get", "a", "--local", "config"]), "3\n");
 }
 
 #[test]

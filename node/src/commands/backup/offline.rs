@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_config::{BackupTarget, Settings};
 use kvs_core::causes::with_root_cause;
+use kvs_system::config::Environment;
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
@@ -26,7 +28,8 @@ For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET
 Example:
   kvs backup verify backups/kvs-0123456789ab-20261123T030000000Z.tar.zst")]
 pub(super) struct Verify {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
+    /// backup list` prints
     #[arg(value_name = "FILE")]
     backup: String,
 
@@ -46,7 +49,8 @@ For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET
 Example:
   kvs backup restore backups/kvs-0123456789ab-20261123T030000000Z.tar.zst --data-dir data")]
 pub(super) struct Restore {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
+    /// backup list` prints
     #[arg(value_name = "FILE")]
     backup: String,
 
@@ -69,7 +73,7 @@ pub(super) struct Restore {
 
 impl Verify {
     pub(super) fn run(self) -> CommandResult {
-        let BackupFile { storage, name, .. } = &BackupFile::open(&self.backup)?;
+        let BackupFile { storage, name, folder, .. } = &BackupFile::open(&self.backup)?;
         let progress = Progress::default();
         let verify_in = |scratch: &Path| {
             let verify = || backup::verify(&**storage, name, scratch, &progress);
@@ -77,7 +81,7 @@ impl Verify {
         };
         let mut verified = verify_in(&std::env::temp_dir());
         // A container may have no other folder that can be written.
-        let beside = Path::new(split(&self.backup).0);
+        let beside = Path::new(folder);
         if verified.as_ref().is_err_and(lacks_room) && beside.is_dir() {
             verified = verify_in(beside);
         }
@@ -161,6 +165,8 @@ fn print_json(restored: &Restored) -> CommandResult {
 pub(in crate::commands) struct BackupFile {
     pub(in crate::commands) storage: Arc<dyn BackupStorage>,
     pub(in crate::commands) name: BackupName,
+    /// The folder or the S3 address that has it.
+    pub(in crate::commands) folder: String,
     /// Runs the requests to S3 while this thread waits.
     _runtime: Runtime,
 }
@@ -177,11 +183,19 @@ impl BackupFile {
                 "{path} is not a backup: give NAME.tar.zst, with NAME.manifest.json beside it"
             ))
         })?;
+        let is_listed_name = path == name.as_str() && !Path::new(&name.manifest()).exists();
+        let of_node = is_listed_name.then(|| target_of_local_node(&runtime)).flatten();
+        let folder = of_node.unwrap_or_else(|| folder.to_owned());
         let target: BackupTarget =
             folder.parse().map_err(|error| Failure::new(format!("{folder}: {error}")))?;
         let storage = storage::at(&target, &Settings::default(), runtime.handle().clone())?;
-        Ok(Self { storage, name, _runtime: runtime })
+        Ok(Self { storage, name, folder, _runtime: runtime })
     }
+}
+
+fn target_of_local_node(runtime: &Runtime) -> Option<String> {
+    let client = Remote::default().node_client(&Environment::read()).ok()?;
+    Some(runtime.block_on(client.backup_status()).ok()?.target)
 }
 
 /// Splits a path or an S3 address into the folder and the file.

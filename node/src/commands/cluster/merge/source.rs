@@ -1,7 +1,6 @@
 //! The store that is merged.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use bytes::Bytes;
 use kvs_cli::{Failure, terminal};
@@ -32,11 +31,9 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn unpack(path: &str) -> Result<Self, Failure> {
-        let BackupFile { storage, name, .. } = &BackupFile::open(path)?;
+        let BackupFile { storage, name, folder, .. } = &BackupFile::open(path)?;
         // A container may have no other folder that can be written.
-        let beside = Path::new(path)
-            .parent()
-            .and_then(|folder| TempDir::with_prefix_in(".merge-", folder).ok());
+        let beside = TempDir::with_prefix_in(".merge-", folder).ok();
         let folder = beside.map_or_else(|| TempDir::with_prefix("kvs-merge-"), Ok)?;
         let (files, progress) = (RocksStore::directory(folder.path()), Progress::default());
         std::fs::create_dir(&files)?;
