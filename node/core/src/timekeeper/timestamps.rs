@@ -7,7 +7,7 @@
 //! | step | is taken |
 //! | --- | --- |
 //! | up to [`LEAP`] | as far as the clock of another member goes, or if none can be heard |
-//! | a leap at the start, up to [`LONGEST_STOP`] | once another member agrees, if there is one |
+//! | a leap at the start, up to [`LONGEST_STOP`] | once another member and another site agree, if there are any |
 //! | any other leap | once it has also lasted for a while, and another site or the hub agrees, if there is one |
 
 use std::time::Duration;
@@ -113,7 +113,10 @@ impl Timestamps {
             return false;
         }
         if self.is_plausible {
-            return !witnesses.is_confirmed(clock);
+            // Other sites would refuse a mistaken leap for weeks, whereas a hub gets no timestamps from its edge.
+            let needs_other_site =
+                witnesses.has_other_sites && !witnesses.is_confirmed_outside(clock);
+            return needs_other_site || !witnesses.is_confirmed(clock);
         }
         self.trial += uptime.saturating_sub(self.tried_at.replace(uptime).unwrap_or(uptime));
         let has_lasted = self.trial >= step.min(LONGEST_STOP) / TRIAL_DIVISOR;

@@ -45,7 +45,7 @@ pub(super) struct Witnesses {
     /// Sorted by their clocks.
     members: Vec<Witness>,
     has_other_members: bool,
-    has_other_sites: bool,
+    pub(super) has_other_sites: bool,
     is_edge: bool,
 }
 
