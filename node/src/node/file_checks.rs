@@ -51,7 +51,12 @@ struct Checks {
 pub(super) fn start(node: &Arc<Node>, store: Arc<RocksStore>) {
     let checks = Checks { node: node.clone(), store };
     node.database.lifecycle().spawn(async move {
-        tokio::join!(checks.save_state(), checks.check_often(), checks.read_everything());
+        tokio::join!(
+            checks.save_state(),
+            checks.check_often(),
+            checks.read_everything(),
+            checks.retry_reads()
+        );
     });
 }
 
@@ -82,6 +87,16 @@ impl Checks {
             self.read_store().await?;
             self.read_archives(self.blocking(Self::list_archives).await?).await?;
             self.pause(READ_EVERY).await?;
+        }
+    }
+
+    /// Finds out when a disk can be read again.
+    async fn retry_reads(&self) -> Option<()> {
+        loop {
+            self.pause(CHECK_EVERY).await?;
+            if self.store.has_read_errors() {
+                self.read_store().await?;
+            }
         }
     }
 

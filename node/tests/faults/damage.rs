@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Convergence, TreeOptions};
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 
-use crate::support::{Home, Process, SMALL_FILES, Seed, Site, all_converged, json, noise, wait};
+use crate::support::{
+    Disk, DiskFault, Home, Process, SMALL_FILES, Seed, Site, TwoSites, all_converged, json, noise,
+    wait,
+};
 
 const KEYS: usize = 100;
 /// Size of a value. Several of them share a block of a file.
@@ -264,4 +267,36 @@ async fn a_damaged_member_is_ready_only_while_no_other_is_and_hinders_none() {
         node.wait_until_ready().await;
         node.wait_for_value("z", "1").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_beside_a_damaged_one_copies_from_another_site() {
+    let sites = TwoSites::<1, 2>::new("");
+    let [damaged, empty] = &sites.iad;
+    let (far, near) = tokio::join!(sites.fra[0].start_ready(), damaged.start_ready());
+    put_keys(&far.client()).await;
+    all_converged(&[&far, &near]).await;
+    near.stop().await;
+    damaged.start_ready().await.stop().await;
+    flip(&files(damaged, "sst").pop().unwrap(), 60_000);
+    let near = damaged.start_ready().await;
+    near.wait_for_problem("store-damaged").await;
+    let new = empty.start_ready().await;
+    all_converged(&[&far, &new]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_cannot_be_read_counts_as_damaged_until_it_can() {
+    let home = Home::new("");
+    let node = home.start_ready().await;
+    put_keys(&node.client()).await;
+    node.stop().await;
+    home.start_ready().await.stop().await;
+    let disk = Disk::of(&home);
+    let node = disk.connect(&home).start_ready().await;
+    disk.inject(DiskFault::Unreadable);
+    assert!(node.client().tree("k", &TreeOptions::default()).await.is_err());
+    node.wait_for_problem("store-damaged").await;
+    disk.heal();
+    node.wait_for_no_problems().await;
 }

@@ -40,6 +40,7 @@
  *   read-only   every change fails with EROFS
  *   slow        every sync takes 300 ms longer
  *   hung        every change blocks until the fault ends
+ *   unreadable  as the only exception, pread fails with EIO, and changes succeed
  *
  * Not simulated: overwriting bytes within the synced length (durable at once; what is replaced by
  * rename is simulated, and a log that only grows); reordering of unsynced pages; writes through
@@ -393,6 +394,16 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
   if (fails(fd, WRITE)) return -1;
   return wrote(fd, through(fd), real(fd, parts, count));
 }
+
+#define READING(name, offset_type)                                                                 \
+  ssize_t name(int fd, void *bytes, size_t count, offset_type at) {                                \
+    REAL(name);                                                                                    \
+    char path[PATH_MAX] = "";                                                                      \
+    if (has_fault("unreadable") && watched_descriptor(fd, path)) return errno = EIO, -1;           \
+    return real(fd, bytes, count, at);                                                             \
+  }
+READING(pread, off_t)
+READING(pread64, off64_t)
 
 #define POSITIONED(name, offset_type)                                                              \
   ssize_t name(int fd, const void *bytes, size_t count, offset_type at) {                          \

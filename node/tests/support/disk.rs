@@ -8,7 +8,7 @@ use std::process::Command;
 
 use super::Home;
 
-/// A fault of a whole disk. Reads succeed during each of them.
+/// A fault of a whole disk. Reads succeed during all but the last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DiskFault {
     /// Three quarters of the `disk_reserve` of a [`Home`] are free, so a node accepts only deletes.
@@ -20,6 +20,8 @@ pub(crate) enum DiskFault {
     Slow,
     /// Writes and syncs block until the fault ends.
     Hung,
+    /// Reads of tables fail.
+    Unreadable,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,7 @@ impl Disk {
             DiskFault::ReadOnly => "read-only",
             DiskFault::Slow => "slow",
             DiskFault::Hung => "hung",
+            DiskFault::Unreadable => "unreadable",
         };
         symlink(name, self.state.join("fault")).unwrap();
     }

@@ -87,9 +87,10 @@ pub(super) struct Address {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     Empty,
+    /// It cannot give a new node its data, which that node must then copy over a link of its own.
+    Damaged,
     Bootstrapping,
     Full,
-    Damaged,
     Leaving,
     Syncing,
     Serving,

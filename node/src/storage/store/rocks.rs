@@ -220,6 +220,14 @@ impl RocksStore {
     }
 
     fn read_error(&self, error: rocksdb::Error) -> StoreError {
+        // RocksDB passes on only the text of EIO. Other errors, such as too many open files, are not those of the disk.
+        if error.as_ref().contains("Input/output error") {
+            self.damage.note_unreadable(error.as_ref());
+        }
+        self.error(error)
+    }
+
+    fn error(&self, error: rocksdb::Error) -> StoreError {
         let error = match error.kind() {
             ErrorKind::Corruption => StoreError::Damaged(error.into()),
             _ => StoreError::Failed(error.into()),
@@ -233,7 +241,7 @@ impl RocksStore {
         if text.contains("No space left") {
             return StoreError::Full { free: 0, reserve: self.options.disk_reserve };
         }
-        self.read_error(error)
+        self.error(error)
     }
 
     /// The error of a write or sync, after which RocksDB may refuse all further writes.

@@ -27,16 +27,20 @@ struct Findings {
     earlier: Option<String>,
     /// It stays until the store is closed, because caches can hide it from later reads.
     current: Option<String>,
+    /// The disk has failed to read a part. Unlike a wrong checksum, that may pass.
+    unreadable: Option<String>,
 }
 
 impl KnownDamage {
     pub(super) fn remembered(earlier: Option<String>) -> Self {
-        Self(Mutex::new(Findings { earlier, current: None }))
+        Self(Mutex::new(Findings { earlier, ..Findings::default() }))
     }
 
     pub(super) fn get(&self) -> Option<String> {
         let findings = self.lock();
-        findings.current.clone().or_else(|| findings.earlier.clone())
+        [&findings.current, &findings.unreadable, &findings.earlier]
+            .into_iter()
+            .find_map(Clone::clone)
     }
 
     pub(super) fn note(&self, error: &StoreError) {
@@ -47,6 +51,10 @@ impl KnownDamage {
             StoreError::Full { .. } | StoreError::Failed(_) => return,
         };
         self.lock().current.get_or_insert(found);
+    }
+
+    pub(super) fn note_unreadable(&self, error: &str) {
+        self.lock().unreadable = Some(error.to_owned());
     }
 
     fn lock(&self) -> MutexGuard<'_, Findings> {
@@ -87,11 +95,17 @@ impl RocksStore {
         at: &VerifyPosition,
     ) -> Result<ControlFlow<(), VerifyPosition>, StoreError> {
         let Some(column) = Column::ALL.get(at.column) else {
+            self.damage.lock().unreadable = None;
             return self.forget_earlier_damage().map(ControlFlow::Break);
         };
         let next = self.read_part(*column, &at.row).inspect_err(|error| self.note_damage(error))?;
         let column = at.column + usize::from(next.is_none());
         Ok(ControlFlow::Continue(VerifyPosition { column, row: next.unwrap_or_default() }))
+    }
+
+    /// Whether a read has failed since everything was last read.
+    pub fn has_read_errors(&self) -> bool {
+        self.damage.lock().unreadable.is_some()
     }
 
     /// Notes files that were deleted or cut short while the store is open. Blocks.
