@@ -22,6 +22,7 @@
 //! - [`bootstrap`]: admission, and copying the data of the cluster.
 //! - [`readiness`]: when a node that has data begins to serve.
 //! - [`disk_faults`]: a node whose disk is damaged or full, fails or hangs.
+//! - [`partial_sync`]: syncs with such a node.
 //! - [`failures`]: what fails between this node and a peer.
 //! - [`slow_links`]: why no sync begins during a slow transfer.
 //! - [`start_over`]: when a node gives up its store.
@@ -46,6 +47,7 @@ mod initiator;
 mod interface;
 mod link_checks;
 mod links;
+mod partial_sync;
 mod peer;
 mod peer_clocks;
 mod readiness;

@@ -14,7 +14,7 @@ use crate::trials::{TOMBSTONE_RETENTION, check};
 use crate::world::World;
 
 impl World {
-    fn set_disk_fault(&mut self, at: usize, fault: Option<DiskFault>) {
+    pub(crate) fn set_disk_fault(&mut self, at: usize, fault: Option<DiskFault>) {
         self.note(at, format_args!("disk: {fault:?}"));
         self.machines[at].disk.set_fault(fault);
         self.step(at, Input::Disk(fault));

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use kvs_core::engine::Phase;
+use kvs_core::RecordId;
+use kvs_core::account::AccountPath;
+use kvs_core::engine::{DiskFault, Phase};
 use rand::RngExt as _;
 
 use crate::links::Shape;
@@ -47,6 +49,38 @@ fn no_node_serves_before_a_slow_link_has_brought_what_its_site_missed() {
             none_serves_without(&mut world, &row)?;
         }
         Ok(String::new())
+    });
+}
+
+#[test]
+fn a_revocation_arrives_first_although_either_site_has_no_space_for_values() {
+    each_seed("restarts-full", 10, |seed| {
+        for full in [0, 1] {
+            let mut world = World::with_sites(seed, &[1, 1], Shape::Star, TOMBSTONE_RETENTION)?;
+            world.run(10 * SECOND);
+            world.crash(0);
+            world.write_new_value(1);
+            world.crash(1);
+            world.start_within(0, SECOND);
+            world.run(15 * SECOND);
+            world.write_new_value(0);
+            let key = AccountPath::Revocation(world.revoke_token(0)).key().unwrap();
+            world.set_disk_fault(full, Some(DiskFault::Full));
+            world.links.delay = SECOND / 2;
+            world.start_within(1, SECOND);
+            none_serves_without(&mut world, &RecordId::value(key).encode())?;
+        }
+        Ok(String::new())
+    });
+}
+
+#[test]
+fn a_site_that_starts_with_clocks_ten_days_ahead_catches_up() {
+    each_seed("restarts-ahead", 10, |seed| {
+        let mut world = World::with_sites(seed, &[1, 2], Shape::Star, TOMBSTONE_RETENTION)?;
+        let row = restart_behind(&mut world, 1..3, 0);
+        (1..3).for_each(|at| world.set_clock_skew(at, 10 * 24 * 3_600_000));
+        none_serves_without(&mut world, &row)
     });
 }
 

@@ -3,7 +3,7 @@
 //! | fault | the node | its peers |
 //! | --- | --- | --- |
 //! | damaged | announces that in its hellos, and replicates what it can read, since it may have the only copy of a write | take over its roles, and wait for it only until a sync fails |
-//! | full | announces that in its hellos, and takes only deletes and system records from logs | take over its roles, and do not wait for it |
+//! | full | announces that in its hellos, and takes only deletes and system records | the same |
 //! | failing or hung | **withdraws**: it closes its links, sends nothing, and refuses every request | treat it like a node that is down |
 //!
 //! A damaged or full node keeps its roles if no node of its site is better off, so clients can still read and delete.
@@ -11,6 +11,7 @@
 //! The engine may itself be waiting for a hung disk. So its driver refuses the requests of peers, with
 //! [`Refusal::StoreFailed`], and ends the streams of the log and the links.
 
+use super::failures::Exchange;
 use super::{Engine, Now, Peer, Phase, Stage, choose};
 use crate::id::NodeId;
 use crate::wire::{Hello, Refusal};
@@ -50,6 +51,12 @@ impl Peer {
             return Some(DiskFault::Failing);
         }
         self.hello.as_ref()?.header.disk_fault
+    }
+
+    /// Whether not even a partial sync with it works, so that waiting for it is of no use.
+    pub(super) fn is_stopped_by_disk(&self) -> bool {
+        let has_failed = self.cannot_sync() || self.failures.has(Exchange::Transfer);
+        self.disk_fault().is_some_and(|fault| fault.withdraws() || has_failed)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Following the logs of peers: what they accept from their clients arrives within milliseconds.
 
 use super::failures::Exchange;
+use super::partial_sync::fits_full_disk;
 use super::peer::SyncPriority;
 use super::status::LogStream;
 use super::{
@@ -9,7 +10,7 @@ use super::{
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::seen::LogInterval;
-use crate::version::{Body, Version};
+use crate::version::Version;
 use crate::wire::{Frame, LogPosition, Refusal, VersionBatch};
 
 impl Engine {
@@ -105,8 +106,7 @@ impl Engine {
         Ok(is_complete)
     }
 
-    /// On a full disk, a value must not hold up what follows it: deletes free space, and system records revoke tokens.
-    /// Returns whether the stream is still complete.
+    /// On a full disk, a value must not hold up what follows it. Returns whether the stream is still complete.
     fn write_what_fits<H: Host>(
         &mut self,
         id: NodeId,
@@ -120,9 +120,7 @@ impl Engine {
             return Ok(true);
         }
         self.peers.entry(id).or_default().has_skipped_values = true;
-        versions.retain(|(record, version)| {
-            record.key.is_system() || matches!(version.body, Body::Tombstone)
-        });
+        versions.retain(fits_full_disk);
         self.write_streamed(id, versions, None, None, host).map(|()| false)
     }
 

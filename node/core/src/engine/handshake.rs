@@ -230,6 +230,10 @@ impl Engine {
                 peer.boot_with_data = Some(hello.boot_id);
             }
             peer.backlog = peer.backlog.max(hello.header.backlog);
+            if peer.disk_fault().is_some() && hello.header.disk_fault.is_none() {
+                // The pause after a partial sync ends with the fault.
+                peer.next_sync_at = peer.next_sync_at.min(now.uptime + RETRY);
+            }
             peer.needs_hello |= hello.header.disk_fault.is_some();
             peer.hello = Some(hello);
             if self.has_data() && has_data {

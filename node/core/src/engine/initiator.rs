@@ -20,6 +20,7 @@ use std::mem;
 use std::time::Duration;
 
 use super::failures::Exchange;
+use super::partial_sync::Lacking;
 use super::peer::SyncPriority;
 use super::sync_schedule::SyncError;
 use super::{
@@ -51,6 +52,9 @@ pub(super) struct RunningSync {
     /// When that request was sent.
     pub(super) sent_at: Duration,
     started_at: UnixMillis,
+    /// The same as an uptime.
+    began: Duration,
+    lacking: Option<Lacking>,
     /// The clock of both nodes when the sync began.
     clock: Timestamp,
     /// The peer's run that the sync began with.
@@ -142,6 +146,20 @@ impl RunningSync {
         request
     }
 
+    /// See [`partial_sync`](super::partial_sync).
+    fn leave_out_pushes(&mut self) {
+        self.steps.retain_mut(|step| {
+            if matches!(step, SyncStep::Push(_) | SyncStep::PushAll(_)) {
+                self.lacking = self.lacking.max(Some(Lacking::Peer));
+            }
+            // The few records of the peer would have been compared after that.
+            if matches!(step, SyncStep::PushAll(_)) {
+                *step = SyncStep::FetchAll(TreePosition(0));
+            }
+            !matches!(step, SyncStep::Push(_))
+        });
+    }
+
     fn plan_steps<H: Host>(
         &mut self,
         response: DigestResponse,
@@ -175,6 +193,8 @@ impl Engine {
             request_id,
             sent_at: now.uptime,
             started_at: start_time(now),
+            began: now.uptime,
+            lacking: None,
             clock: watermarks.clock,
             run: RunId::of(0),
             seen: None,
@@ -254,7 +274,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Handles a response; returns whether the sync is complete.
+    /// Handles a response; returns whether the sync has ended.
     fn handle_step_response<H: Host>(
         &mut self,
         sync: &mut RunningSync,
@@ -267,6 +287,7 @@ impl Engine {
             (_, PeerResponse::Refused(Refusal::HorizonChanged)) => {
                 sync.steps = [SyncStep::Begin].into();
                 sync.started_at = start_time(now);
+                sync.lacking = None;
             }
             (_, PeerResponse::Refused(Refusal::Busy)) => return Err(SyncError::NotReady),
             (_, PeerResponse::Refused(refusal)) => {
@@ -293,14 +314,14 @@ impl Engine {
                 self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
             }
             (PendingStep::Fetch(fetch), PeerResponse::Fetched(watermarks, batch, served)) => {
-                self.apply_batch(sync.peer, watermarks, &batch, now, host)?;
+                self.apply_batch(sync, watermarks, &batch, now, host)?;
                 let rest = fetch.without_first(served.max(1) as usize);
                 if !rest.is_empty() {
                     sync.steps.push_front(SyncStep::Fetch(rest));
                 }
             }
             (PendingStep::FetchAll, PeerResponse::FetchedAll(watermarks, batch, next)) => {
-                self.apply_batch(sync.peer, watermarks, &batch, now, host)?;
+                self.apply_batch(sync, watermarks, &batch, now, host)?;
                 sync.steps.extend(next.map(SyncStep::FetchAll));
             }
             (PendingStep::ConfirmSync, PeerResponse::SyncConfirmed(watermarks)) => {
@@ -310,7 +331,13 @@ impl Engine {
             }
             _ => return Err(unexpected_response()),
         }
-        Ok(false)
+        if self.peers.get(&sync.peer).is_some_and(|peer| peer.disk_fault().is_some()) {
+            sync.leave_out_pushes();
+        }
+        let is_at_end = matches!(sync.steps.front(), None | Some(SyncStep::ConfirmSync));
+        let Some(lacking) = sync.lacking.filter(|_| is_at_end) else { return Ok(false) };
+        self.end_partial_sync(sync.peer, lacking, (sync.began, sync.backlog), now);
+        Ok(true)
     }
 
     fn send_next_step<H: Host>(
@@ -395,16 +422,19 @@ impl Engine {
 
     fn apply_batch<H: Host>(
         &mut self,
-        peer: NodeId,
+        sync: &mut RunningSync,
         watermarks: Watermarks,
         batch: &VersionBatch,
         now: Now,
         host: &mut H,
     ) -> Result<(), SyncError<H::Error>> {
+        let peer = sync.peer;
         self.note_success(peer, Exchange::Transfer);
         self.accept_peer_watermarks(peer, watermarks, now, host)?;
-        let refusal = self.apply_repaired(peer, batch, now, host).map_err(SyncError::Store)?;
-        refusal.map_or(Ok(()), |refusal| Err(refusal.into()))
+        if !self.apply_repaired(peer, batch, now, host).map_err(SyncError::Store)?? {
+            sync.lacking = Some(Lacking::ThisNode);
+        }
+        Ok(())
     }
 }
 

@@ -35,8 +35,9 @@ impl Engine {
             return true;
         }
         let waited = self.time_in_phase(now);
-        // Without space it may never catch up, and clients need a node on which they can delete.
-        if waited >= LEAST_WAIT && self.is_full() && self.local_hellos().all(cannot_serve) {
+        // Without any space, even a partial sync fails, and clients need a node on which they can read.
+        let is_stuck = self.is_full() && self.last_failure.is_some();
+        if waited >= LEAST_WAIT && is_stuck && self.local_hellos().all(cannot_serve) {
             return true;
         }
         if self.awaits_other_sites(now) {
@@ -58,7 +59,7 @@ impl Engine {
         let is_done = |peer: &Peer| {
             has_synced(peer)
                 || self.is_given_up(peer, now)
-                || timed_out && peer.disk_fault().is_some()
+                || timed_out && peer.is_stopped_by_disk()
         };
         let all_done = others.clone().all(is_done);
         all_done && (others.any(has_synced) || timed_out)
@@ -76,18 +77,10 @@ impl Engine {
         let Some(peer) = self.peers.get(&id) else { return !found.contains(&id) };
         let may_answer = peer.reachable || found.contains(&id);
         let is_silent = peer.hello.is_none() && (!may_answer || peer.failures.has(Exchange::Hello));
-        let is_unable = peer.of_other_store.is_some() || is_faulty(peer, now);
+        let is_unable = peer.of_other_store.is_some()
+            || peer.is_stopped_by_disk()
+            || peer.hello.as_ref().is_some_and(|hello| has_leapt(hello, now));
         has_synced(peer) || peer.is_known_empty() || is_silent || is_unable
-    }
-}
-
-/// Whether syncs with a peer fail because of its machine, so that waiting for it is of no use.
-fn is_faulty(peer: &Peer, now: Now) -> bool {
-    match peer.disk_fault() {
-        // The writes that this node has missed may be readable.
-        Some(DiskFault::Damaged) => peer.cannot_sync(),
-        Some(_) => true,
-        None => peer.hello.as_ref().is_some_and(|hello| has_leapt(hello, now)),
     }
 }
 
@@ -97,7 +90,7 @@ fn has_leapt(hello: &Hello, now: Now) -> bool {
     now.is_leap(timestamp) && timestamp.millis().since(hello.wall) > LEAP
 }
 
-fn cannot_serve(hello: &Hello) -> bool {
+pub(super) fn cannot_serve(hello: &Hello) -> bool {
     hello.header.disk_fault == Some(DiskFault::Full) || !hello.phase.has_data()
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::partial_sync::fits_full_disk;
 use super::{Engine, Host, Now, origins};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
@@ -26,18 +27,24 @@ impl Engine {
         Ok(versions)
     }
 
-    /// Applies versions that a sync has brought, unless they are refused.
+    /// Applies versions that a sync has brought, unless they are refused. Returns whether all of them were written, which
+    /// they are not on a full disk.
     pub(super) fn apply_repaired<H: Host>(
         &mut self,
         peer: NodeId,
         batch: &VersionBatch,
         now: Now,
         host: &mut H,
-    ) -> Result<Option<Refusal>, H::Error> {
-        let versions = match self.decode_from(peer, batch, now) {
+    ) -> Result<Result<bool, Refusal>, H::Error> {
+        let mut versions = match self.decode_from(peer, batch, now) {
             Ok(versions) => versions,
-            Err(refusal) => return Ok(Some(refusal)),
+            Err(refusal) => return Ok(Err(refusal)),
         };
+        let count = versions.len();
+        if self.is_full() {
+            versions.retain(fits_full_disk);
+        }
+        let is_complete = versions.len() == count;
         let concerns_members = contains_members(&versions);
         self.note_arrivals(origins(&versions));
         host.apply(versions, &[])?;
@@ -47,7 +54,7 @@ impl Engine {
         if concerns_members {
             self.reload_members(now, host)?;
         }
-        Ok(None)
+        Ok(Ok(is_complete))
     }
 }
 

@@ -118,7 +118,11 @@ impl Engine {
     ) -> Result<PeerResponse, H::Error> {
         let check = self.peer_check(host);
         let refusal = match check.check_staleness(&watermarks).and(check.check_run(run)) {
-            Ok(()) => self.apply_repaired(id, batch, now, host)?,
+            Ok(()) => match self.apply_repaired(id, batch, now, host)? {
+                // Other refusals would make the peer close its link.
+                Ok(is_complete) => (!is_complete).then_some(Refusal::Busy),
+                Err(refusal) => Some(refusal),
+            },
             Err(refusal) => Some(refusal),
         };
         self.handle_input(Input::PeerWatermarks { peer: id, watermarks }, now, host)?;

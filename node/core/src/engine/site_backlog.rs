@@ -70,7 +70,7 @@ impl Engine {
         let is_awaited = |peer: &&Peer| {
             let is_new =
                 peer.link.as_ref().is_some_and(|link| now.uptime < link.opened_at + LINK_WAIT);
-            let is_source = peer.reachable && !peer.is_known_empty() && peer.disk_fault().is_none();
+            let is_source = peer.reachable && !peer.is_known_empty() && !peer.is_stopped_by_disk();
             is_source && (is_new || !self.is_given_up(peer, now))
         };
         let backlog = |peer: &Peer| match &peer.link {

@@ -39,7 +39,9 @@ impl Node {
         let silence = self.database.now().since(UnixMillis(state.status.last_contact.unwrap_or(0)));
         let silent =
             (silence > SILENT_AFTER).then(|| "there is no recent contact with the hub".to_owned());
-        state.status.error = obstacle.or(state.status.error).or(silent);
+        // The task that notes obstacles may itself be waiting for the disk.
+        let disk = self.database.disk().withdrawal().map(|fault| fault.reason().to_owned());
+        state.status.error = disk.or(obstacle).or(state.status.error).or(silent);
         Some(state)
     }
 

@@ -1,0 +1,50 @@
+//! Syncs between two nodes of which one cannot store everything, because its disk is full or damaged.
+//!
+//! A sync that ended at the first such version would also hold up revocations, in both directions. So nothing is pushed to
+//! that node, and it takes what fits of the versions that it fetches itself. A sync that has left anything out is not
+//! confirmed and proves nothing, but a starting node has then got all that it can.
+
+use std::time::Duration;
+
+use super::readiness::cannot_serve;
+use super::{Engine, Now};
+use crate::id::NodeId;
+use crate::key::RecordId;
+use crate::version::{Body, Version};
+
+/// Each such sync finds the same differences, so the pause after it is at least this many times as long as it took.
+const PAUSE_FACTOR: u32 = 20;
+
+/// Which node lacks versions that a sync has left out. The worst for this node is last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lacking {
+    Peer,
+    ThisNode,
+}
+
+/// What a full disk still takes: deletes free space, and system records revoke tokens.
+pub(super) fn fits_full_disk((record, version): &(RecordId, Version)) -> bool {
+    record.key.is_system() || matches!(version.body, Body::Tombstone)
+}
+
+impl Engine {
+    /// `backlog` is what the peer had announced at `began`.
+    pub(super) fn end_partial_sync(
+        &mut self,
+        id: NodeId,
+        lacking: Lacking,
+        (began, backlog): (Duration, u8),
+        now: Now,
+    ) {
+        // A node that lacks values begins to serve only if its site has no better one.
+        let may_serve = lacking == Lacking::Peer || self.local_hellos().all(cannot_serve);
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        if may_serve {
+            peer.mark_synced();
+            peer.backlog = backlog.max(peer.announced_backlog());
+        }
+        // The peer needs its turn as well.
+        let least = self.config.sync_interval.max(3 * self.config.catchup_interval);
+        peer.next_sync_at = now.uptime + least.max(now.uptime.saturating_sub(began) * PAUSE_FACTOR);
+    }
+}
