@@ -128,6 +128,7 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         not_ready: not_ready(node),
         unwritable: problems.causes(&[Stops::Writes]),
         problems: Some(problems.to_api()),
+        uptime: node.database().uptime().as_millis().try_into().ok(),
     })
 }
 

@@ -78,6 +78,9 @@ pub struct Duties {
     /// All current problems, worst first. Nodes before 0.3 have no such list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problems: Option<Vec<NodeProblem>>,
+    /// Milliseconds since the node started, by its monotonic clock. Nodes before 0.3 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<u64>,
 }
 
 /// An API request that the operator makes with all rights.
