@@ -3,7 +3,31 @@ groups:
 - name: kvs
   rules:
   - alert: KvsProblem
-    expr: max by (namespace, pod, instance, code, severity) (kvs_problems{severity!="note"}) > 0
+    # A problem is left out while its own alert is pending or firing. Those alerts miss some cases, such as a disk
+    # without free inodes. `site-lagging` always comes with KvsSiteLagging or with an unreachable member.
+    expr: |-
+      max by (namespace, pod, instance, code, severity) (
+        kvs_problems{severity!="note", code!="site-lagging"}
+        unless (kvs_problems{code="twin"} and on (namespace, pod) ALERTS{alertname="KvsTwin"})
+        unless (kvs_problems{code="disk-full"} and on (namespace, pod) ALERTS{alertname="KvsDiskFull"})
+        unless (kvs_problems{code="disk-nearly-full"} and on (namespace, pod) ALERTS{alertname="KvsDiskFills"})
+        unless (kvs_problems{code="store-kept"} and on (namespace, pod) ALERTS{alertname="KvsStoreKept"})
+        unless (kvs_problems{code="backup-failed"} and on (namespace, pod) ALERTS{alertname="KvsBackupsFail"})
+        unless (kvs_problems{code="founded-apart"} and on (namespace, pod) ALERTS{alertname="KvsStoresApart"})
+        unless (kvs_problems{code="peer-refused"} and on (namespace, pod) ALERTS{alertname="KvsPeerRefused"})
+        unless (kvs_problems{code="peer-out-of-sync"} and on (namespace, pod) ALERTS{alertname="KvsDiverging"})
+        unless (kvs_problems{code="audit-tampered"} and on (namespace, pod) ALERTS{alertname="KvsAuditTampered"})
+        unless (kvs_problems{code="audit-rewritten"} and on (namespace, pod) ALERTS{alertname="KvsAuditRewritten"})
+        unless (kvs_problems{code="audit-silent"} and on (namespace, pod) ALERTS{alertname="KvsAuditSilent"})
+        unless (kvs_problems{code="audit-fills-disk"} and on (namespace, pod) ALERTS{alertname="KvsAuditFillsDisk"})
+        unless (kvs_problems{code="clock-wrong"} and on (namespace, pod) ALERTS{alertname="KvsClockAhead"})
+        unless (kvs_problems{code="clocks-differ"} and on (namespace) ALERTS{alertname="KvsClockAhead"})
+        unless (kvs_problems{code="peer-disk"} and on (namespace) ALERTS{alertname="KvsDiskFull"})
+        unless (kvs_problems{code="peer-unreachable"} and on (namespace) ALERTS{alertname="KvsNodeDown"})
+        unless (kvs_problems{code="site-unreachable"} and on (namespace) ALERTS{alertname="KvsSiteUnreachable"})
+        unless (kvs_problems{code="link-down"} and on (namespace) ALERTS{alertname="KvsLinkDown"})
+        unless (kvs_problems{code="mirror-failing"} and on (namespace, job) ALERTS{alertname="KvsMirrorFailing"})
+      ) > 0
     for: 5m
     labels: {severity: "{{ $labels.severity }}"}
     annotations:
@@ -54,7 +78,10 @@ groups:
       summary: Another site is not connected.
       description: "This site keeps serving, but exchanges no writes with {{ $labels.peer_site }}. See `kvs site list` at both sites."
   - alert: KvsSiteLagging
-    expr: max by (namespace, peer_site) (kvs_site_lag_seconds and kvs_site_connected == 1) > 60
+    # The lag also grows while a member of that site is unreachable, which KvsProblem reports.
+    expr: >-
+      max by (namespace, peer_site) (kvs_site_lag_seconds and kvs_site_connected == 1
+      unless kvs_site_members_reachable < kvs_site_members) > 60
     for: 5m
     labels: {severity: warning}
     annotations:

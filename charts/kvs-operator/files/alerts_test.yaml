@@ -338,3 +338,56 @@ tests:
         summary: A KVS node reports a problem.
         description: "db1:8080 reports certificate-expired. `kvs cluster status` there shows the cause and the next step."
   - {eval_time: 12m, alertname: KvsProblem}
+# The problems of db-0 have alerts of their own. db-1 has run out of inodes, which only its list shows.
+- interval: 1m
+  input_series:
+  - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="disk-full", severity="critical"}
+    values: 1x20
+  - series: kvs_disk_free_bytes{namespace="a", pod="db-0", instance="db0:8080"}
+    values: 1x20
+  - series: kvs_disk_reserve_bytes{namespace="a", pod="db-0", instance="db0:8080"}
+    values: 2x20
+  - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="peer-unreachable", severity="warning"}
+    values: 1x20
+  - series: kvs_peer_reachable{namespace="a", pod="db-0", instance="db0:8080", peer="2", name="db-2"}
+    values: 0x20
+  - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="mirror-failing", severity="warning"}
+    values: 1x20
+  - series: kvs_edge_failing{namespace="a", pod="db-0", instance="db0:8080"}
+    values: 1x20
+  - series: kvs_problems{namespace="a", pod="db-1", instance="db1:8080", code="peer-disk", severity="warning"}
+    values: 1x20
+  - series: kvs_problems{namespace="a", pod="db-1", instance="db1:8080", code="disk-full", severity="critical"}
+    values: 1x20
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: KvsProblem
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: a, pod: db-1, instance: "db1:8080", code: disk-full}
+      exp_annotations:
+        summary: A KVS node reports a problem.
+        description: "db-1 reports disk-full. `kvs cluster status` there shows the cause and the next step."
+# One node of another site is down.
+- interval: 1m
+  input_series:
+  - series: kvs_site_connected{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
+    values: 1x20
+  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
+    values: 600x20
+  - series: kvs_site_members{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
+    values: 3x20
+  - series: kvs_site_members_reachable{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
+    values: 2x20
+  - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="site-lagging", severity="warning"}
+    values: 1x20
+  - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="peer-unreachable", severity="warning"}
+    values: 1x20
+  alert_rule_test:
+  - {eval_time: 10m, alertname: KvsSiteLagging}
+  - eval_time: 10m
+    alertname: KvsProblem
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, pod: db-0, instance: "db0:8080", code: peer-unreachable}
+      exp_annotations:
+        summary: A KVS node reports a problem.
+        description: "db-0 reports peer-unreachable. `kvs cluster status` there shows the cause and the next step."
