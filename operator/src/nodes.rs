@@ -38,8 +38,8 @@ pub enum NodeError {
     #[error("node at {0} does not answer within {1:?}")]
     TimedOut(SocketAddr, Duration),
     /// The node returns no status, and reports this problem.
-    #[error("{0}")]
-    Faulty(String),
+    #[error("{}", .0.text)]
+    Faulty(NodeProblem),
     #[error("the node rejected the request: {0}")]
     Rejected(String),
     /// The address belongs to another node now.
@@ -103,8 +103,8 @@ impl NodeClient {
     ) -> Result<(ObservedMember, Option<NodeProblem>), NodeError> {
         let duties = self.duty(ip, DutyRequest { seeds, ..DutyRequest::default() }).await?;
         let status = transport::post(&self.tls, address(ip), "status", Vec::new(), None).await;
-        let status =
-            status.map_err(|error| problem::fault(&duties).map_or(error, NodeError::Faulty))?;
+        let status = status
+            .map_err(|error| problem::without_status(&duties).map_or(error, NodeError::Faulty))?;
         let status = serde_json::from_slice(&status)?;
         let problem = problem::of_node(&status, &duties);
         Ok((member(name, status, duties)?, problem))
@@ -144,6 +144,7 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
             None => None,
         },
         now: UnixMillis(status.now),
+        uptime: duties.uptime.map(Duration::from_millis),
         peers: status.peers.iter().map(|one| peer(one, sites::is_remote(&status, one))).collect(),
         secrets: duties.secrets,
         rescue: duties.rescue,

@@ -4,6 +4,7 @@ mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use kvs_types::UnixMillis;
 use uuid::Uuid;
@@ -25,7 +26,7 @@ pub struct ObservedState {
     /// Nodes that answered on their peer port. Some may not be members yet, or no longer: see
     /// [`ObservedMember::is_member`].
     pub members: BTreeMap<Ordinal, ObservedMember>,
-    /// What is wrong with nodes, in their own words where they answer. This informs users, and decides no step.
+    /// What is wrong with nodes, in their own words where they answer.
     pub node_problems: BTreeMap<Ordinal, NodeProblem>,
     /// Whether `spec.monitoring` asks for a `ServiceMonitor`, and the API server does not have that kind.
     pub lacks_monitor_kind: bool,
@@ -262,7 +263,10 @@ pub struct ObservedMember {
     pub draining: bool,
     /// Set once it was asked to leave.
     pub departure: Option<Departure>,
+    /// Its time, which is that of its machine unless the other nodes have outvoted that clock.
     pub now: UnixMillis,
+    /// How long it has run, whatever its clock did meanwhile. Nodes before 0.3 do not report it.
+    pub uptime: Option<Duration>,
     /// Other nodes, as it knows them.
     pub peers: BTreeMap<Uuid, ObservedPeer>,
     /// Fingerprints of the cluster's secrets that it uses. The first is the one in use.
@@ -282,6 +286,8 @@ pub struct NodeProblem {
     pub text: String,
     /// Whether a person has to act. Problems that come with restarts and scaling need no action.
     pub degrades: bool,
+    /// Whether the disk is full, fails or hangs, or the store on it is damaged. No other field decides a step.
+    pub disk_fault: bool,
 }
 
 /// What a [`NodeProblem`] means for clients.
@@ -324,7 +330,7 @@ pub struct ObservedPeer {
     pub name: Option<String>,
     pub membership: Membership,
     pub reachable: bool,
-    /// Both nodes hold everything that either had at this time.
+    /// Both nodes hold everything that either had at this time of the reporting node.
     pub synced_until: Option<UnixMillis>,
     /// Whether it has another store, so that the two refuse each other.
     pub founded_apart: bool,
@@ -469,6 +475,27 @@ impl ObservedState {
 
     pub fn is_ready(&self, ordinal: Ordinal) -> bool {
         self.pods.get(&ordinal).is_some_and(ObservedPod::is_ready)
+    }
+
+    /// For how long a pod has been unready. Its kubelet has dated that, so the time of its node is preferred. A date
+    /// in the future counts like one in the past: no step waits until a wrong clock is right.
+    pub fn unready_for(&self, ordinal: Ordinal) -> Option<Duration> {
+        let now = self.members.get(&ordinal).map_or(self.now, |member| member.now);
+        match self.pods.get(&ordinal)?.ready {
+            Readiness::Never => Some(Duration::MAX),
+            Readiness::Since(_) => None,
+            Readiness::Lost(since) => Some(Duration::from_millis(now.0.abs_diff(since.0))),
+        }
+    }
+
+    pub fn has_disk_fault(&self, ordinal: Ordinal) -> bool {
+        self.node_problems.get(&ordinal).is_some_and(|problem| problem.disk_fault)
+    }
+
+    /// Whether a node runs, but is not ready and has a disk fault. Waiting does not make it ready.
+    pub fn is_disabled_by_disk(&self, ordinal: Ordinal) -> bool {
+        let is_unready = |pod: &ObservedPod| !pod.terminating && !pod.is_ready();
+        self.has_disk_fault(ordinal) && self.pods.get(&ordinal).is_some_and(is_unready)
     }
 }
 

@@ -74,6 +74,7 @@ mod tests {
                 secrets: Vec::new(),
                 rescue: false,
                 supports_join: true,
+                uptime: None,
                 sites: ObservedSites::default(),
             }
         };

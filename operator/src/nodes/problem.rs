@@ -9,9 +9,20 @@ use super::NodeError;
 /// Maximum length in bytes. The status has the text of every node.
 pub(super) const MAX_LENGTH: usize = 600;
 
+/// The codes of the problems for which a node leaves its clients to healthier nodes.
+const DISK_FAULTS: [&str; 4] = ["disk-full", "disk-failing", "disk-hung", "store-damaged"];
+
 pub(super) fn no_answer(error: &NodeError) -> NodeProblem {
-    let degrades = matches!(error, NodeError::Faulty(_));
-    NodeProblem { degrades, ..problem(Effect::NotServing, &error.to_string()) }
+    match error {
+        NodeError::Faulty(reported) => reported.clone(),
+        _ => problem(Effect::NotServing, &error.to_string()),
+    }
+}
+
+/// Why a node returns no status, if its list of problems explains that.
+pub(super) fn without_status(duties: &Duties) -> Option<NodeProblem> {
+    let problem = problem(Effect::NotServing, &fault(duties)?);
+    Some(NodeProblem { degrades: true, disk_fault: has_disk_fault(duties), ..problem })
 }
 
 pub(super) fn of_node(status: &ClusterStatus, duties: &Duties) -> Option<NodeProblem> {
@@ -24,11 +35,17 @@ pub(super) fn of_node(status: &ClusterStatus, duties: &Duties) -> Option<NodePro
         (None, None, Some(fault)) => (Effect::Other, fault),
         (None, None, None) => (Effect::NotReplicating, not_replicating(status, duties)?),
     };
-    Some(NodeProblem { degrades, ..problem(effect, &text) })
+    Some(NodeProblem { degrades, disk_fault: has_disk_fault(duties), ..problem(effect, &text) })
+}
+
+/// A node that leaves is out of service on purpose, and a restart would cancel that.
+fn has_disk_fault(duties: &Duties) -> bool {
+    let mut all = duties.problems.iter().flatten();
+    duties.departure.is_none() && all.any(|one| DISK_FAULTS.contains(&one.code.as_str()))
 }
 
 /// The worst of a node's own problems that a person has to solve.
-pub(super) fn fault(duties: &Duties) -> Option<String> {
+fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
     let needs_person = |one: &&full::NodeProblem| match one.code.as_str() {
@@ -42,7 +59,7 @@ pub(super) fn fault(duties: &Duties) -> Option<String> {
 }
 
 fn problem(effect: Effect, text: &str) -> NodeProblem {
-    NodeProblem { effect, text: truncate(text, MAX_LENGTH), degrades: false }
+    NodeProblem { effect, text: truncate(text, MAX_LENGTH), degrades: false, disk_fault: false }
 }
 
 /// Nodes of earlier releases report no reason, but their status has the usual ones.
@@ -124,6 +141,23 @@ mod tests {
             let duties = with(idle, &json!({ "problems": problems, "departure": departure }));
             let found = of_node(&status, &duties).map(|found| (found.effect, found.degrades));
             assert_eq!(found, expected, "{problems}");
+        }
+    }
+
+    #[test]
+    fn a_disk_fault_is_recognized_with_and_without_a_status() {
+        for (code, departure, expected) in [
+            ("disk-hung", None, true),
+            ("disk-full", Some("leaving"), false),
+            ("disk-nearly-full", None, false),
+        ] {
+            let problems =
+                json!([{ "code": code, "severity": "critical", "cause": "", "next_step": "" }]);
+            let idle = json!({ "node": Uuid::nil(), "version": "1", "draining": false });
+            let duties = with(idle, &json!({ "problems": problems, "departure": departure }));
+            for found in [of_node(&ClusterStatus::default(), &duties), without_status(&duties)] {
+                assert_eq!(found.is_some_and(|found| found.disk_fault), expected, "{code}");
+            }
         }
     }
 

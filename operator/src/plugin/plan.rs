@@ -156,6 +156,7 @@ fn members(
             secrets: vec![SECRET.to_owned()],
             rescue: claim.is_some_and(|claim| claim.rescue),
             supports_join: true,
+            uptime: None,
             sites: ObservedSites::default(),
         }
     };

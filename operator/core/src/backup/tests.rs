@@ -21,6 +21,7 @@ fn member(node: Uuid, phase: NodePhase) -> ObservedMember {
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        uptime: None,
         sites: ObservedSites::default(),
     }
 }

@@ -292,6 +292,7 @@ impl<'a> Simulation<'a> {
             secrets: Vec::new(),
             rescue: observed.claims.get(&ordinal).is_some_and(|claim| claim.rescue),
             supports_join: true,
+            uptime: None,
             sites: ObservedSites::default(),
         };
         observed.members.insert(ordinal, member);
@@ -322,7 +323,7 @@ impl<'a> Simulation<'a> {
             .unwrap_or_default();
         for member in self.observed.members.values_mut() {
             member.secrets.clone_from(&secrets);
-            member.now = now;
+            (member.now, member.uptime) = (now, None);
             member.peers.values_mut().for_each(|peer| peer.synced_until = Some(now));
         }
     }

@@ -5,14 +5,16 @@
 //! node that restarts by itself while another one is down is needed.
 
 use std::collections::BTreeSet;
-
-use kvs_types::UnixMillis;
+use std::time::Duration;
 
 use super::leave::evict_pod;
 use super::step::{OperationKind, Plan, Step};
 use super::{BlockedReason, ClusterView, StageResult, disks};
 use crate::crd::{Mode, SafetyCheck};
 use crate::observed::{Departure, ObservedMember, ObservedPod, Ordinal, Readiness};
+
+/// How recent a sync has to be if nothing shows when a node started.
+const RECENT_SYNC: Duration = Duration::from_secs(10);
 
 impl ClusterView<'_> {
     /// Checks that a node may be out of service: all other nodes are ready, and have synced with each other
@@ -93,9 +95,10 @@ impl ClusterView<'_> {
         }
         for other in others.iter().filter(|other| **other != ordinal) {
             let with = self.reachable_member(*other)?;
-            let since = self.ready_since(ordinal).max(self.ready_since(*other));
+            let max_age =
+                self.in_service_for(ordinal, member).min(self.in_service_for(*other, with));
             let synced_until = member.peers.get(&with.node).and_then(|peer| peer.synced_until);
-            if synced_until.is_none_or(|synced_until| synced_until <= since) {
+            if synced_until.is_none_or(|synced_until| member.now.since(synced_until) >= max_age) {
                 return Err(BlockedReason::NotSynced(ordinal, *other));
             }
         }
@@ -109,11 +112,17 @@ impl ClusterView<'_> {
         self.observed.members.get(&ordinal).ok_or(BlockedReason::MemberUnreachable(ordinal))
     }
 
-    fn ready_since(&self, ordinal: Ordinal) -> UnixMillis {
-        match self.observed.pods.get(&ordinal).map(|pod| pod.ready) {
-            Some(Readiness::Since(since)) => since,
-            _ => self.observed.now,
-        }
+    /// For how long a ready node has been in service. Unlike times, durations of different machines can be compared.
+    ///
+    /// The kubelet shares the node's clock, but that may have been set or outvoted since, so the uptime is the limit.
+    /// Only the uptime counts for a node with a disk fault, whose readiness changes with the state of its peers.
+    fn in_service_for(&self, ordinal: Ordinal, member: &ObservedMember) -> Duration {
+        let ready_for = match self.observed.pods.get(&ordinal).map(|pod| pod.ready) {
+            _ if self.observed.has_disk_fault(ordinal) => None,
+            Some(Readiness::Since(since)) if since <= member.now => Some(member.now.since(since)),
+            _ => None,
+        };
+        ready_for.into_iter().chain(member.uptime).min().unwrap_or(RECENT_SYNC)
     }
 }
 

@@ -16,8 +16,7 @@ use super::{BlockedReason, ClusterView, StageResult, replicas, store};
 use crate::crd::Mode;
 use crate::desired::DiskReplacement;
 use crate::observed::{
-    Departure, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod, Ordinal, Readiness,
-    StoreState,
+    Departure, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod, Ordinal, StoreState,
 };
 
 /// How long a pod must be unready, and out of all endpoints, before its node refuses writes: by then no
@@ -178,20 +177,10 @@ fn remove_node(view: &ClusterView<'_>, ordinal: Ordinal, member: &ObservedMember
     // Machines apply changes of endpoints with some delay.
     // The node closes connections that remain, or a client's pool would send its next write there.
     let found = view.observed.in_endpoints.contains(&ordinal);
-    if found || unready_for(view, ordinal).is_none_or(|time| time < MIN_UNREADY) {
+    if found || view.observed.unready_for(ordinal).is_none_or(|time| time < MIN_UNREADY) {
         return wait(BlockedReason::MemberDraining(ordinal));
     }
     StageResult::Step(kind, Step::RemoveNode { ordinal, node })
-}
-
-fn unready_for(view: &ClusterView<'_>, ordinal: Ordinal) -> Option<Duration> {
-    match view.observed.pods.get(&ordinal)?.ready {
-        Readiness::Never => Some(Duration::MAX),
-        Readiness::Since(_) => None,
-        Readiness::Lost(since) => {
-            Some(Duration::from_millis(view.observed.now.0.saturating_sub(since.0)))
-        }
-    }
 }
 
 /// Whether the `StatefulSet` may remove its last pod.

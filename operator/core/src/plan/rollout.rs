@@ -6,6 +6,9 @@
 //!
 //! A pod below the partition that was never ready would block everything: it can only be recreated from the
 //! revision that does not work. For such pods the update strategy is `OnDelete` for a while.
+//!
+//! So would a pod that is not ready because of its disk, although the change may be the cure. Such pods go first in
+//! the same way, which takes no node out of service. Ready pods still wait for them: a change can also cause the fault.
 
 use std::time::Duration;
 
@@ -31,7 +34,7 @@ pub(super) fn partition(view: &ClusterView<'_>, replicas: u32) -> Option<u32> {
     if !is_rolling(view, set) {
         return Some(replicas);
     }
-    if is_stuck(view, set) {
+    if is_stuck(view, set) || next_disabled(view, set).is_some() || awaits_deleted(view, set) {
         return None;
     }
     let raised = now.map(|now| raised_partition(view, set, now));
@@ -63,6 +66,39 @@ fn is_stuck(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> bool {
     });
     let hopeless = |pod: &ObservedPod| dead(pod) && !pod.terminating && pod.revision == set.current;
     served && pods.range(..partition).any(|(_, pod)| hopeless(pod))
+}
+
+/// The outdated pod that goes first because of its disk. The previous one has to run again, so that a broken template
+/// stops only one node.
+fn next_disabled<'a>(
+    view: &ClusterView<'a>,
+    set: &ObservedStatefulSet,
+) -> Option<(Ordinal, &'a ObservedPod)> {
+    let observed = view.observed;
+    let runs = |at| observed.is_ready(at) || observed.is_disabled_by_disk(at);
+    if !disabled_go_first(view) || !(0..set.replicas).all(runs) {
+        return None;
+    }
+    let mut pods = observed.pods.range(..set.replicas).map(|(at, pod)| (*at, pod));
+    pods.rfind(|(at, pod)| {
+        is_outdated(set, pod) && !pod.is_ready() && !disks::is_deleted_in_use(view, *at)
+    })
+}
+
+/// Whether a pod that went first has yet to be recreated. Its node no longer reports the fault.
+fn awaits_deleted(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> bool {
+    let went_first = |pod: &ObservedPod| {
+        pod.terminating && is_outdated(set, pod) && !matches!(pod.ready, Readiness::Since(_))
+    };
+    set.partition.is_none()
+        && disabled_go_first(view)
+        && !new_revision_fails(view, set)
+        && view.observed.pods.range(..set.replicas).any(|(_, pod)| went_first(pod))
+}
+
+/// Canaries are always the highest pods, and with the override no pod blocks another.
+fn disabled_go_first(view: &ClusterView<'_>) -> bool {
+    view.desired.mode == Mode::Running && view.desired.canary.is_none() && !skips_readiness(view)
 }
 
 /// Whether a pod was never ready and is not just starting. One without a machine may get its machine back, so
@@ -186,7 +222,8 @@ fn may_become_ready(view: &ClusterView<'_>, ordinal: Ordinal) -> bool {
     let Some(pod) = view.observed.pods.get(&ordinal) else { return true };
     match pod.ready {
         Readiness::Since(_) => true,
-        Readiness::Lost(since) => view.observed.now < since.after(RESTART),
+        _ if view.observed.is_disabled_by_disk(ordinal) => false,
+        Readiness::Lost(_) => view.observed.unready_for(ordinal).is_some_and(|time| time < RESTART),
         Readiness::Never => !pod.terminating && pod.problem.is_none(),
     }
 }
@@ -212,6 +249,9 @@ pub(super) fn restart_next(view: &ClusterView<'_>) -> StageResult {
     }
     if !is_rolling(view, set) {
         return StageResult::Done;
+    }
+    if let Some((ordinal, pod)) = next_disabled(view, set) {
+        return StageResult::Step(OperationKind::Rollout, delete_pod(ordinal, pod));
     }
     // A pod that cannot be deleted yet may need the confirmation of a pod whose turn it is.
     let given_up = delete_broken(view, set).map(|stage| unless_disk_deleted(view, stage));

@@ -71,7 +71,9 @@ fn check_keyring(
     ordinal: Ordinal,
     keyring: &ObservedKeyring,
 ) -> Result<(), BlockedReason> {
-    view.check_ready(ordinal)?;
+    if !view.observed.is_disabled_by_disk(ordinal) {
+        view.check_ready(ordinal)?;
+    }
     let member = view.reachable_member(ordinal)?;
     if member.secrets == keyring.secrets {
         Ok(())

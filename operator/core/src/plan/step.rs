@@ -125,7 +125,7 @@ pub enum Step {
         ordinal: Ordinal,
         uid: String,
     },
-    /// Deletes a pod without asking budgets: it was never ready, or the `Readiness` check is skipped.
+    /// Deletes a pod without asking budgets: it is not ready, or the `Readiness` check is skipped.
     DeletePod {
         ordinal: Ordinal,
         uid: String,

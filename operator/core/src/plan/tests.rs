@@ -1,5 +1,7 @@
 //! Single decisions of the plan. The simulation in `tests/` covers sequences.
 
+mod clocks;
+mod disk_faults;
 mod disks;
 mod fence;
 mod initialize;
@@ -11,6 +13,7 @@ mod sites;
 mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kvs_types::UnixMillis;
 use uuid::Uuid;
@@ -131,6 +134,7 @@ fn member(ordinal: Ordinal, replicas: u32) -> ObservedMember {
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        uptime: None,
         sites: ObservedSites::default(),
     }
 }

@@ -129,6 +129,7 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
         secrets: Vec::new(),
         rescue: false,
         supports_join: true,
+        uptime: None,
         sites: ObservedSites::default(),
     }
 }

@@ -85,6 +85,7 @@ fn create(world: &mut World, ordinal: Ordinal, revision: String, size: u64) {
         terminating: false,
         ready: Readiness::Never,
         runs: None,
+        started: 0,
         draining: false,
         leaving_since: None,
         met: BTreeSet::new(),
@@ -175,7 +176,7 @@ pub(crate) fn kubelet(world: &mut World, ordinal: Ordinal) {
             return;
         };
         world.boot(&claim.uid, ordinal);
-        pod.runs = Some(claim.uid);
+        (pod.runs, pod.started) = (Some(claim.uid), world.now);
         pod.secrets = secrets(world);
         pod.joins = world.store != StoreState::New;
     } else {
@@ -222,7 +223,10 @@ fn place(world: &mut World, ordinal: Ordinal) {
 
 /// Whether the node reports itself as ready.
 fn probe(world: &mut World, ordinal: Ordinal, pod: &mut Pod) {
-    let serves = pod.caught_up && !pod.draining && pod.leaving_since.is_none();
+    let serves = pod.caught_up
+        && !pod.draining
+        && pod.leaving_since.is_none()
+        && !world.has_substitute(ordinal);
     let now = UnixMillis(world.now);
     let before = pod.ready;
     pod.ready = match before {

@@ -8,6 +8,7 @@
 #![expect(clippy::print_stdout, reason = "a trial says its seed and what failed")]
 
 mod controller;
+mod full_disks;
 mod losses;
 mod nodes;
 mod operator;

@@ -1,6 +1,7 @@
 //! Simulates the nodes: membership, data, and synchronization.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, ObservedMember, ObservedPeer, Ordinal, Readiness,
@@ -64,6 +65,9 @@ impl World {
         let running = self.running();
         let ((a, one), (b, other)) = (running[left].clone(), running[right].clone());
         let (mut one, mut other) = (self.disks[&one].clone(), self.disks[&other].clone());
+        if self.is_full(a) || self.is_full(b) {
+            return;
+        }
         if one.is_apart_from(&other) {
             self.meet_other_store(a, b);
             self.meet_other_store(b, a);
@@ -126,7 +130,7 @@ impl World {
         let others: Vec<Uuid> = self.reachable(ordinal);
         let mut disk = self.disks[&claim].clone();
         let counted = others.iter().filter(|node| disk.counts(**node));
-        let met = counted.clone().all(|node| pod.met.contains(node));
+        let met = counted.clone().all(|node| pod.met.contains(node) || self.is_node_full(*node));
         let caught_up = pod.caught_up || (disk.is_member() && met);
         if let Some(since) = pod.leaving_since.filter(|_| !disk.left) {
             let synced_until =
@@ -152,7 +156,7 @@ impl World {
             self.pods.keys().copied().filter(|at| self.is_ready(*at)).collect();
         let Some(ordinal) = self.pick(&ready) else { return };
         let pod = &self.pods[&ordinal];
-        if pod.leaving_since.is_some() || !pod.caught_up {
+        if pod.leaving_since.is_some() || !pod.caught_up || self.is_full(ordinal) {
             return;
         }
         let claim = pod.runs.clone().unwrap();
@@ -226,6 +230,7 @@ impl World {
             draining: pod.draining,
             departure: leaving.map(|leaving| if disk.left { Departure::Left } else { leaving }),
             now: UnixMillis(self.now),
+            uptime: (!self.earlier_release).then(|| Duration::from_millis(self.now - pod.started)),
             peers: others.map(peer).chain(apart).chain(self.remote_peers(disk)).collect(),
             secrets: pod.secrets.clone(),
             rescue: !disk.kept.is_empty(),

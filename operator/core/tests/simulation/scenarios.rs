@@ -10,7 +10,7 @@ use crate::seeds::each_seed;
 use crate::trials::{calm, desired, outcome, pass_time};
 use crate::world::World;
 
-type Checked = Result<(), String>;
+pub(crate) type Checked = Result<(), String>;
 
 /// Runs a scenario on a cluster of three with data, for nodes of this and of earlier releases. Afterwards, the
 /// cluster must settle if a user follows the advice in its status.
@@ -27,11 +27,11 @@ fn run(name: &str, scenario: fn(&mut World) -> Checked) {
     });
 }
 
-fn check(holds: bool, what: &str) -> Checked {
+pub(crate) fn check(holds: bool, what: &str) -> Checked {
     if holds { Ok(()) } else { Err(format!("it is not so that {what}")) }
 }
 
-fn serves(world: &World, pods: usize) -> Checked {
+pub(crate) fn serves(world: &World, pods: usize) -> Checked {
     let ready = world.pods.values().filter(|pod| pod.is_ready()).count();
     check(ready == pods, &format!("{pods} pods are ready, but {ready}"))
 }

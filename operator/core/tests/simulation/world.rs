@@ -40,6 +40,8 @@ pub(crate) struct World {
     pub(crate) written: u32,
     /// Uid of the claim whose disk is unreadable.
     pub(crate) unreadable: Option<String>,
+    /// Ordinals whose disks are full, unless the template of their pod makes room.
+    pub(crate) full: BTreeSet<Ordinal>,
     /// Uids of claims that users deleted.
     pub(crate) deleted: BTreeSet<String>,
     /// Fenced nodes in the live `ConfigMap`.
@@ -90,6 +92,8 @@ pub(crate) struct Pod {
     pub(crate) ready: Readiness,
     /// Uid of the claim, once it runs.
     pub(crate) runs: Option<String>,
+    /// When its node last started.
+    pub(crate) started: u64,
     pub(crate) draining: bool,
     pub(crate) leaving_since: Option<u64>,
     /// Nodes that its node has synced with since it started.
@@ -149,6 +153,7 @@ impl World {
             disks: BTreeMap::new(),
             written: 0,
             unreadable: None,
+            full: BTreeSet::new(),
             deleted: BTreeSet::new(),
             fenced: BTreeSet::new(),
             store: StoreState::Unknown,
@@ -212,7 +217,7 @@ impl World {
             claims: self.claims.iter().map(|(at, claim)| (*at, observed_claim(claim))).collect(),
             members: BTreeMap::new(),
             event_reasons: BTreeMap::new(),
-            node_problems: BTreeMap::new(),
+            node_problems: self.disk_problems(),
             lacks_monitor_kind: false,
             copied_edge: None,
             restore_pod: self.restore_pod.as_ref().map(observed_restore_pod),

@@ -44,7 +44,8 @@ fn text(status: &KvsClusterStatus, kind: &str) -> String {
 
 fn with_problem(effect: Effect, text: &str) -> ObservedState {
     let node_problems =
-        [(0, NodeProblem { effect, text: text.to_owned(), degrades: false })].into();
+        [(0, NodeProblem { effect, text: text.to_owned(), degrades: false, disk_fault: false })]
+            .into();
     ObservedState { node_problems, ..healthy() }
 }
 
