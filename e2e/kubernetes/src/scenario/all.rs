@@ -141,8 +141,8 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "full-disks",
-        criteria: "full disks: writes are rejected with the cause, reads continue; larger disks solve it without a \
-                   restart, no acknowledged write lost",
+        criteria: "full disks: writes are rejected with the cause, reads continue, all pods are ready; a lower \
+                   reserve is rolled out; larger disks solve it without a restart, no acknowledged write lost",
         gate: false,
         requires: &[Requirement::Machines],
         run: |testbed, namespace| Box::pin(full::run(testbed, namespace)),

@@ -1,4 +1,4 @@
-//! Full disks: writes are rejected, reads continue, and larger disks solve it.
+//! Full disks: writes are rejected, reads continue, and a lower reserve or larger disks solve it.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -7,8 +7,9 @@ use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 use serde_json::{Value, json};
 
-use super::{Outcome, expansion};
+use super::{Outcome, expansion, rolling};
 use crate::failure::{Failure, expect};
+use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
@@ -17,6 +18,7 @@ const CLASS: &str = "small";
 /// Minimum size, and the free space that a node keeps.
 const BEFORE: &str = "512Mi";
 const RESERVE: &str = "416MiB";
+const LOWER_RESERVE: &str = "320MiB";
 const AFTER: &str = "1Gi";
 const WITHIN: Duration = Duration::from_mins(2);
 /// Characters of values, which compress by a quarter at most.
@@ -34,22 +36,16 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let storage = json!({ "size": BEFORE, "storageClassName": CLASS });
     cluster.make(json!({ "storage": storage, "config": { "disk_reserve": RESERVE } })).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
-    let pods = cluster.uids().await?;
     let mut store =
         Store { agent, url: format!("http://db.{namespace}.svc:8080"), values: Vec::new() };
-    let error = store.fill().await?;
-    // Compactions may free some space again.
-    until("the full disks are reported", WITHIN, async || {
-        let key = format!("full/more/{}", store.values.len());
-        let _written = store.put(&key).await?;
-        cluster
-            .wait_for_condition("Degraded", "True", "disk is full", Duration::ZERO)
-            .await
-            .map(Some)
-    })
-    .await?;
-    store.is_whole_at(&store.url).await?;
-    // If one disk still has space, the other pods are not ready. Their disks must grow nevertheless.
+    fill_all(&cluster, &mut store).await?;
+    // Once the first pod has space, the other two are not ready. The change must reach them nevertheless.
+    let pods = cluster.uids().await?;
+    cluster.change_spec(json!({ "config": { "disk_reserve": LOWER_RESERVE } })).await?;
+    rolling::replaced(&cluster, &pods).await?;
+
+    let pods = cluster.uids().await?;
+    let error = fill_all(&cluster, &mut store).await?;
     cluster.change_spec(json!({ "storage": { "size": AFTER } })).await?;
     expansion::asks_for(&cluster, AFTER).await?;
     for volume in expansion::volumes(&cluster).await? {
@@ -66,10 +62,28 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         store.is_whole_at(&address).await?;
     }
     Ok(format!(
-        "{BEFORE} full after {written} values of {} KiB: “{error}”; reads continued; with {AFTER}, writes accepted after \
+        "a lower reserve rolled out to full nodes; \
+         {BEFORE} full after {written} values of {} KiB: “{error}”; reads continued; with {AFTER}, writes accepted after \
          {again:.0?}, no pod restarted, all of it on every node",
         VALUE >> 10,
     ))
+}
+
+/// Fills every disk, and returns the error of a write. No node is better off then, so all must be ready for reads.
+async fn fill_all(cluster: &Cluster, store: &mut Store) -> Result<String, Failure> {
+    let error = store.fill(&store.url.clone()).await?;
+    store.is_whole_at(&store.url).await?;
+    // Compactions may free some space again.
+    until("the full disks are reported, and all pods are ready", WITHIN, async || {
+        for address in cluster.addresses().await? {
+            store.fill(&address).await?;
+        }
+        cluster.wait_for_condition("Degraded", "True", "disk is full", Duration::ZERO).await?;
+        let ready = cluster.pods().await?.into_iter().filter(kubernetes::is_ready).count();
+        expect(ready == 3, || format!("{ready} pods are ready")).map(Some)
+    })
+    .await?;
+    Ok(error)
 }
 
 /// Acknowledged writes.
@@ -81,9 +95,9 @@ struct Store {
 
 impl Store {
     /// Writes until the node rejects it; returns its error.
-    async fn fill(&mut self) -> Result<String, Failure> {
-        for number in 0..MOST {
-            if let Err(error) = self.put(&format!("full/{number}")).await? {
+    async fn fill(&mut self, address: &str) -> Result<String, Failure> {
+        for _ in 0..MOST {
+            if let Err(error) = self.put(address, &format!("full/{}", self.values.len())).await? {
                 return Ok(error);
             }
         }
@@ -92,21 +106,26 @@ impl Store {
 
     /// Writes a value without recording it; returns the error if the disk is full.
     async fn attempt(&self, key: &str) -> Result<Result<(), String>, Failure> {
-        self.write(key, "1").await
+        self.write(&self.url, key, "1").await
     }
 
-    async fn put(&mut self, key: &str) -> Result<Result<(), String>, Failure> {
+    async fn put(&mut self, address: &str, key: &str) -> Result<Result<(), String>, Failure> {
         let letters = rand::rng().sample_iter(Alphanumeric).take(VALUE);
         let text: String = letters.map(char::from).collect();
-        let done = self.write(key, &format!("\"{text}\"")).await?;
+        let done = self.write(address, key, &format!("\"{text}\"")).await?;
         if done.is_ok() {
             self.values.push((key.to_owned(), text));
         }
         Ok(done)
     }
 
-    async fn write(&self, key: &str, value: &str) -> Result<Result<(), String>, Failure> {
-        let url = format!("{}/kv/{key}", self.url);
+    async fn write(
+        &self,
+        address: &str,
+        key: &str,
+        value: &str,
+    ) -> Result<Result<(), String>, Failure> {
+        let url = format!("{address}/kv/{key}");
         let answer = self.agent.ask("PUT", &url, Some(value), None).await?;
         match answer.status {
             200..300 => Ok(Ok(())),
