@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::{Outcome, expansion, rolling};
 use crate::failure::{Failure, expect};
@@ -43,9 +44,12 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let pods = cluster.uids().await?;
     cluster.change_spec(json!({ "config": { "disk_reserve": LOWER_RESERVE } })).await?;
     rolling::replaced(&cluster, &pods).await?;
+    store.is_on_every_node(&cluster).await?;
 
-    let pods = cluster.uids().await?;
+    let (pods, replicated) = (cluster.uids().await?, store.values.len());
     let error = fill_all(&cluster, &mut store).await?;
+    // A full node lacks what the others have accepted since.
+    store.has_first(replicated, &store.url).await?;
     cluster.change_spec(json!({ "storage": { "size": AFTER } })).await?;
     expansion::asks_for(&cluster, AFTER).await?;
     for volume in expansion::volumes(&cluster).await? {
@@ -58,9 +62,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     .await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     expect(cluster.uids().await? == pods, || "pods were restarted".into())?;
-    for address in cluster.addresses().await? {
-        store.is_whole_at(&address).await?;
-    }
+    store.is_on_every_node(&cluster).await?;
     Ok(format!(
         "a lower reserve rolled out to full nodes; \
          {BEFORE} full after {written} values of {} KiB: “{error}”; reads continued; with {AFTER}, writes accepted after \
@@ -72,7 +74,6 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 /// Fills every disk, and returns the error of a write. No node is better off then, so all must be ready for reads.
 async fn fill_all(cluster: &Cluster, store: &mut Store) -> Result<String, Failure> {
     let error = store.fill(&store.url.clone()).await?;
-    store.is_whole_at(&store.url).await?;
     // Compactions may free some space again.
     until("the full disks are reported, and all pods are ready", WITHIN, async || {
         for address in cluster.addresses().await? {
@@ -137,10 +138,18 @@ impl Store {
         }
     }
 
-    /// Checks some of the acknowledged writes.
-    async fn is_whole_at(&self, address: &str) -> Result<(), Failure> {
+    async fn is_on_every_node(&self, cluster: &Cluster) -> Result<(), Failure> {
+        cluster.wait_until_synced(Instant::now(), &self.agent, None, WITHIN).await?;
+        for address in cluster.addresses().await? {
+            self.has_first(self.values.len(), &address).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks some of the first `count` acknowledged writes.
+    async fn has_first(&self, count: usize, address: &str) -> Result<(), Failure> {
         let mut wrong = String::new();
-        for (key, text) in self.values.iter().step_by(LOOKED_AT) {
+        for (key, text) in self.values.iter().take(count).step_by(LOOKED_AT) {
             let found = self.agent.ask("GET", &format!("{address}/kv/{key}"), None, None).await?;
             let value: Option<Value> = serde_json::from_str(&found.body).ok();
             if value.as_ref().and_then(|value| value["data"].as_str()) != Some(text) {
