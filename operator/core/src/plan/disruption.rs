@@ -35,6 +35,11 @@ impl ClusterView<'_> {
         if self.desired.skips_check(SafetyCheck::Sync, self.observed.now) {
             return Ok(());
         }
+        // If every disk is full, no sync can succeed. A restart keeps the disk, and may be the cure.
+        let stays = except < self.desired.replicas;
+        if stays && others.iter().chain([&except]).all(|at| self.observed.has_disk_fault(*at)) {
+            return Ok(());
+        }
         // Its data must be available while it is down, and if its disk is lost.
         // A node that does not serve is exempt: the restart may repair it.
         let all: Vec<Ordinal> = others
@@ -115,10 +120,8 @@ impl ClusterView<'_> {
     /// For how long a ready node has been in service. Unlike times, durations of different machines can be compared.
     ///
     /// The kubelet shares the node's clock, but that may have been set or outvoted since, so the uptime is the limit.
-    /// Only the uptime counts for a node with a disk fault, whose readiness changes with the state of its peers.
     fn in_service_for(&self, ordinal: Ordinal, member: &ObservedMember) -> Duration {
         let ready_for = match self.observed.pods.get(&ordinal).map(|pod| pod.ready) {
-            _ if self.observed.has_disk_fault(ordinal) => None,
             Some(Readiness::Since(since)) if since <= member.now => Some(member.now.since(since)),
             _ => None,
         };

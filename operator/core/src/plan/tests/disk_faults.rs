@@ -11,16 +11,20 @@ fn fill(observed: &mut ObservedState, ordinal: Ordinal, ready: Readiness) {
 }
 
 #[test]
-fn a_rollout_begins_although_full_nodes_became_ready_again_and_cannot_sync() {
+fn full_nodes_that_cannot_sync_restart_but_do_not_leave() {
     let mut observed = rolling(3);
     for ordinal in 0..3 {
         fill(&mut observed, ordinal, Readiness::Since(UnixMillis(NOW - 1_000)));
-        observed.members.get_mut(&ordinal).unwrap().uptime = Some(Duration::from_mins(1));
+        observed.members.get_mut(&ordinal).unwrap().uptime = Some(Duration::from_secs(2));
     }
     assert_eq!(
         plan(&desired(3), &observed).step,
         Some(Step::EvictPod { ordinal: 2, uid: "pod".into() })
     );
+    assert_eq!(plan(&desired(2), &observed).step, None);
+    // The others are about to leave their clients to the only node with space.
+    observed.node_problems.remove(&2);
+    assert_eq!(blocked(&plan(&desired(3), &observed)), ["NotAgreed"]);
 }
 
 #[test]
