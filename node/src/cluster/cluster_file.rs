@@ -108,7 +108,7 @@ pub(super) async fn request_from_seeds(
     let client = PeerClient::anonymous(metrics, PeerLimits::default(), tasks, shutdown.clone());
     let client = client
         .map_err(|error| {
-            database.lifecycle().fail(format!("the cluster file cannot be requested: {error}"))
+            database.lifecycle().fail(format!("the cluster file cannot be requested: {error}"));
         })
         .ok()?;
     let mut ticks = tokio::time::interval(REQUEST_INTERVAL);

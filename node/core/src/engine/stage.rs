@@ -112,7 +112,7 @@ impl Engine {
             _ if self.has_left() => {}
             Stage::Founding(..) => self.join_or_found(now, random, host)?,
             Stage::Bootstrap(_, requests) if requests.is_due(now) => {
-                self.request_page(now, random, host)?
+                self.request_page(now, random, host)?;
             }
             Stage::CatchingUp => self.serve_if_synced(now),
             Stage::Bootstrap(..) | Stage::Serving => {}

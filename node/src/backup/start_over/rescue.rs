@@ -105,6 +105,8 @@ fn content(value: &Value, bytes: &Bytes) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use kvs_core::{Command, ContentType, HybridClock, Key, VersionId};
     use uuid::Uuid;
 

@@ -84,7 +84,7 @@ pub(super) async fn run(
                 return Err(Failure::new(node.database().lifecycle().failure_reason()));
             }
             Ended::Restart if node.database().lifecycle().wants_new_settings() => {
-                reload.replace_settings()
+                reload.replace_settings();
             }
             Ended::Restart => {}
         }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
+use futures_util::FutureExt;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::Request;
 use kvs_edge::mirror::{Fault, LONGEST_RETRY};
@@ -36,7 +36,7 @@ impl Standby {
         mirror: &OwnMirror,
         now: Duration,
     ) -> Result<bool, String> {
-        if let Some(ended) = self.test.as_mut().and_then(|test| test.now_or_never()) {
+        if let Some(ended) = self.test.as_mut().and_then(FutureExt::now_or_never) {
             let result = ended.unwrap_or_else(|panic| Err(panic.to_string()));
             self.better_since = result.is_ok().then(|| self.better_since.unwrap_or(now));
             (self.test, self.last) = (None, Some((now, result)));
