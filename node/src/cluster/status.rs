@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, PeerStatus};
 use kvs_client::{Convergence, KeptStore};
-use kvs_core::engine::{
-    DiskFault, LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus,
-};
+use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::timekeeper::Now;
 use kvs_core::{NodeId, Timestamp};
@@ -153,17 +151,18 @@ fn count_unpurged(store: &dyn Store, now: Timestamp) -> Result<u64, StoreError> 
 pub fn convergence(database: &Database, status: &ReplicationStatus) -> Convergence {
     let limit = Duration::from(database.settings().sync_interval) * ROUND_INTERVALS + GRACE;
     let me = database.identity().node;
+    let disk = database.disk();
+    // With a fault of either disk, writes are missed long before the last proof is old.
     let is_in_sync = |id: NodeId| {
         let peer = status.peers.iter().find(|peer| peer.node == id);
-        peer.is_some_and(|peer| has_recent_proof(peer, limit))
+        peer.is_some_and(|peer| {
+            disk.fault.or(peer.disk_fault).is_none() && has_recent_proof(peer, limit)
+        })
     };
     let mut others = status.members.joined().filter(|member| member.node != me);
     let is_split = status.peers.iter().any(|peer| peer.is_founded_apart);
-    let mut faults =
-        status.peers.iter().filter_map(|peer| peer.disk_fault).chain(database.disk().fault);
     // Digests describe what was written, so they also match if it can no longer be read.
-    let has_broken_store =
-        faults.any(|fault| fault != DiskFault::Full) || database.store().damage().is_some();
+    let has_broken_store = disk.withdrawal().is_some() || database.store().damage().is_some();
     if status.phase == Phase::Serving
         && !is_split
         && !has_broken_store

@@ -1,6 +1,7 @@
 //! A node whose disk keeps it from making progress gives up its roles, and returns when the fault ends.
 
 use futures_util::future::join_all;
+use kvs_client::Convergence;
 
 use crate::support::{
     Disk, DiskFault, Home, Process, Site, TwoSites, all_connected, all_converged, all_linked,
@@ -57,6 +58,7 @@ async fn a_full_node_is_ready_only_while_no_other_has_space() {
     disks[1].inject(DiskFault::Full);
     until_not_ready(&second).await;
     first.put("new", "1").await;
+    assert_eq!(second.client().health().await.unwrap().convergence, Some(Convergence::Converging));
     disks[0].inject(DiskFault::Full);
     all_ready(&[&second, &first]).await;
     first.delete("old").await;
