@@ -28,7 +28,7 @@ use crate::support::{DiskFault, seed};
 const JOBS_PER_PROCESSOR: usize = 6;
 
 /// The cells that run by default: each role, each fault of a clock or disk, and each kind of damage.
-const SAMPLE: [&str; 16] = [
+const SAMPLE: [&str; 17] = [
     "lone/clock-far-ahead",
     "lone/current-missing",
     "lone/log-cut",
@@ -43,6 +43,7 @@ const SAMPLE: [&str; 16] = [
     "hub/disk-exhausted",
     "hub/cluster-file-empty",
     "edge/clock-corrected",
+    "edge/disk-hung",
     "edge/disk-slow",
     "edge/invitation-empty",
 ];

@@ -55,6 +55,13 @@ impl MirrorHost {
         })
     }
 
+    /// Another node may take over at once, and this one does not receive its writes. In the second until this mirror is
+    /// ended, it would push older values, and take new keys for lost ones, which it would write back over later deletes.
+    fn check_disk(&self) -> Result<(), Fault> {
+        let fault = self.node.disabling_fault();
+        fault.map_or(Ok(()), |fault| Err(Fault::Unavailable(fault.reason().to_owned())))
+    }
+
     async fn view<T: Send + 'static>(
         &self,
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
@@ -137,6 +144,7 @@ impl Host for MirrorHost {
     }
 
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
+        self.check_disk()?;
         let response = self.hub.call(request).await?;
         if let Response::Report(hub) = &response {
             let clock = self.node.database.clock();
@@ -206,6 +214,7 @@ impl Host for MirrorHost {
     }
 
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
+        self.check_disk()?;
         self.node.check_writable().map_err(failed)?;
         let runner = Some(self.node.database.identity().node);
         let own = OwnMirror { state: state.clone(), runner, ..self.hub.to_save() };
