@@ -32,9 +32,7 @@ help:
 ##@ Try it
 
 run: setup ## build a node and run it here in the foreground
-	@echo "Building the node: minutes the first time on a machine, seconds after that" >&2
-	@$(CARGO) build --locked --profile trial -p kvs-node --bin kvs
-	@exec "$(CARGO_TARGET_DIR)/trial/kvs" run config.yaml
+	@program=$$(scripts/trial-program); exec "$$program" run config.yaml
 
 cluster: ## start a cluster of three nodes on this machine
 	@scripts/cluster

@@ -11,8 +11,7 @@ unset "${!KVS__@}" KVS_SERVER KVS_TOKEN
 build() {
   [[ ! $given ]] || return 0
   "$root/scripts/setup" build
-  say "Building the node: minutes the first time on a machine, seconds after that"
-  "$root/scripts/cargo" build --locked --profile trial -p kvs-node --bin kvs
+  "$root/scripts/trial-program" >/dev/null
 }
 
 config() { echo "$folder/$1.yaml"; }
