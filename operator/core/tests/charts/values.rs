@@ -36,7 +36,7 @@ fn told(text: &str) -> Vec<Told> {
 const HEAD: &str = "# kvs-operator
 
 The operator of Kalzu KVS, a replicated key-value store. It creates clusters from `KvsCluster` objects and changes them
-safely. First [build the images](../../docs/operate-kubernetes.md#with-images-of-your-own), and push them to a registry
+safely. First [build the images](../../docs/install-kubernetes.md#with-images-of-your-own), and push them to a registry
 or load them into the machines. Then install the chart:
 
 ```sh
