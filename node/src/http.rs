@@ -1,82 +1,44 @@
 //! The HTTP API. Only this module knows status codes.
 //!
-//! [`dispatch`] finds the row of the [`routes`] table for a request, authenticates and authorizes the caller, and
-//! calls the row's handler. All errors become a [`problem::Problem`].
+//! | module | what it does |
+//! | --- | --- |
+//! | [`server`] | accepts connections, with or without TLS |
+//! | `request` | takes each request through its stages: route, session, authentication, rate limit, body |
+//! | `routes` | has the table of all routes, and their handlers by area; `route` defines a row |
+//! | `handler` | has what handlers share: their signature, and the parsing of queries, headers and bodies |
+//! | `problem` | gives each error its status code |
+//! | `openapi` | generates the description of the API |
 
-mod accounts;
-mod acks;
 mod app;
-mod audit;
-mod audit_context;
-mod auth;
-mod backups;
-mod batch;
-mod call;
-mod changes;
-mod client_address;
-mod cluster;
-mod conflicts;
-mod console;
-mod consul;
-mod csrf;
 mod cursor_cipher;
-mod cut_off;
 mod denial;
-mod dispatch;
-mod docs;
-mod edges;
-mod export;
-mod health;
-mod history;
-mod import;
-mod json_body;
+mod handler;
 mod key_access;
-mod kv;
-mod listing;
-mod metadata;
-mod metrics;
 mod openapi;
-mod operator;
-mod past;
 mod problem;
-mod query;
-mod rate_limit;
-mod recent;
-mod response;
-mod retention;
-mod rollback;
+mod request;
 mod route;
 mod routes;
 mod rules;
-mod schemas;
 pub mod server;
-mod session;
-mod sign_in;
-mod sse;
-mod streams;
-mod strict;
-mod transfer;
-mod unread_body;
-mod value;
-mod watchers;
 mod write;
 
-pub(crate) use acks::{ACKS, SITES};
 pub use app::App;
-pub use call::{Call, Handler, HandlerResult};
-pub(crate) use cut_off::CUT_OFF;
 pub use denial::Denial;
-pub use dispatch::{respond, router};
+pub(crate) use handler::acks::{ACKS, SITES};
+pub use handler::{Call, Handler, HandlerResult};
 pub use openapi::document;
-pub(crate) use operator::OperatorApi;
 pub use problem::Problem;
-pub(crate) use rate_limit::HEADERS as RATE_LIMIT_HEADERS;
-pub use rate_limit::TooManyRequests;
+pub(crate) use request::cut_off::CUT_OFF;
+pub(crate) use request::rate_limit::HEADERS as RATE_LIMIT_HEADERS;
+pub use request::rate_limit::TooManyRequests;
+pub(crate) use request::session::{SESSION, SESSION_LOST};
+pub(crate) use request::unread_body::{BodyUnread, Lingering};
+pub use request::{respond, router};
 pub use route::{Access, BodyRule, Endpoint, Route, Switch};
 pub use routes::ROUTES;
-pub(crate) use session::{SESSION, SESSION_LOST};
-pub(crate) use sse::HEARTBEAT;
-pub(crate) use unread_body::{BodyUnread, Lingering};
+pub(crate) use routes::changes::sse::HEARTBEAT;
+pub(crate) use routes::operator::OperatorApi;
 
 #[cfg(test)]
 mod tests;

@@ -8,12 +8,12 @@ use http::HeaderMap;
 use kvs_config::{Network, Settings};
 use tokio::sync::Semaphore;
 
-use super::client_address::{ClientAddress, Transport, forwarded_for};
-use super::consul::Watches;
-use super::metrics::Metrics;
-use super::streams::Streams;
-use super::unread_body::Lingering;
-use super::watchers::Watchers;
+use super::request::client_address::{ClientAddress, Transport, forwarded_for};
+use super::request::unread_body::Lingering;
+use super::routes::changes::streams::Streams;
+use super::routes::changes::watchers::Watchers;
+use super::routes::consul::Watches;
+use super::routes::node::metrics::Metrics;
 use crate::node::Node;
 use crate::storage::caller::Certificate;
 
@@ -21,11 +21,11 @@ use crate::storage::caller::Certificate;
 #[derive(Debug)]
 pub struct SharedState {
     pub streams: Streams,
-    pub(super) watchers: Arc<Watchers>,
-    pub(super) blocking_queries: Watches,
-    pub(super) lingering: Lingering,
+    pub(crate) watchers: Arc<Watchers>,
+    pub(crate) blocking_queries: Watches,
+    pub(crate) lingering: Lingering,
     /// Turns for the comparisons of edges.
-    pub(super) comparisons: Semaphore,
+    pub(crate) comparisons: Semaphore,
     pub metrics: Metrics,
     trusted_proxies: Vec<Network>,
     /// The address that the server listens on, once it does.
@@ -53,20 +53,20 @@ impl SharedState {
 /// The API of a node, as the requests of one connection see it.
 #[derive(Clone, Debug)]
 pub struct App {
-    pub(super) node: Arc<Node>,
-    pub(super) shared: Arc<SharedState>,
-    pub(super) transport: Transport,
+    pub(crate) node: Arc<Node>,
+    pub(crate) shared: Arc<SharedState>,
+    pub(crate) transport: Transport,
     /// Whether the connection comes from a trusted proxy.
     behind_proxy: bool,
-    pub(super) certificate: Option<Arc<Certificate>>,
+    pub(crate) certificate: Option<Arc<Certificate>>,
 }
 
 /// An [`App`] without its node, for owners that must not keep the node alive.
 #[derive(Clone, Debug)]
-pub(super) struct DetachedApp(Arc<SharedState>);
+pub(crate) struct DetachedApp(Arc<SharedState>);
 
 impl DetachedApp {
-    pub(super) fn attach(&self, node: Arc<Node>) -> App {
+    pub(crate) fn attach(&self, node: Arc<Node>) -> App {
         App {
             node,
             shared: self.0.clone(),
@@ -110,7 +110,7 @@ impl App {
     }
 
     /// The API for one request: behind a trusted proxy, `X-Forwarded-For` names the client.
-    pub(super) fn for_request(mut self, headers: &HeaderMap) -> Self {
+    pub(crate) fn for_request(mut self, headers: &HeaderMap) -> Self {
         if !self.behind_proxy {
             return self;
         }
@@ -123,7 +123,7 @@ impl App {
         self
     }
 
-    pub(super) fn detach(&self) -> DetachedApp {
+    pub(crate) fn detach(&self) -> DetachedApp {
         DetachedApp(self.shared.clone())
     }
 

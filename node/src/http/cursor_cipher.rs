@@ -12,24 +12,24 @@ use crate::storage::records::{BadCursor, Cursor};
 
 /// Writes and reads the cursors of one caller.
 #[derive(Debug)]
-pub(super) struct CursorCipher {
+pub(crate) struct CursorCipher {
     key: CursorKey,
     is_encrypted: bool,
 }
 
 impl CursorCipher {
-    pub(super) fn of(call: &Call) -> Self {
+    pub(crate) fn of(call: &Call) -> Self {
         let is_encrypted = !call.caller.is_unrestricted()
             && call.node.database().writer().format() >= Format::Three;
         Self { key: call.node.cursor_key(), is_encrypted }
     }
 
-    pub(super) fn write(&self, cursor: &impl Cursor) -> String {
+    pub(crate) fn write(&self, cursor: &impl Cursor) -> String {
         let text = cursor.to_text();
         if self.is_encrypted { self.key.encrypt(&text) } else { text }
     }
 
-    pub(super) fn read<P: Cursor>(&self, text: &str) -> Result<P, BadCursor> {
+    pub(crate) fn read<P: Cursor>(&self, text: &str) -> Result<P, BadCursor> {
         match self.key.decrypt(text) {
             Some(text) => P::from_text(&text),
             None => P::from_text(text),

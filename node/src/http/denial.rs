@@ -11,7 +11,7 @@ use kvs_core::{Key, KeyError, RecordId, Right};
 use thiserror::Error;
 
 use super::app::SharedState;
-use super::client_address::ClientAddress;
+use super::request::client_address::ClientAddress;
 use super::{Call, Problem};
 use crate::node::Node;
 use crate::storage::audit_log::AuditEvent;
@@ -47,7 +47,7 @@ pub enum Denial {
 }
 
 /// The status of a denial, with the last part of its problem type.
-pub(super) enum DenialKind {
+pub(crate) enum DenialKind {
     /// 401: other credentials might help.
     Unauthorized(&'static str),
     /// 403.
@@ -55,7 +55,7 @@ pub(super) enum DenialKind {
 }
 
 impl Denial {
-    pub(super) const fn kind(&self) -> DenialKind {
+    pub(crate) const fn kind(&self) -> DenialKind {
         use DenialKind::{Forbidden, Unauthorized};
         match self {
             Self::MissingCredentials => Unauthorized("credentials-missing"),
@@ -77,7 +77,7 @@ impl Denial {
     }
 
     /// The missing right, if known.
-    pub(super) const fn right(&self) -> Option<Right> {
+    pub(crate) const fn right(&self) -> Option<Right> {
         match self {
             Self::Scope(right) | Self::ScopeOn(right, _) => Some(*right),
             Self::HiddenKey => Some(Right::Write),
@@ -96,7 +96,7 @@ impl Denial {
     }
 
     /// The value of `WWW-Authenticate` (RFC 6750, section 3).
-    pub(super) const fn challenge(&self) -> HeaderValue {
+    pub(crate) const fn challenge(&self) -> HeaderValue {
         HeaderValue::from_static(match self {
             Self::Token(_) => "Bearer realm=\"kvs\", error=\"invalid_token\"",
             Self::MalformedCredentials => "Bearer realm=\"kvs\", error=\"invalid_request\"",
@@ -133,16 +133,16 @@ const fn token_problem(error: &TokenError) -> &'static str {
 
 /// The request that was denied.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct DeniedRequest<'a> {
-    pub(super) subject: Subject,
-    pub(super) client: ClientAddress,
-    pub(super) key: Option<&'a Key>,
+pub(crate) struct DeniedRequest<'a> {
+    pub(crate) subject: Subject,
+    pub(crate) client: ClientAddress,
+    pub(crate) key: Option<&'a Key>,
     /// The right that the route requires, for denials that name none.
-    pub(super) right: Right,
+    pub(crate) right: Right,
 }
 
 /// Records a problem if it is a denial. Returns whether it is one.
-pub(super) fn record(
+pub(crate) fn record(
     node: &Node,
     shared: &SharedState,
     denied: DeniedRequest<'_>,
@@ -180,14 +180,14 @@ fn record_denial(node: &Node, shared: &SharedState, denied: DeniedRequest<'_>, d
 }
 
 /// Records that a caller was told that a key does not exist, since they may not read it.
-pub(super) fn record_hidden(call: &Call, key: &Key, right: Right) {
+pub(crate) fn record_hidden(call: &Call, key: &Key, right: Right) {
     let subject = call.caller.subject();
     let client = call.client;
     record_event(&call.node, DeniedRequest { subject, client, key: Some(key), right });
 }
 
 /// Records the same if the key exists and the caller may not read it.
-pub(super) async fn record_if_hidden(call: &Call, key: &Key) {
+pub(crate) async fn record_if_hidden(call: &Call, key: &Key) {
     if call.caller.is_unrestricted() {
         return;
     }

@@ -6,29 +6,30 @@ use kvs_core::access::{AccessDecision, Action, Reason, Resource};
 use kvs_core::decide::PermissionGuard;
 use kvs_core::{Absence, Head, Key, RecordId, Right, UnixMillis, UserId, Version};
 
-use super::{Call, Denial, Problem, auth, denial};
+use super::request::auth;
+use super::{Call, Denial, Problem, denial};
 use crate::storage::records::AclContext;
 
 /// What a write needs besides permission to write.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct WriteNeeds {
+pub(crate) struct WriteNeeds {
     /// It depends on the current value, and so reveals it.
-    pub(super) read: bool,
+    pub(crate) read: bool,
     /// The time to live, from the request or a default.
-    pub(super) ttl: Option<Duration>,
+    pub(crate) ttl: Option<Duration>,
     /// It restores an older revision.
-    pub(super) restored: Option<RestoredRevision>,
+    pub(crate) restored: Option<RestoredRevision>,
 }
 
 /// The revision that a write restores.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RestoredRevision {
-    pub(super) owner: Option<UserId>,
+pub(crate) struct RestoredRevision {
+    pub(crate) owner: Option<UserId>,
 }
 
 /// Checks whether the caller may write `key`. The guard is the state of the key that the permission holds
 /// for; `None` for callers without restrictions.
-pub(super) async fn check_put(
+pub(crate) async fn check_put(
     call: &Call,
     key: &Key,
     needs: WriteNeeds,
@@ -70,7 +71,7 @@ fn shortens(current: Option<&Head>, ttl: Duration, now: UnixMillis) -> bool {
 }
 
 /// Checks whether the caller may delete `key`.
-pub(super) async fn check_delete(
+pub(crate) async fn check_delete(
     call: &Call,
     key: &Key,
     needs: WriteNeeds,
@@ -90,7 +91,7 @@ pub(super) async fn check_delete(
 }
 
 /// Checks whether the caller may do all of `actions` with `key`.
-pub(super) fn check(
+pub(crate) fn check(
     call: &Call,
     key: &Key,
     acl: &AclContext,
@@ -102,7 +103,7 @@ pub(super) fn check(
 }
 
 /// Reads what authorization for `key` depends on.
-pub(super) async fn context(call: &Call, key: &Key) -> Result<AclContext, Problem> {
+pub(crate) async fn context(call: &Call, key: &Key) -> Result<AclContext, Problem> {
     let version = call.node.database().version(&RecordId::value(key.clone())).await?;
     Ok(call.node.database().acl_context(key, version.as_ref().map(Version::head)).await?)
 }
@@ -141,7 +142,7 @@ fn denial_for(call: &Call, key: &Key, acl: &AclContext, reason: &Reason) -> Prob
 
 /// Replaces a denial by "no such key" if the caller may not read the key. For actions that need an
 /// existing key.
-pub(super) fn hide_key(call: &Call, key: &Key, acl: &AclContext, problem: Problem) -> Problem {
+pub(crate) fn hide_key(call: &Call, key: &Key, acl: &AclContext, problem: Problem) -> Problem {
     let is_by_mode = matches!(
         &problem,
         Problem::Denied(Denial::HiddenKey | Denial::Rule(Reason::Bit { .. } | Reason::NotOwner(_)))

@@ -1,6 +1,6 @@
 //! The OpenAPI document, generated from the route table and the types of bodies.
 
-pub(super) mod describe;
+pub(crate) mod describe;
 
 use std::sync::LazyLock;
 
@@ -18,8 +18,10 @@ use utoipa::openapi::{
     Response as Described,
 };
 
-use super::response::with_type;
-use super::{Access, BodyRule, Call, Endpoint, HandlerResult, ROUTES, Route, consul, session};
+use super::handler::response::with_type;
+use super::request::session;
+use super::routes::consul;
+use super::{Access, BodyRule, Call, Endpoint, HandlerResult, ROUTES, Route};
 use describe::{Describe as _, JSON, anything, response_with, text, text_like};
 
 const ABOUT: &str = "A key-value store for JSON under path-like keys. Keys are paths of 1 to 64 \
@@ -59,7 +61,7 @@ pub fn document() -> OpenApi {
 }
 
 /// `GET /openapi.json`.
-pub(super) async fn serve(call: Call) -> HandlerResult {
+pub(crate) async fn serve(call: Call) -> HandlerResult {
     static TEXT: LazyLock<Bytes> = LazyLock::new(|| {
         // Plain structs, whose serialization cannot fail.
         document().to_json().unwrap_or_default().into()
@@ -68,7 +70,7 @@ pub(super) async fn serve(call: Call) -> HandlerResult {
     Ok(with_type(JSON, TEXT.clone()))
 }
 
-pub(super) fn describe_document(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_document(operation: OperationBuilder) -> OperationBuilder {
     operation
         .summary(Some("Returns this OpenAPI document"))
         .answers_with(200, response_with("The OpenAPI document.", &[(JSON, anything())]))

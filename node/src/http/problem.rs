@@ -1,5 +1,5 @@
 //! Problems: all errors of the API, with their status codes and problem documents (RFC 9457). Clients of
-//! Consul get them in their own form: `consul/error.rs`.
+//! Consul get them in their own form: `routes/consul/error.rs`.
 
 mod conversions;
 
@@ -14,9 +14,9 @@ use kvs_core::value::BadContentType;
 use kvs_core::{Absence, KeyError, VersionId};
 use thiserror::Error;
 
-use super::consul::ConsulError;
 use super::denial::{Denial, DenialKind};
-use super::rate_limit::{self, TooManyRequests};
+use super::request::rate_limit::{self, TooManyRequests};
+use super::routes::consul::ConsulError;
 use crate::backup::BeginError;
 use crate::cluster::LeaveSiteError;
 use crate::database::admin::{Departure, ReadOnlyByConfiguration};

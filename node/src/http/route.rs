@@ -8,8 +8,9 @@ use kvs_edge::is_within;
 use percent_encoding::percent_decode_str;
 use utoipa::openapi::path::OperationBuilder;
 
-use super::call::Handler;
-use super::{Call, HandlerResult, Problem, ROUTES, consul};
+use super::handler::Handler;
+use super::routes::consul;
+use super::{Call, HandlerResult, Problem, ROUTES};
 
 /// A row of the route table, which drives dispatch, authorization, the OpenAPI document and the tests.
 #[derive(Debug)]
@@ -110,23 +111,23 @@ pub enum BodyRule {
 }
 
 impl Route {
-    pub(super) const fn get(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
+    pub(crate) const fn get(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
         Self::new(Method::GET, operation, path, to)
     }
 
-    pub(super) const fn put(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
+    pub(crate) const fn put(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
         Self::new(Method::PUT, operation, path, to)
     }
 
-    pub(super) const fn post(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
+    pub(crate) const fn post(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
         Self::new(Method::POST, operation, path, to)
     }
 
-    pub(super) const fn patch(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
+    pub(crate) const fn patch(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
         Self::new(Method::PATCH, operation, path, to)
     }
 
-    pub(super) const fn delete(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
+    pub(crate) const fn delete(operation: &'static str, path: &'static str, to: Endpoint) -> Self {
         Self::new(Method::DELETE, operation, path, to)
     }
 
@@ -149,17 +150,17 @@ impl Route {
         }
     }
 
-    pub(super) const fn access(mut self, access: Access) -> Self {
+    pub(crate) const fn access(mut self, access: Access) -> Self {
         self.access = access;
         self
     }
 
-    pub(super) const fn body(mut self, body: BodyRule) -> Self {
+    pub(crate) const fn body(mut self, body: BodyRule) -> Self {
         self.body = body;
         self
     }
 
-    pub(super) const fn describe(
+    pub(crate) const fn describe(
         mut self,
         describe: fn(OperationBuilder) -> OperationBuilder,
     ) -> Self {
@@ -205,7 +206,7 @@ const fn sub_resource(path: &'static str, endpoint: &Endpoint) -> &'static str {
 
 /// The path of a request.
 #[derive(Clone, Copy)]
-pub(super) enum RequestPath<'a> {
+pub(crate) enum RequestPath<'a> {
     /// A path outside `/kv/`, or one with a route of its own there.
     Other(&'a str),
     /// A key or prefix, percent-encoded, and its sub-resource.
@@ -215,7 +216,7 @@ pub(super) enum RequestPath<'a> {
 }
 
 impl<'a> RequestPath<'a> {
-    pub(super) fn parse(path: &'a str) -> Result<Self, Problem> {
+    pub(crate) fn parse(path: &'a str) -> Result<Self, Problem> {
         if let Some(rest) = path.strip_prefix(consul::KV)
             && (rest.is_empty() || rest.starts_with('/'))
         {
@@ -242,7 +243,7 @@ impl<'a> RequestPath<'a> {
     }
 
     /// The route for this path and a method. `HEAD` requests go to the route for `GET`.
-    pub(super) fn route(self, method: &Method) -> Result<&'static Route, Problem> {
+    pub(crate) fn route(self, method: &Method) -> Result<&'static Route, Problem> {
         let here = || ROUTES.iter().filter(|route| self.matches(route));
         let with_method = |method: &Method| here().find(|route| route.method == *method);
         let for_head = (*method == Method::HEAD).then(|| with_method(&Method::GET)).flatten();
@@ -271,7 +272,7 @@ impl<'a> RequestPath<'a> {
     }
 
     /// Parses the parameters of the path for a route that matches.
-    pub(super) fn params(self, route: &Route) -> Result<Target, Problem> {
+    pub(crate) fn params(self, route: &Route) -> Result<Target, Problem> {
         match (route.endpoint, self) {
             (Endpoint::Plain(handler), _) => Ok(Target::Plain(handler)),
             (Endpoint::Key(handler), Self::Kv { path, .. }) => {
@@ -300,7 +301,7 @@ impl<'a> RequestPath<'a> {
 }
 
 /// A handler with the parameters of a request's path.
-pub(super) enum Target {
+pub(crate) enum Target {
     Plain(&'static dyn Handler<()>),
     Key(&'static dyn Handler<(Key,)>, Key),
     Prefix(&'static dyn Handler<(Prefix,)>, Prefix),
@@ -310,7 +311,7 @@ pub(super) enum Target {
 }
 
 impl Target {
-    pub(super) const fn key(&self) -> Option<&Key> {
+    pub(crate) const fn key(&self) -> Option<&Key> {
         match self {
             Self::Key(_, key) => Some(key),
             _ => None,
@@ -318,7 +319,7 @@ impl Target {
     }
 
     /// Whether a read of this may return values at or below a prefix.
-    pub(super) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
+    pub(crate) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
         match self {
             Self::Key(_, key) => is_within(key.as_str(), prefix),
             // The console begins there, and must reach the other keys.
@@ -331,7 +332,7 @@ impl Target {
         }
     }
 
-    pub(super) fn into_key(self) -> Option<Key> {
+    pub(crate) fn into_key(self) -> Option<Key> {
         match self {
             Self::Key(_, key) => Some(key),
             Self::ConsulKey(_, path) => path.key().ok(),
@@ -339,7 +340,7 @@ impl Target {
         }
     }
 
-    pub(super) async fn call(self, call: Call) -> HandlerResult {
+    pub(crate) async fn call(self, call: Call) -> HandlerResult {
         let answering = match self {
             Self::Plain(handler) => handler.call(call, ()),
             Self::Key(handler, key) => handler.call(call, (key,)),

@@ -1,15 +1,26 @@
-//! The route table.
+//! The route table. The modules have the handlers, by area.
+
+pub(super) mod accounts;
+pub(super) mod changes;
+pub(super) mod cluster;
+pub(super) mod consul;
+pub(super) mod edges;
+pub(super) mod history;
+pub(super) mod keys;
+pub(super) mod node;
+pub(super) mod operator;
+pub(super) mod pages;
 
 use kvs_core::Right;
 
-use super::accounts::{groups, permissions, tokens, users};
-use super::cluster::{admin, merge, site, upgrade};
-use super::listing::tree;
-use super::{
-    Access, BodyRule, Endpoint, Route, Switch, audit, backups, batch, changes, cluster, conflicts,
-    console, consul, docs, edges, export, health, history, import, kv, listing, metadata, metrics,
-    openapi, recent, retention, rollback, schemas, sign_in, transfer,
-};
+use self::accounts::{groups, permissions, sign_in, tokens, users};
+use self::cluster::{admin, merge, site, upgrade};
+use self::history::{conflicts, recent, retention, rollback};
+use self::keys::listing::{self, tree};
+use self::keys::{batch, export, import, kv, metadata, schemas, transfer};
+use self::node::{audit, backups, health, metrics};
+use self::pages::{console, docs};
+use super::{Access, BodyRule, Endpoint, Route, Switch, openapi};
 
 const READ: Access = Access::Keys(&[Right::Read]);
 const WRITE: Access = Access::Keys(&[Right::Write]);

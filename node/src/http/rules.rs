@@ -5,17 +5,19 @@ use kvs_core::rules::RuleKind;
 use kvs_core::{Body, Command, ContentType, Format, Prefix, Right, Value};
 use serde::Serialize;
 
+use super::handler::value;
+use super::request::auth;
 use super::write::submit_rule;
-use super::{Call, Problem, auth, value};
+use super::{Call, Problem};
 use crate::storage::writer::Write;
 
 /// Whether a rule for `prefix` is listed for `asked`: it must concern keys there that the caller's scopes let it read.
-pub(super) fn is_listed(call: &Call, prefix: &Prefix, asked: &Prefix) -> bool {
+pub(crate) fn is_listed(call: &Call, prefix: &Prefix, asked: &Prefix) -> bool {
     prefix.overlaps(asked.as_str()) && auth::check_reads_within(&call.caller, prefix).is_ok()
 }
 
 /// Checks that the caller administers all keys of the prefix, and that all nodes follow rules.
-pub(super) fn check_change(call: &Call, prefix: &Prefix) -> Result<(), Problem> {
+pub(crate) fn check_change(call: &Call, prefix: &Prefix) -> Result<(), Problem> {
     let (caller, right) = (&call.caller, Right::UpdateResources);
     match prefix {
         Prefix::Under(key) => auth::check_rights_on(caller, &[right], key)?,
@@ -28,7 +30,7 @@ pub(super) fn check_change(call: &Call, prefix: &Prefix) -> Result<(), Problem> 
     Ok(())
 }
 
-pub(super) async fn set(
+pub(crate) async fn set(
     call: &Call,
     kind: RuleKind,
     path: &str,
@@ -39,7 +41,7 @@ pub(super) async fn set(
     write(call, kind, path, Command::put(body, value::new_version_id())).await
 }
 
-pub(super) async fn delete(call: &Call, kind: RuleKind, path: &str) -> Result<(), Problem> {
+pub(crate) async fn delete(call: &Call, kind: RuleKind, path: &str) -> Result<(), Problem> {
     write(call, kind, path, Command::delete(value::new_version_id())).await
 }
 
@@ -50,7 +52,7 @@ async fn write(call: &Call, kind: RuleKind, path: &str, command: Command) -> Res
     written.map_err(|_absent| absent(kind))
 }
 
-pub(super) const fn absent(kind: RuleKind) -> Problem {
+pub(crate) const fn absent(kind: RuleKind) -> Problem {
     Problem::NoRule(match kind {
         RuleKind::Retention => "retention period",
         RuleKind::Schema => "schema",

@@ -20,11 +20,11 @@ use tokio_util::task::TaskTracker;
 
 use self::connection::Connections;
 pub use self::tls::{Tls, TlsError};
+use crate::http::{App, OperatorApi};
 use kvs_system::listener::{BindError, accept_until, bound, listen, prepare};
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::open_files::OpenFiles;
 
-use crate::http::{App, OperatorApi};
 use crate::node::Node;
 
 /// A server that is bound to its port. [`Self::serve`] starts it.

@@ -12,21 +12,21 @@ mod prepare;
 use bytes::Bytes;
 use kvs_core::{Body, Condition, Expiry, Key, UserId, VersionId, consul};
 
-pub(super) use self::commit::{commit, commit_all, submit, submit_rule};
-pub(super) use self::prepare::{Checked, prepare};
-use super::value::new_version_id;
+pub(crate) use self::commit::{commit, commit_all, submit, submit_rule};
+pub(crate) use self::prepare::{Checked, prepare};
+use super::handler::value::new_version_id;
 
 /// What a caller wants to do with the value of a key.
-pub(super) struct Intent {
-    pub(super) key: Key,
-    pub(super) change: Change,
-    pub(super) condition: Condition,
+pub(crate) struct Intent {
+    pub(crate) key: Key,
+    pub(crate) change: Change,
+    pub(crate) condition: Condition,
     /// The id of the new version, which also has its flags for clients of Consul.
-    pub(super) id: VersionId,
-    pub(super) purpose: Purpose,
+    pub(crate) id: VersionId,
+    pub(crate) purpose: Purpose,
 }
 
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Without an expiry, the default of the key applies.
     Put(Body, Option<Expiry>),
     /// Applies a merge patch. The value keeps its expiry.
@@ -39,7 +39,7 @@ pub(super) enum Change {
 
 /// Decides which permissions a write needs, and who owns the key afterwards.
 #[derive(Clone, Copy)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     Plain,
     /// The value is a revision that had this owner.
     Restore(Option<UserId>),
@@ -55,15 +55,15 @@ pub(super) enum Purpose {
 }
 
 impl Intent {
-    pub(super) fn new(key: Key, change: Change, condition: Condition) -> Self {
+    pub(crate) fn new(key: Key, change: Change, condition: Condition) -> Self {
         Self { key, change, condition, id: new_version_id(), purpose: Purpose::Plain }
     }
 
-    pub(super) fn with_flags(self, flags: u64) -> Self {
+    pub(crate) fn with_flags(self, flags: u64) -> Self {
         Self { id: consul::with_flags(self.id, flags), ..self }
     }
 
-    pub(super) fn with_purpose(self, purpose: Purpose) -> Self {
+    pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
         Self { purpose, ..self }
     }
 }

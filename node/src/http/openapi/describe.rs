@@ -1,7 +1,7 @@
 //! Builders for the descriptions of operations in the OpenAPI document.
 
 use http::StatusCode;
-pub(in crate::http) use kvs_client::JSON_CONTENT_TYPE as JSON;
+pub(crate) use kvs_client::JSON_CONTENT_TYPE as JSON;
 use kvs_client::{PROBLEM_CONTENT_TYPE, Problem};
 use utoipa::ToSchema;
 use utoipa::openapi::header::HeaderBuilder;
@@ -12,7 +12,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::openapi::{Content, Ref, RefOr, Required};
 
 /// Shorthands to describe an operation.
-pub(in crate::http) trait Describe: Sized {
+pub(crate) trait Describe: Sized {
     /// An optional query parameter.
     fn query(self, name: &str, schema: impl Into<RefOr<Schema>>, description: &str) -> Self;
 
@@ -70,7 +70,7 @@ impl Describe for OperationBuilder {
 }
 
 /// A response with these bodies, by media type.
-pub(in crate::http) fn response_with(
+pub(crate) fn response_with(
     description: &str,
     bodies: &[(&str, RefOr<Schema>)],
 ) -> ResponseBuilder {
@@ -81,7 +81,7 @@ pub(in crate::http) fn response_with(
 }
 
 /// Adds a header to a response.
-pub(in crate::http) fn with_header(
+pub(crate) fn with_header(
     response: ResponseBuilder,
     name: &str,
     description: &str,
@@ -91,38 +91,38 @@ pub(in crate::http) fn with_header(
 }
 
 /// A reference to the schema of `T`.
-pub(in crate::http) fn reference<T: ToSchema>() -> RefOr<Schema> {
+pub(crate) fn reference<T: ToSchema>() -> RefOr<Schema> {
     Ref::from_schema_name(T::name()).into()
 }
 
 /// Any JSON.
-pub(in crate::http) fn anything() -> RefOr<Schema> {
+pub(crate) fn anything() -> RefOr<Schema> {
     Schema::from(ObjectBuilder::new().schema_type(SchemaType::AnyValue)).into()
 }
 
 /// Any text.
-pub(in crate::http) fn text() -> Schema {
+pub(crate) fn text() -> Schema {
     ObjectBuilder::new().schema_type(Type::String).into()
 }
 
 /// A text that matches a regular expression.
-pub(in crate::http) fn text_like(pattern: &str) -> Schema {
+pub(crate) fn text_like(pattern: &str) -> Schema {
     ObjectBuilder::new().schema_type(Type::String).pattern(Some(pattern)).into()
 }
 
 /// One of a few texts.
-pub(in crate::http) fn one_of(texts: &[&str]) -> Schema {
+pub(crate) fn one_of(texts: &[&str]) -> Schema {
     let texts = texts.iter().copied();
     ObjectBuilder::new().schema_type(Type::String).enum_values(Some(texts)).into()
 }
 
 /// A flag, which can be given without a value.
-pub(in crate::http) fn switch() -> Schema {
+pub(crate) fn switch() -> Schema {
     ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["", "true", "false"])).into()
 }
 
 /// A whole number within bounds.
-pub(in crate::http) fn count(least: usize, greatest: usize) -> Schema {
+pub(crate) fn count(least: usize, greatest: usize) -> Schema {
     ObjectBuilder::new()
         .schema_type(Type::Integer)
         .minimum(Some(least))
@@ -131,7 +131,7 @@ pub(in crate::http) fn count(least: usize, greatest: usize) -> Schema {
 }
 
 /// Bytes of any kind.
-pub(in crate::http) fn bytes() -> Schema {
+pub(crate) fn bytes() -> Schema {
     ObjectBuilder::new()
         .schema_type(Type::String)
         .content_media_type("application/octet-stream")

@@ -28,12 +28,12 @@ use self::on_wake::OnWake;
 use self::requests::Requests;
 use self::takeover::Lent;
 pub(super) use self::timeouts::Timeouts;
-use kvs_system::listener::Tracked;
-
 use self::timeouts::{HeaderTimeout, HeaderTimer};
 use super::Tls;
 use super::socket::{Socket, UnreadBytes};
 use crate::http::App;
+use kvs_system::listener::Tracked;
+
 use crate::storage::caller::Certificate;
 
 /// Bytes for the request line besides the headers: percent-encoded, a key has up to 3 KiB, and a cursor as much again.

@@ -6,12 +6,12 @@ use kvs_core::{Kind, RecordId, Rejection};
 
 use super::{Change, Checked, Intent, prepare};
 use crate::database::Attempts;
-use crate::http::{Call, Problem, dispatch};
+use crate::http::{Call, Problem, request};
 use crate::storage::writer::{Applied, Receipt, Write, WriteError, WriteResult};
 
 type Outcome = Result<Receipt, Problem>;
 
-pub(in crate::http) async fn commit(call: &Call, intent: &Intent) -> Outcome {
+pub(crate) async fn commit(call: &Call, intent: &Intent) -> Outcome {
     let mut attempts = call.node.database().attempts();
     loop {
         let write = prepare(call, intent).await?;
@@ -24,10 +24,7 @@ pub(in crate::http) async fn commit(call: &Call, intent: &Intent) -> Outcome {
 }
 
 /// Commits the writes in their order, usually with one flush. Each succeeds or fails on its own.
-pub(in crate::http) async fn commit_all(
-    call: &Call,
-    intents: &[Intent],
-) -> Result<Vec<Outcome>, Problem> {
+pub(crate) async fn commit_all(call: &Call, intents: &[Intent]) -> Result<Vec<Outcome>, Problem> {
     let mut outcomes: Vec<Option<Outcome>> = intents.iter().map(|_| None).collect();
     let mut attempts = call.node.database().attempts();
     while outcomes.iter().any(Option::is_none) {
@@ -58,7 +55,7 @@ async fn commit_pending(
             continue;
         }
         let preparing = async {
-            dispatch::check_writable(&call.node)?;
+            request::check_writable(&call.node)?;
             prepare(call, intent).await
         };
         match preparing.await {
@@ -81,7 +78,7 @@ async fn commit_pending(
 }
 
 /// Makes one attempt, with one flush. It is for callers that have their own rule for a key that has changed.
-pub(in crate::http) async fn submit(
+pub(crate) async fn submit(
     call: &Call,
     attempts: &Attempts<'_>,
     writes: Vec<Checked>,
@@ -90,7 +87,7 @@ pub(in crate::http) async fn submit(
 }
 
 /// Makes one attempt to write metadata, a schema or a retention period, which have checks of their own.
-pub(in crate::http) async fn submit_rule(
+pub(crate) async fn submit_rule(
     call: &Call,
     attempts: &Attempts<'_>,
     write: Write,

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use kvs_config::Settings;
 use kvs_core::{Body, Condition, ContentType, Value, Version, json as json_text};
 
-use crate::http::{Call, Problem, value};
+use crate::http::handler::value;
+use crate::http::{Call, Problem};
 
 pub(super) async fn patched(
     call: &Call,

@@ -6,11 +6,12 @@ use kvs_core::{Body, Command, Condition, Expiry, PermissionGuard, RecordId};
 use super::patch::patched;
 use super::{Change, Intent, Purpose};
 use crate::http::key_access::{self, RestoredRevision, WriteNeeds};
-use crate::http::{Call, Problem, kv, schemas};
+use crate::http::routes::keys::{kv, schemas};
+use crate::http::{Call, Problem};
 use crate::storage::writer::Write;
 
 /// A write that its caller may make, and whose value meets the schemas of its key.
-pub(in crate::http) struct Checked(Write);
+pub(crate) struct Checked(Write);
 
 impl Checked {
     pub(super) fn into_write(self) -> Write {
@@ -19,7 +20,7 @@ impl Checked {
 }
 
 /// Writes nothing. The condition is left to the writer.
-pub(in crate::http) async fn prepare(call: &Call, intent: &Intent) -> Result<Checked, Problem> {
+pub(crate) async fn prepare(call: &Call, intent: &Intent) -> Result<Checked, Problem> {
     let Intent { key, change, condition, id, purpose } = intent;
     let expiry = expiry(call, intent).await?;
     let author = match *purpose {

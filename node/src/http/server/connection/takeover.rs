@@ -17,7 +17,7 @@ use hyper::header::{CONNECTION, HeaderValue};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::sync::oneshot;
 
-use crate::http::sse::Endless;
+use crate::http::routes::changes::sse::Endless;
 
 /// The body of a response whose head the library has accepted.
 #[derive(Default)]

@@ -1,0 +1,160 @@
+//! The stages of a request. [`handle`] lists those up to the handler, and [`respond`] those after it.
+//!
+//! Every request passes here, so the stages are plain calls and not Tower layers, which would box their futures.
+
+pub(super) mod audit_context;
+pub(super) mod auth;
+mod body;
+mod checks;
+pub(super) mod client_address;
+pub(super) mod csrf;
+pub(super) mod cut_off;
+mod exchange;
+pub(super) mod rate_limit;
+pub(super) mod session;
+pub(super) mod strict;
+pub(super) mod unread_body;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use http::request::Parts;
+use http::{HeaderMap, Response};
+
+use self::checks::RoutedRequest;
+use self::exchange::Exchange;
+use super::handler::condition;
+use super::handler::query::Query;
+use super::{Access, App, Call, HandlerResult, Problem, Route};
+use crate::database::admin::Departure;
+use crate::node::Node;
+
+/// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
+/// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.
+pub fn router(app: App) -> Router {
+    Router::new().fallback(|State(app), request| respond(app, request)).with_state(app)
+}
+
+/// Answers a request. Errors become problem documents.
+pub async fn respond(app: App, request: Request) -> Response<Body> {
+    let app = app.for_request(request.headers());
+    let (mut head, mut body) = request.into_parts();
+    let mut exchange = Exchange::begin(&app, &mut head);
+    let result = handle(app, head, &mut body, &mut exchange).await;
+    // The action of an administrator is on disk before the response is sent.
+    let result = exchange.record_in_audit_log(result).await;
+    exchange.complete_session(result.is_err()).await;
+    // From here on, errors are treated like other responses: they have a session and a rate limit, too.
+    let mut response = result.unwrap_or_else(|problem| exchange.error_response(&problem));
+    exchange.add_headers(response.headers_mut());
+    exchange.remove_body_for_head(&mut response);
+    // Metrics have the true status, which the next stage may replace.
+    exchange.record_metrics(&mut response);
+    // A browser's `EventSource` does not reconnect after an error status.
+    exchange.postpone_event_source(&mut response);
+    // Many clients read the response only after they have sent their whole body.
+    exchange.discard_unread_body(body, &mut response).await;
+    response
+}
+
+/// Takes a request through the checks to its handler. The first check that fails decides the response, so their order is
+/// part of the API.
+async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange) -> HandlerResult {
+    let Exchange { audit, session, .. } = exchange;
+    // The route decides which of the following checks apply.
+    let request = RoutedRequest::find_route(&app, &head, audit)?;
+    // Headers are limited before sessions and tokens in them are decoded.
+    request.check_header_size()?;
+    // The session may name changes of accounts, which authentication has to wait for.
+    request.read_session(session)?;
+    let caller = request.authenticate_and_catch_up(session).await?;
+    audit.set_caller(&app.node, &caller);
+    // Limits apply to each caller, and count denied requests too.
+    request.limit_rate(&caller, audit)?;
+    let target = request.authorize(&caller)?;
+    audit.authorized = true;
+    // Only an authorized caller learns the state of the node, or makes it keep a body in memory.
+    check_node_serves(&app.node, request.route)?;
+    if head.method.is_safe() {
+        app.node.check_copied(|prefix| target.reads_within(request.route, prefix))?;
+    }
+    let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
+    let query = Query::parse(head.uri.query().unwrap_or_default())?;
+    // A write must win against everything that its client has seen.
+    if !head.method.is_safe() {
+        session.begin_writes(&app.node).await?;
+    }
+    let rules = ResultRules::of(&head.headers);
+    let App { node, shared, transport, .. } = app;
+    let call = Call {
+        node,
+        caller,
+        query,
+        headers: head.headers,
+        body,
+        client: transport.client(),
+        shared,
+        session: session.clone(),
+    };
+    rules.apply(target.call(call).await)
+}
+
+/// What the headers of a request change about the result of its handler.
+#[derive(Clone, Copy)]
+struct ResultRules {
+    is_strict: bool,
+    has_weak_tag: bool,
+}
+
+impl ResultRules {
+    fn of(headers: &HeaderMap) -> Self {
+        Self {
+            is_strict: strict::is_preferred(headers),
+            has_weak_tag: condition::has_weak_tag(headers),
+        }
+    }
+
+    fn apply(self, result: HandlerResult) -> HandlerResult {
+        let result = if self.is_strict { result.and_then(strict::check) } else { result };
+        result.map_err(|problem| match problem {
+            Problem::Precondition(_) if self.has_weak_tag => Problem::WeakTag,
+            problem => problem,
+        })
+    }
+}
+
+/// Checks whether the node may serve the route in its current state.
+fn check_node_serves(node: &Node, route: &Route) -> Result<(), Problem> {
+    let is_of_accounts = matches!(route.access, Access::Accounts(_));
+    if !is_of_accounts && !route.is_of_keys() {
+        return Ok(());
+    }
+    if node.database().admin().has_left() {
+        return Err(Problem::Departing(Departure::Left));
+    }
+    let may_be_behind = is_of_accounts || node.database().settings().serve_while_syncing;
+    // An empty node would answer "never written" for all keys of its cluster.
+    if !node.is_synced() && (!may_be_behind || node.is_empty()) {
+        return Err(Problem::Syncing);
+    }
+    if route.changes() { check_writable(node) } else { Ok(()) }
+}
+
+/// Checks whether the node accepts client writes now.
+pub(crate) fn check_writable(node: &Node) -> Result<(), Problem> {
+    if let Some(departure) = node.database().admin().departure() {
+        return Err(Problem::Departing(departure));
+    }
+    if node.database().is_read_only() {
+        return Err(Problem::ReadOnly);
+    }
+    if let Some(fault) = node.database().disk().withdrawal() {
+        return Err(Problem::NotReady(fault.reason()));
+    }
+    // Before the node has the data of its cluster, a write could overwrite newer data that the node has not received
+    // yet.
+    if node.is_empty() {
+        return Err(Problem::Syncing);
+    }
+    Ok(node.check_writable()?)
+}

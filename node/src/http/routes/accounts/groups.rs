@@ -1,0 +1,159 @@
+//! `/api/groups` and their members.
+
+use http::StatusCode;
+use kvs_client::{Group as GroupView, GroupMember, GroupPatch, NewAccount, Page};
+use kvs_core::account::Group;
+use kvs_core::{GroupId, UserId};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
+use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::json_body;
+use crate::http::handler::response::{json, json_with_status, no_content};
+use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::{Call, HandlerResult};
+use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
+
+/// `GET /api/groups`.
+pub(crate) async fn list(mut call: Call) -> HandlerResult {
+    let page = PageQuery::take(&mut call.query)?;
+    call.query.finish()?;
+    let directory = call.node.database().authenticator().directory();
+    json(&page.select(directory.groups().map(|group| (group.name.to_string(), view(group)))))
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    PageQuery::describe(operation)
+        .summary(Some("Lists all groups, by name"))
+        .answers::<Page<GroupView>>(200, "The groups.")
+}
+
+/// `POST /api/groups`.
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let NewAccount { name, scopes } = json_body::read(&call)?;
+    let group = admin(&call).create_group(new_name(&name)?, parse_scopes(&scopes)?).await?;
+    let response = json_with_status(StatusCode::CREATED, &view(&group))?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Creates a group"))
+        .takes_json::<NewAccount>()
+        .answers::<GroupView>(201, "The created group.")
+        .refuses(&[409, 422])
+}
+
+/// `GET /api/groups/{name}`.
+pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
+    call.query.finish()?;
+    let name = existing_name("group", &text)?;
+    let directory = call.node.database().authenticator().directory();
+    let group = directory.group(&name);
+    json(&view(group.ok_or(AccountError::Unknown { what: "group", name: text })?))
+}
+
+pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+    operation.summary(Some("Reads a group")).answers::<GroupView>(200, "The group.")
+}
+
+/// `PATCH /api/groups/{name}`.
+pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
+    let GroupPatch { scopes } = json_body::read(&call)?;
+    let change = GroupChange { scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()? };
+    let group = admin(&call).update_group(&existing_name("group", &name)?, change).await?;
+    let response = json(&view(&group))?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Changes a group"))
+        .takes_json::<GroupPatch>()
+        .answers::<GroupView>(200, "The changed group.")
+        .refuses(&[409, 422])
+}
+
+/// `DELETE /api/groups/{name}`.
+pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    admin(&call).delete_group(&existing_name("group", &name)?).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+    let deleted = "The group and its memberships were deleted.";
+    acks::describe_without_default(operation)
+        .summary(Some("Deletes a group"))
+        .answers_with(204, response_with(deleted, &[]))
+}
+
+fn view(group: &Group) -> GroupView {
+    GroupView {
+        id: GroupId::uuid(group.id),
+        name: group.name.to_string(),
+        scopes: group.scopes.clone().into(),
+        created: group.created_at.0,
+    }
+}
+
+/// `GET /api/groups/{name}/members`.
+pub(crate) async fn list_members(mut call: Call, text: String) -> HandlerResult {
+    let page = PageQuery::take(&mut call.query)?;
+    call.query.finish()?;
+    let name = existing_name("group", &text)?;
+    let directory = call.node.database().authenticator().directory();
+    let group = directory.group(&name);
+    let group = group.ok_or(AccountError::Unknown { what: "group", name: text })?;
+    let members = directory.members_of(group.id).filter_map(|id| {
+        let name = directory.user_by_id(id, call.node.database().now())?.name.to_string();
+        Some((name.clone(), GroupMember { id: UserId::uuid(id), name }))
+    });
+    let mut members: Vec<_> = members.collect();
+    members.sort_by(|(left, _), (right, _)| left.cmp(right));
+    json(&page.select(members.into_iter()))
+}
+
+pub(crate) fn describe_list_members(operation: OperationBuilder) -> OperationBuilder {
+    PageQuery::describe(operation)
+        .summary(Some("Lists the members of a group, by name"))
+        .answers::<Page<GroupMember>>(200, "The members.")
+}
+
+/// `PUT /api/groups/{name}/members/{user}`.
+pub(crate) async fn add_member(call: Call, group: String, user: String) -> HandlerResult {
+    change_membership(call, &group, &user, MembershipChange::Add).await
+}
+
+pub(crate) fn describe_add_member(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Adds a user to a group"))
+        .answers_with(204, response_with("The user is a member of the group.", &[]))
+}
+
+/// `DELETE /api/groups/{name}/members/{user}`.
+pub(crate) async fn remove_member(call: Call, group: String, user: String) -> HandlerResult {
+    change_membership(call, &group, &user, MembershipChange::Remove).await
+}
+
+pub(crate) fn describe_remove_member(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Removes a user from a group"))
+        .answers_with(204, response_with("The user is not a member of the group.", &[]))
+}
+
+async fn change_membership(
+    mut call: Call,
+    group: &str,
+    user: &str,
+    change: MembershipChange,
+) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    let (group, user) = (existing_name("group", group)?, existing_name("user", user)?);
+    admin(&call).change_membership(&group, &user, change).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}

@@ -1,0 +1,163 @@
+//! `/api/tokens`, and `/api/keys`, which sign them.
+
+use http::StatusCode;
+use kvs_client::{
+    CreatedToken, NewToken as NewTokenBody, Page, RotateKeys, RotatedKeys, Token as TokenView,
+    TokenKey,
+};
+use kvs_core::account::{Directory, Name, Token};
+use kvs_core::{TokenId, UnixMillis, UserId};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::{PageQuery, admin, existing_name, parse_scopes};
+use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::response::{json, json_with_status, no_content};
+use crate::http::handler::{json_body, ttl};
+use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::node::accounts::{AccountError, NewToken};
+
+/// `GET /api/tokens`.
+pub(crate) async fn list(mut call: Call) -> HandlerResult {
+    let page = PageQuery::take(&mut call.query)?;
+    let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
+    call.query.finish()?;
+    let now = call.node.database().now();
+    let directory = call.node.database().authenticator().directory();
+    let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
+    let selected = directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user));
+    json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    PageQuery::describe(operation)
+        .summary(Some("Lists valid tokens, without the tokens themselves"))
+        .query("user", text(), "Return only the tokens of this user.")
+        .answers::<Page<TokenView>>(200, "The tokens.")
+        .refuses(&[404])
+}
+
+/// `POST /api/tokens`.
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let NewTokenBody { user, scopes, ttl } = json_body::read(&call)?;
+    let ttl = ttl.map(|text| ttl::parse(&text)).transpose();
+    let new = NewToken {
+        user: user.map(|text| existing_name("user", &text)).transpose()?,
+        scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()?,
+        ttl: ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?,
+    };
+    let created = admin(&call).create_token(new).await?;
+    let about = view(
+        &call.node.database().authenticator().directory(),
+        &created.record,
+        call.node.database().now(),
+    );
+    let response =
+        json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Creates a token"))
+        .takes_json::<NewTokenBody>()
+        .answers::<CreatedToken>(201, "The created token. It cannot be read again.")
+        .refuses(&[404, 422])
+}
+
+/// `GET /api/tokens/{token}`.
+pub(crate) async fn read(call: Call, id: String) -> HandlerResult {
+    call.query.finish()?;
+    let id = parse_id(&id)?;
+    let now = call.node.database().now();
+    let directory = call.node.database().authenticator().directory();
+    let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
+    json(&view(&directory, token, now))
+}
+
+pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Reads the user, scopes and lifetime of a token"))
+        .answers::<TokenView>(200, "The token.")
+}
+
+/// `DELETE /api/tokens/{token}`.
+pub(crate) async fn revoke(mut call: Call, id: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    admin(&call).revoke_token(parse_id(&id)?).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_revoke(operation: OperationBuilder) -> OperationBuilder {
+    let revoked = "The token was revoked. This node refuses it at once, other nodes as soon as \
+                   they receive the revocation. For a caller with all scopes, the node need not \
+                   know the token.";
+    acks::describe_without_default(operation)
+        .summary(Some("Revokes a token"))
+        .answers_with(204, response_with(revoked, &[]))
+}
+
+fn parse_id(text: &str) -> Result<TokenId, Problem> {
+    let unknown = |_malformed| AccountError::Unknown { what: "token", name: text.to_owned() };
+    Ok(text.parse().map_err(unknown)?)
+}
+
+fn user_id(directory: &Directory, name: &Name, now: UnixMillis) -> Result<UserId, Problem> {
+    let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
+    Ok(directory.user(name, now).ok_or_else(unknown)?.id)
+}
+
+fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
+    TokenView {
+        id: TokenId::uuid(token.id),
+        user: directory.user_by_id(token.user, now).map(|user| user.name.to_string()),
+        user_id: UserId::uuid(token.user),
+        scopes: token.scopes.clone().into(),
+        kid: token.kid.to_string(),
+        issued: token.issued_at.millis().0,
+        expires: token.expires_at.millis().0,
+    }
+}
+
+/// `GET /api/keys`.
+pub(crate) async fn list_keys(mut call: Call) -> HandlerResult {
+    let page = PageQuery::take(&mut call.query)?;
+    call.query.finish()?;
+    let directory = call.node.database().authenticator().directory();
+    let keys = directory.signing_keys(call.node.database().now()).map(|(_, key)| {
+        let kid = key.kid.to_string();
+        (kid.clone(), TokenKey { kid, created: key.created_at.0 })
+    });
+    json(&page.select(keys))
+}
+
+pub(crate) fn describe_list_keys(operation: OperationBuilder) -> OperationBuilder {
+    PageQuery::describe(operation)
+        .summary(Some("Lists the keys that sign tokens"))
+        .answers::<Page<TokenKey>>(200, "The keys that are not revoked.")
+}
+
+/// `POST /api/keys`.
+pub(crate) async fn rotate_keys(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let RotateKeys { revoke_old } = json_body::read(&call)?;
+    let (kid, revoked) = admin(&call).rotate_key(revoke_old).await?;
+    tracing::warn!(%kid, revoked = revoked.len(), "signing key created; it signs tokens once all members have it");
+    let revoked = revoked.iter().map(ToString::to_string).collect();
+    let response =
+        json_with_status(StatusCode::CREATED, &RotatedKeys { kid: kid.to_string(), revoked })?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_rotate_keys(operation: OperationBuilder) -> OperationBuilder {
+    let rotated = "The created key, which signs tokens once every member has it. Existing tokens \
+                   remain valid unless `revoke_old` is set.";
+    acks::describe_without_default(operation)
+        .summary(Some("Creates a new key to sign tokens"))
+        .takes_json::<RotateKeys>()
+        .answers::<RotatedKeys>(201, rotated)
+        .refuses(&[422])
+}

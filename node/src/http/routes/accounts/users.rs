@@ -1,0 +1,111 @@
+//! `/api/users`.
+
+use http::StatusCode;
+use kvs_client::{NewAccount, Page, User as UserView, UserPatch};
+use kvs_core::UserId;
+use kvs_core::account::{Directory, User};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
+use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::json_body;
+use crate::http::handler::response::{json, json_with_status, no_content};
+use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::{Call, HandlerResult};
+use crate::node::accounts::{AccountError, UserChange};
+
+/// `GET /api/users`.
+pub(crate) async fn list(mut call: Call) -> HandlerResult {
+    let page = PageQuery::take(&mut call.query)?;
+    call.query.finish()?;
+    let directory = call.node.database().authenticator().directory();
+    let users = directory.users(call.node.database().now());
+    json(&page.select(users.map(|user| (user.name.to_string(), view(&directory, user)))))
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    PageQuery::describe(operation)
+        .summary(Some("Lists all users, by name"))
+        .answers::<Page<UserView>>(200, "The users.")
+}
+
+/// `POST /api/users`.
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let NewAccount { name, scopes } = json_body::read(&call)?;
+    let user = admin(&call).create_user(new_name(&name)?, parse_scopes(&scopes)?).await?;
+    let response = json_with_status(
+        StatusCode::CREATED,
+        &view(&call.node.database().authenticator().directory(), &user),
+    )?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Creates a user"))
+        .takes_json::<NewAccount>()
+        .answers::<UserView>(201, "The created user.")
+        .refuses(&[409, 422])
+}
+
+/// `GET /api/users/{name}`.
+pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
+    call.query.finish()?;
+    let name = existing_name("user", &text)?;
+    let directory = call.node.database().authenticator().directory();
+    let user = directory.user(&name, call.node.database().now());
+    let user = user.ok_or(AccountError::Unknown { what: "user", name: text })?;
+    json(&view(&directory, user))
+}
+
+pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+    operation.summary(Some("Reads a user")).answers::<UserView>(200, "The user.")
+}
+
+/// `PATCH /api/users/{name}`.
+pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
+    let UserPatch { scopes, disabled } = json_body::read(&call)?;
+    let scopes = scopes.map(|texts| parse_scopes(&texts)).transpose()?;
+    let change = UserChange { scopes, disabled };
+    let user = admin(&call).update_user(&existing_name("user", &name)?, change).await?;
+    let response = json(&view(&call.node.database().authenticator().directory(), &user))?;
+    Ok(acks.wait(&call, response).await)
+}
+
+pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Changes a user"))
+        .takes_json::<UserPatch>()
+        .answers::<UserView>(200, "The changed user.")
+        .refuses(&[409, 422])
+}
+
+/// `DELETE /api/users/{name}`.
+pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
+    let acks = Acks::of_parameter(&mut call).await?;
+    admin(&call).delete_user(&existing_name("user", &name)?).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+    let deleted = "The user was deleted and their tokens revoked. A new user with the same name \
+                   does not get their keys.";
+    acks::describe_without_default(operation)
+        .summary(Some("Deletes a user permanently"))
+        .answers_with(204, response_with(deleted, &[]))
+}
+
+fn view(directory: &Directory, user: &User) -> UserView {
+    UserView {
+        id: UserId::uuid(user.id),
+        name: user.name.to_string(),
+        scopes: user.scopes.clone().into(),
+        groups: directory.groups_of(user.id).map(|group| group.name.to_string()).collect(),
+        disabled: user.disabled,
+        created: user.created_at.0,
+    }
+}

@@ -1,0 +1,95 @@
+//! Changes with their JSON, as a page or a chunk of a stream has them.
+
+use std::sync::Arc;
+
+use super::{Encoded, Selection};
+use crate::storage::records::{Change, ChangesCursor, Operation, Present, View};
+use crate::storage::store::StoreError;
+
+/// How many changes are read first if their values are wanted, of which few may fill a batch.
+const FIRST_STEP: usize = 16;
+
+/// The size of a batch. It exceeds `bytes` by at most one instant of changes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bounds {
+    pub(crate) items: usize,
+    pub(crate) bytes: usize,
+}
+
+pub(crate) struct Item<P> {
+    pub(crate) change: Change<P>,
+    pub(crate) encoded: Arc<Encoded>,
+}
+
+impl<P> Item<P> {
+    pub(super) fn lacks_value(&self, selection: &Selection) -> bool {
+        selection.values.is_some()
+            && self.change.operation == Operation::Put
+            && !self.encoded.has_value()
+    }
+}
+
+pub(crate) struct Batch {
+    pub(crate) items: Vec<Item<ChangesCursor>>,
+    /// Where later changes will be.
+    pub(crate) next: ChangesCursor,
+    /// Whether there may be more already.
+    pub(crate) more: bool,
+}
+
+impl Batch {
+    /// Reads the changes after a cursor; `None` if the reader has to start over.
+    pub(super) fn read(
+        view: &View<'_>,
+        selection: &Selection,
+        from: ChangesCursor,
+        present: &Present,
+        bounds: Bounds,
+    ) -> Result<Option<Self>, StoreError> {
+        let mut batch = Self { items: Vec::new(), next: from, more: true };
+        let mut left = bounds;
+        let mut step = if selection.values.is_some() { FIRST_STEP } else { bounds.items };
+        while batch.more && left.items > 0 && left.bytes > 0 {
+            step = step.min(left.items);
+            let page = view.changes_since(&selection.prefixes, &batch.next, step, present)?;
+            let Some(page) = page else { return Ok(None) };
+            let count = page.items.len();
+            let cut = encode(view, selection, page.items, &mut left.bytes, &mut batch.items)?;
+            batch.more = page.more || cut.is_some();
+            batch.next = cut.unwrap_or(page.next);
+            // A page that is not full ends at the limit of rows that one request may read.
+            if count < step {
+                break;
+            }
+            left.items = left.items.saturating_sub(count);
+            step *= 4;
+        }
+        Ok(Some(batch))
+    }
+}
+
+/// Adds changes to `items` until `room` is used up. Returns the position of the last one if others are left.
+///
+/// The write of a value that has expired is left out if values are wanted. Its expiry follows.
+pub(super) fn encode<P: Clone>(
+    view: &View<'_>,
+    selection: &Selection,
+    changes: Vec<Change<P>>,
+    room: &mut usize,
+    items: &mut Vec<Item<P>>,
+) -> Result<Option<P>, StoreError> {
+    let mut cut = None;
+    for change in changes {
+        if cut.is_some() {
+            return Ok(cut);
+        }
+        let encoded = Arc::new(Encoded::read(view, &change, selection.values.is_some())?);
+        *room = room.saturating_sub(encoded.bytes());
+        cut = (*room == 0 && !change.is_continued).then(|| change.position.clone());
+        let item = Item { change, encoded };
+        if !item.lacks_value(selection) {
+            items.push(item);
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,134 @@
+//! Pages of changes: by time, or in commit order, where a request can wait for the next change.
+
+use std::time::Duration;
+
+use kvs_client::JSON_CONTENT_TYPE;
+use kvs_core::session::Session;
+use tokio::time::Instant;
+
+use super::batch::encode;
+use super::{After, Batch, Bounds, Encoded, Item, Selection, ValueFormat, Watcher};
+use crate::http::cursor_cipher::CursorCipher;
+use crate::http::handler::response::{ListBody, with_type};
+use crate::http::routes::consul::HeldTime;
+use crate::http::{Call, HandlerResult, Problem};
+use crate::storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
+use crate::storage::store::StoreError;
+
+pub(super) async fn by_time(
+    call: Call,
+    selection: Selection,
+    range: TimeRange,
+    after: Option<&str>,
+    bounds: Bounds,
+) -> HandlerResult {
+    let cursors = CursorCipher::of(&call);
+    let after: Option<TimePosition> = after.map(|text| cursors.read(text)).transpose()?;
+    let body = call.view(move |view| {
+        let prefixes = selection.prefixes.as_slice();
+        let page = view.changes_between(prefixes, range, after.as_ref(), bounds.items)?;
+        let (mut items, mut room) = (Vec::new(), bounds.bytes);
+        let next = encode(view, &selection, page.items, &mut room, &mut items)?.or(page.next);
+        let (body, cut) = write(&items, selection.values, bounds.bytes, |at| cursors.write(at))?;
+        Ok(body.finish(cut.or(next).map(|next| cursors.write(&next)).as_deref()))
+    });
+    Ok(with_type(JSON_CONTENT_TYPE, body.await?))
+}
+
+pub(super) async fn by_commit(
+    call: Call,
+    selection: Selection,
+    after: After,
+    bounds: Bounds,
+    wait: Duration,
+) -> HandlerResult {
+    let from = after.resume(&call.node)?.ok_or(Problem::CursorUnknown)?;
+    if !wait.is_zero() {
+        return Box::pin(long_poll(call, selection, from, bounds, wait)).await;
+    }
+    let present = call.node.present();
+    let body = call.view(move |view| {
+        let batch = Batch::read(view, &selection, from, &present, bounds)?;
+        batch.map(|batch| finish(batch, selection.values, bounds.bytes)).transpose()
+    });
+    Ok(with_type(JSON_CONTENT_TYPE, body.await?.ok_or(Problem::CursorUnknown)?))
+}
+
+/// Answers with the first page that is not empty, or with an empty one when the time is over or the node stops.
+async fn long_poll(
+    call: Call,
+    selection: Selection,
+    from: ChangesCursor,
+    bounds: Bounds,
+    wait: Duration,
+) -> HandlerResult {
+    let values = selection.values;
+    let mut watcher = Watcher::new(&call, selection, from)?;
+    let deadline = Instant::now() + wait;
+    let mut held = Duration::ZERO;
+    let batch = loop {
+        let batch = watcher.read(bounds).await?.ok_or(Problem::CursorUnknown)?;
+        let now = Instant::now();
+        let is_over =
+            deadline <= now || call.node.database().lifecycle().ending_streams().is_cancelled();
+        if is_over || batch.items.iter().any(is_listed) {
+            break batch;
+        }
+        if !batch.more {
+            watcher.wait(deadline).await;
+            held += now.elapsed();
+        }
+    };
+    let mut shown = Session::new();
+    for (node, timestamp) in batch.items.iter().flat_map(|item| item.change.head.writes()) {
+        shown.add(node, timestamp);
+    }
+    call.session.merge(&shown);
+    let mut response = with_type(JSON_CONTENT_TYPE, finish(batch, values, bounds.bytes)?);
+    response.extensions_mut().insert(HeldTime(held));
+    Ok(response)
+}
+
+/// The body of a page in commit order.
+fn finish(
+    batch: Batch,
+    values: Option<ValueFormat>,
+    answer_size: usize,
+) -> Result<Vec<u8>, StoreError> {
+    let (body, cut) = write(&batch.items, values, answer_size, ChangesCursor::to_text)?;
+    let has_more = batch.more || cut.is_some();
+    let cursor = cut.unwrap_or(batch.next).to_text();
+    Ok(body.finish_at(has_more.then_some(&cursor), &cursor))
+}
+
+/// Writes changes. Returns the last one's position if not all of them fit.
+fn write<P: Clone>(
+    items: &[Item<P>],
+    values: Option<ValueFormat>,
+    answer_size: usize,
+    cursor: impl Fn(&P) -> String,
+) -> Result<(ListBody, Option<P>), StoreError> {
+    let mut body = ListBody::new(answer_size);
+    let mut last: Option<&Item<P>> = None;
+    let mut text = Vec::new();
+    // No position lies between the changes of one instant, so they are added together.
+    for instant in items.split_inclusive(|item| !item.change.is_continued) {
+        text.clear();
+        for Item { change, encoded } in instant.iter().filter(|item| is_listed(item)) {
+            text.extend_from_slice(encoded.start().as_bytes());
+            text.extend_from_slice(&encoded.value(values)?);
+            text.extend_from_slice(Encoded::end(&cursor(&change.position)).concat().as_bytes());
+            text.push(b',');
+        }
+        if text.pop().is_some() && !body.add(&text) {
+            return Ok((body, last.map(|last| last.change.position.clone())));
+        }
+        last = instant.last();
+    }
+    Ok((body, None))
+}
+
+/// Clients of earlier releases know no conflicts in lists. Streams have events for them.
+const fn is_listed<P>(item: &Item<P>) -> bool {
+    item.change.conflict.is_none()
+}

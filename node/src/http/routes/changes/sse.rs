@@ -1,0 +1,97 @@
+//! `_changes` as server-sent events: the changes after a cursor, then new ones as they happen.
+//!
+//! A stream asks its [`Watcher`] for changes whenever its connection accepts more. The server drops connections that accept
+//! nothing for too long.
+
+mod chunk;
+mod feed;
+mod signals;
+
+use std::io;
+
+use axum::body::Body;
+use futures_util::{TryStreamExt as _, stream};
+use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, RETRY_AFTER};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+
+use self::feed::Feed;
+use self::signals::Contact;
+pub(crate) use self::signals::HEARTBEAT;
+pub(crate) use self::signals::requested_heartbeat;
+use super::{After, Selection, Watcher};
+use crate::http::handler::response::with_type;
+use crate::http::{Call, HandlerResult, Problem};
+use crate::storage::records::ChangesCursor;
+
+/// The media type of server-sent events.
+pub(crate) const CONTENT_TYPE: &str = "text/event-stream";
+
+/// Makes nginx forward each event at once instead of buffering (`proxy_buffering`).
+const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+
+/// An extension of responses whose bodies go on for as long as their clients stay.
+#[derive(Clone, Copy)]
+pub(crate) struct Endless;
+
+/// Opens a stream. It has a heartbeat every so many seconds.
+pub(crate) fn open(
+    call: &Call,
+    selection: Selection,
+    after: Option<&str>,
+    heartbeat: Option<u32>,
+) -> HandlerResult {
+    let is_given = |text: &&str| !text.is_empty();
+    // A browser reconnects to the same URL, so the header is newer than the parameter.
+    let after = match (call.header("last-event-id")?.filter(is_given), after) {
+        // A page cannot correct the ID that its browser sends. So a malformed one is treated as unknown.
+        (Some(text), _) => After::parse(text).ok(),
+        (None, Some(text)) => Some(After::parse(text)?),
+        (None, None) => Some(After::Now),
+    };
+    if call.node.database().lifecycle().finishing_requests().is_cancelled() {
+        return Err(Problem::Stopping);
+    }
+    let lacks_content = after.as_ref().is_some_and(After::lacks_content);
+    let position = after.map_or(Ok(None), |after| after.resume(&call.node))?;
+    let starts_over = position.is_none();
+    let position = position.unwrap_or_else(|| ChangesCursor::beginning(&call.node.present()));
+    let watcher = Watcher::new(call, selection, position)?;
+    let feed = Feed::new(watcher, Contact::new(call.shared.watchers.cut_off()), lacks_content);
+    let chunks = signals::with_heartbeats(feed.into_stream(starts_over), heartbeat);
+    let parts = chunks
+        .map_ok(|parts| stream::iter(parts.into_iter().map(Ok::<_, io::Error>)))
+        .try_flatten();
+    let mut response = with_type(CONTENT_TYPE, Body::from_stream(parts));
+    if let Some(seconds) = heartbeat {
+        response.headers_mut().insert(HEARTBEAT, seconds.into());
+    }
+    disable_buffering(response.headers_mut());
+    response.extensions_mut().insert(Endless);
+    Ok(response)
+}
+
+/// Whether the client is a browser's `EventSource`, recognized by the headers that its specification requires.
+/// It never reconnects after a status other than 200 (HTML, 9.2.3).
+pub(crate) fn is_event_source(headers: &HeaderMap) -> bool {
+    let is = |name, expected| headers.get(name).is_some_and(|value| value == expected);
+    is(ACCEPT, CONTENT_TYPE) && is(CACHE_CONTROL, "no-cache")
+}
+
+/// Replaces a response with `Retry-After` by a stream that ends at once, after which an `EventSource`
+/// reconnects in time. Other responses are unchanged.
+pub(crate) fn postpone(response: &mut Response<Body>) {
+    let after = response.headers().get(RETRY_AFTER).and_then(|seconds| seconds.to_str().ok());
+    let Some(seconds) = after.and_then(|seconds| seconds.parse::<u64>().ok()) else { return };
+    let retry = format!("retry: {}\n\n", seconds.saturating_mul(1000));
+    *response.body_mut() = Body::from(retry);
+    *response.status_mut() = StatusCode::OK;
+    let content_type = HeaderValue::from_static(CONTENT_TYPE);
+    response.headers_mut().insert(CONTENT_TYPE_HEADER, content_type);
+    disable_buffering(response.headers_mut());
+}
+
+/// Keeps proxies and caches from delaying events.
+fn disable_buffering(headers: &mut HeaderMap) {
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
+}

@@ -1,0 +1,68 @@
+//! The text of server-sent events.
+
+use bytes::Bytes;
+
+use crate::http::routes::changes::{Encoded, Item, ValueFormat};
+use crate::storage::records::{ChangesCursor, Cursor as _};
+use crate::storage::store::StoreError;
+
+/// Larger values are not copied for each stream.
+const COPIED_BYTES: usize = 1 << 10;
+
+/// Complete events, which are sent together.
+#[derive(Debug, Default)]
+pub(super) struct Chunk {
+    parts: Vec<Bytes>,
+    /// What follows the parts.
+    text: Vec<u8>,
+}
+
+impl Chunk {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.parts.is_empty() && self.text.is_empty()
+    }
+
+    pub(super) fn text(&mut self, pieces: &[&str]) {
+        self.text.reserve(pieces.iter().map(|piece| piece.len()).sum());
+        for piece in pieces {
+            self.text.extend_from_slice(piece.as_bytes());
+        }
+    }
+
+    /// Only an ID, which tells the client up to where the node has read.
+    pub(super) fn id(&mut self, position: &ChangesCursor) {
+        self.text(&["id: ", &position.to_text(), "\n\n"]);
+    }
+
+    /// An event whose data has no line breaks.
+    pub(super) fn event(&mut self, name: &str, position: &ChangesCursor, data: &str) {
+        self.text(&["event: ", name, "\nid: ", &position.to_text(), "\ndata: ", data, "\n\n"]);
+    }
+
+    pub(super) fn change(
+        &mut self,
+        Item { change, encoded }: &Item<ChangesCursor>,
+        values: Option<ValueFormat>,
+    ) -> Result<(), StoreError> {
+        let name = change.operation.name();
+        if change.conflict.is_some() {
+            self.event(name, &change.position, encoded.start());
+            return Ok(());
+        }
+        let (cursor, value) = (change.position.to_text(), encoded.value_in_event(values)?);
+        self.text(&["event: ", name, "\nid: ", &cursor, "\ndata: ", encoded.start()]);
+        if value.len() > COPIED_BYTES {
+            self.parts.extend([std::mem::take(&mut self.text).into(), value]);
+        } else {
+            self.text.extend_from_slice(&value);
+        }
+        self.text(&Encoded::end(&cursor));
+        self.text(&["\n\n"]);
+        Ok(())
+    }
+
+    pub(super) fn into_parts(mut self) -> Vec<Bytes> {
+        self.parts.push(self.text.into());
+        self.parts
+    }
+}

@@ -1,0 +1,152 @@
+//! The events of a stream of changes.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use kvs_client::Reset;
+use kvs_core::VersionId;
+use kvs_core::fields::Field;
+use tokio::time::Instant;
+
+use super::chunk::Chunk;
+use super::signals::Contact;
+use crate::http::Problem;
+use crate::http::routes::changes::{Batch, Bounds, Watcher};
+use crate::storage::records::{Change, ChangesCursor, Cursor as _};
+
+/// How often an idle stream sends its cursor. Clients and proxies often time out after a minute.
+const IDLE_INTERVAL: Duration = Duration::from_secs(15);
+/// The size of a chunk. A stream whose client does not read keeps one.
+const CHUNK: Bounds = Bounds { items: 128, bytes: 64 << 10 };
+/// How many conflicts a stream remembers. Beyond that, it may send one again.
+const REMEMBERED_CONFLICTS: usize = 1_024;
+
+/// The stream of one client.
+pub(super) struct Feed {
+    watcher: Watcher,
+    contact: Contact,
+    conflicts: SentConflicts,
+    /// Whether the event `caught-up` is still to come.
+    lacks_content: bool,
+    /// Whether the last read found all there was.
+    is_idle: bool,
+    /// When to send the cursor, if nothing else is sent.
+    next_id: Instant,
+}
+
+impl Feed {
+    pub(super) fn new(watcher: Watcher, contact: Contact, lacks_content: bool) -> Self {
+        let (conflicts, next_id) = (SentConflicts::default(), Instant::now() + IDLE_INTERVAL);
+        Self { watcher, contact, conflicts, lacks_content, is_idle: false, next_id }
+    }
+
+    /// The chunks of the stream. The first has only its position, or a `reset`.
+    pub(super) fn into_stream(
+        mut self,
+        starts_over: bool,
+    ) -> impl Stream<Item = io::Result<Vec<Bytes>>> + Send + 'static {
+        let mut first = Chunk::default();
+        if starts_over {
+            self.reset(&mut first);
+        } else {
+            first.id(self.watcher.cursor());
+        }
+        // The feed is on the heap, since the stream would have room for it twice.
+        let rest = stream::try_unfold(Box::new(self), |mut feed| async move {
+            match feed.next().await {
+                Ok(chunk) => Ok(chunk.map(|chunk| (chunk.into_parts(), feed))),
+                // The client learns the reason when it connects again.
+                Err(Problem::Denied(_)) => Ok(None),
+                Err(error) => {
+                    tracing::error!(%error, "a stream of changes failed");
+                    // The client only sees that the connection is closed.
+                    Err(io::Error::other("the stream failed"))
+                }
+            }
+        });
+        stream::iter([Ok(first.into_parts())]).chain(rest)
+    }
+
+    /// The next chunk; `None` if the node ends its streams.
+    async fn next(&mut self) -> Result<Option<Chunk>, Problem> {
+        let mut chunk = Chunk::default();
+        while chunk.is_empty() {
+            if self.is_idle {
+                tokio::select! {
+                    biased;
+                    () = self.watcher.wait(self.next_id) => {}
+                    () = self.contact.changed() => {}
+                }
+            }
+            if self.watcher.node().database().lifecycle().ending_streams().is_cancelled() {
+                return Ok(None);
+            }
+            let scan = self.lacks_content.then(|| self.watcher.cursor().clone());
+            match self.watcher.read(CHUNK).await? {
+                Some(batch) => self.add(batch, scan.as_ref(), &mut chunk)?,
+                None => self.reset(&mut chunk),
+            }
+            // After a read, so that the id of an idle stream does not grow old.
+            if chunk.is_empty() && self.next_id <= Instant::now() {
+                chunk.text(&[": still here\n"]);
+                chunk.id(self.watcher.cursor());
+            }
+            self.contact.report(&mut chunk);
+        }
+        self.next_id = Instant::now() + IDLE_INTERVAL;
+        Ok(Some(chunk))
+    }
+
+    /// Adds the events of a batch. `scan` is the position before it, if the client lacks some of the content.
+    fn add(
+        &mut self,
+        batch: Batch,
+        scan: Option<&ChangesCursor>,
+        chunk: &mut Chunk,
+    ) -> Result<(), Problem> {
+        for mut item in batch.items {
+            // A client that loses its connection before `caught-up` gets that from the next stream.
+            if let Some(scan) = scan.filter(|_| !item.change.position.is_scanning()) {
+                item.change.position = item.change.position.still_scanning(scan);
+            }
+            if self.conflicts.is_new(&item.change) {
+                chunk.change(&item, self.watcher.selection().values)?;
+            }
+        }
+        self.is_idle = !batch.more;
+        if self.is_idle && std::mem::take(&mut self.lacks_content) {
+            chunk.event("caught-up", &batch.next, "{}");
+        }
+        Ok(())
+    }
+
+    /// Announces that all keys follow again.
+    fn reset(&mut self, chunk: &mut Chunk) {
+        self.watcher.start_over();
+        (self.lacks_content, self.is_idle) = (true, false);
+        let reason = "deletes after the cursor were purged, or the store lacks writes from before it; all keys follow again";
+        let position = self.watcher.cursor();
+        let reset = Reset { reason: reason.to_owned(), cursor: position.to_text() };
+        // A plain struct, whose serialization cannot fail.
+        chunk.event("reset", position, &serde_json::to_string(&reset).unwrap_or_default());
+    }
+}
+
+/// The conflicts that a stream has sent, by the write and the field that lost. Several nodes can record the same
+/// conflict, and each of their records is a change.
+#[derive(Default)]
+struct SentConflicts(BTreeSet<(VersionId, Option<Field>)>);
+
+impl SentConflicts {
+    /// Whether a change is anything but a conflict that was sent before.
+    fn is_new<P>(&mut self, change: &Change<P>) -> bool {
+        let Some(conflict) = &change.conflict else { return true };
+        if self.0.len() > REMEMBERED_CONFLICTS {
+            self.0.clear();
+        }
+        self.0.insert((conflict.lost.uuid, conflict.field.as_ref().map(|values| values.field)))
+    }
+}

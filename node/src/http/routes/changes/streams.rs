@@ -1,0 +1,129 @@
+//! Limits on open streams, which include long polls, per caller and in total.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kvs_core::audit::Subject;
+
+use crate::http::Problem;
+use crate::http::request::client_address::ClientAddress;
+
+/// Counts the open streams of a node.
+#[derive(Debug)]
+pub struct Streams {
+    open: Arc<Mutex<Open>>,
+    per_caller: usize,
+    total: usize,
+}
+
+#[derive(Debug, Default)]
+struct Open {
+    total: usize,
+    /// Callers without open streams have no entry.
+    by_caller: HashMap<StreamCaller, usize>,
+}
+
+/// A user at an address. Neither is enough alone: programs on one machine share the address, and the replicas of a
+/// service share the user.
+type StreamCaller = (Subject, ClientAddress);
+
+/// Permission for one stream, until it is dropped.
+#[derive(Debug)]
+pub struct StreamPermit {
+    open: Arc<Mutex<Open>>,
+    caller: StreamCaller,
+}
+
+impl Streams {
+    pub fn new(per_caller: usize, total: usize) -> Self {
+        Self { open: Arc::default(), per_caller, total }
+    }
+
+    /// The number of open streams.
+    pub fn open(&self) -> usize {
+        lock(&self.open).total
+    }
+
+    /// Permits a stream.
+    ///
+    /// # Errors
+    ///
+    /// The caller or the node has too many.
+    pub fn acquire(&self, caller: StreamCaller) -> Result<StreamPermit, Problem> {
+        let full = |whose, limit, setting| Err(Problem::TooManyStreams { whose, limit, setting });
+        let mut open = lock(&self.open);
+        // All programs on the admin socket look alike, and they belong to the owner of the node.
+        let is_limited = caller.0 != Subject::Socket;
+        if is_limited && open.by_caller.get(&caller).is_some_and(|count| *count >= self.per_caller)
+        {
+            return full("this caller", self.per_caller, "limits.streams_per_caller");
+        }
+        if open.total >= self.total {
+            return full("this node", self.total, "limits.streams_total");
+        }
+        open.total += 1;
+        *open.by_caller.entry(caller).or_default() += 1;
+        Ok(StreamPermit { open: self.open.clone(), caller })
+    }
+}
+
+impl Drop for StreamPermit {
+    fn drop(&mut self) {
+        let mut open = lock(&self.open);
+        open.total -= 1;
+        if let Some(count) = open.by_caller.get_mut(&self.caller) {
+            *count -= 1;
+            if *count == 0 {
+                open.by_caller.remove(&self.caller);
+            }
+        }
+    }
+}
+
+/// A poisoned lock is fine: the counts are consistent after each statement.
+fn lock(open: &Mutex<Open>) -> MutexGuard<'_, Open> {
+    open.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+
+    use super::*;
+
+    fn client(last: u8) -> StreamCaller {
+        (Subject::Anonymous, IpAddr::from(Ipv4Addr::new(10, 0, 0, last)).into())
+    }
+
+    #[test]
+    fn only_the_total_limits_the_admin_socket() {
+        let streams = Streams::new(1, 2);
+        let acquire = || streams.acquire((Subject::Socket, ClientAddress::default()));
+        let _held = [acquire().unwrap(), acquire().unwrap()];
+        assert!(acquire().is_err());
+    }
+
+    #[test]
+    fn a_client_can_open_its_limit_of_streams_and_not_one_more() {
+        let streams = Streams::new(2, 9);
+        let held = [streams.acquire(client(1)).unwrap(), streams.acquire(client(1)).unwrap()];
+        let refused = streams.acquire(client(1)).unwrap_err().to_string();
+        assert!(refused.starts_with("this caller has 2 streams open"), "{refused}");
+        assert!(refused.contains("limits.streams_per_caller"), "{refused}");
+        assert!(streams.acquire(client(2)).is_ok());
+        drop(held);
+        assert!(streams.acquire(client(1)).is_ok());
+    }
+
+    #[test]
+    fn all_clients_together_can_open_the_total_and_not_one_more() {
+        let streams = Streams::new(2, 3);
+        let held: Vec<_> = (1..=3).map(|last| streams.acquire(client(last)).unwrap()).collect();
+        assert_eq!(streams.open(), 3);
+        let refused = streams.acquire(client(4)).unwrap_err().to_string();
+        assert!(refused.starts_with("this node has 3 streams open"), "{refused}");
+        drop(held);
+        assert_eq!(streams.open(), 0);
+        assert!(lock(&streams.open).by_caller.is_empty());
+    }
+}

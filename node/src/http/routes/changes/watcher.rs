@@ -1,0 +1,172 @@
+//! One client that waits for changes, with a stream or a long poll.
+//!
+//! It reads the log by itself until it has caught up. Then it takes the changes that are read for
+//! [all watchers](crate::http::routes::changes::watchers), and checks for each whether its caller may see it. If it falls behind by more than
+//! `limits.stream_backlog`, it reads by itself again, which needs no memory but its cursor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::{Right, UnixMillis};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Batch, Bounds, Item, Selection};
+use crate::http::request::auth;
+use crate::http::routes::changes::streams::StreamPermit;
+use crate::http::routes::changes::watchers::{Delivery, Subscription};
+use crate::http::{Call, Problem};
+use crate::node::Node;
+use crate::storage::caller::Caller;
+use crate::storage::records::ChangesCursor;
+
+/// How often to check whether the writes of a reader that is ahead of this node are lost. No commit announces that.
+const AHEAD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Watcher {
+    node: Arc<Node>,
+    caller: Caller,
+    cursor: ChangesCursor,
+    subscription: Subscription,
+    source: Source,
+    /// Changes of accounts, which may change what the caller can read.
+    accounts: watch::Receiver<u64>,
+    _permit: StreamPermit,
+}
+
+/// Where the next changes are.
+enum Source {
+    Log,
+    Mailbox,
+    /// The rest of what was in the mailbox.
+    Taken(Delivery),
+}
+
+impl Watcher {
+    /// # Errors
+    ///
+    /// The caller or the node has too many.
+    pub(crate) fn new(
+        call: &Call,
+        selection: Selection,
+        cursor: ChangesCursor,
+    ) -> Result<Self, Problem> {
+        let permit = call.shared.streams.acquire((call.caller.subject(), call.client))?;
+        Ok(Self {
+            node: call.node.clone(),
+            caller: call.caller.clone(),
+            cursor,
+            subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
+            source: Source::Log,
+            accounts: call.node.database().authenticator().changes(),
+            _permit: permit,
+        })
+    }
+
+    /// Shows all changes. Whoever reads them checks the rights of the caller.
+    pub(crate) fn unrestricted(self) -> Self {
+        Self { caller: Caller::local_admin(), ..self }
+    }
+
+    pub(crate) const fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    pub(crate) fn selection(&self) -> &Selection {
+        self.subscription.selection()
+    }
+
+    /// The position after the last batch.
+    pub(crate) const fn cursor(&self) -> &ChangesCursor {
+        &self.cursor
+    }
+
+    /// Goes on with everything that exists.
+    pub(crate) fn start_over(&mut self) {
+        self.cursor = ChangesCursor::beginning(&self.node.present());
+        self.source = Source::Log;
+    }
+
+    /// The next changes, which may be none. `None` if the client has to start over.
+    ///
+    /// # Errors
+    ///
+    /// The caller may no longer read, or the store cannot be read.
+    pub(crate) async fn read(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
+        self.update_rights()?;
+        let batch = match self.take_shared(bounds.items) {
+            // Boxed: an idle watcher would otherwise keep the memory for it.
+            None => Box::pin(self.read_log(bounds)).await?,
+            shared => shared,
+        };
+        if let Some(batch) = &batch {
+            self.cursor.clone_from(&batch.next);
+        }
+        Ok(batch)
+    }
+
+    /// After a batch without `more`, waits until there is a reason to read again, but at most until `deadline`.
+    pub(crate) async fn wait(&mut self, deadline: Instant) {
+        let (now, wall) = (Instant::now(), self.node.database().now());
+        let until = |at: UnixMillis| Duration::from_millis(at.0.saturating_sub(wall.0));
+        let token_expiry = self.caller.authenticated().map(|user| until(user.claims.exp.millis()));
+        let check = self.cursor.is_ahead().then_some(AHEAD_CHECK_INTERVAL);
+        let left = deadline.saturating_duration_since(now);
+        let left = token_expiry.into_iter().chain(check).fold(left, Duration::min);
+        tokio::select! {
+            biased;
+            () = self.subscription.delivered() => {}
+            Ok(()) = self.accounts.changed(), if token_expiry.is_some() => {}
+            () = self.node.database().lifecycle().ending_streams().cancelled() => {}
+            () = sleep_until(now + left) => {}
+        }
+    }
+
+    fn update_rights(&mut self) -> Result<(), Problem> {
+        auth::update_rights(&self.node, &mut self.caller)?;
+        Ok(auth::check_rights(&self.caller, &[Right::Read])?)
+    }
+
+    /// The next of the changes that were read for all; `None` if the watcher has to read by itself.
+    fn take_shared(&mut self, limit: usize) -> Option<Batch> {
+        let mut delivery = match std::mem::replace(&mut self.source, Source::Log) {
+            Source::Log => return None,
+            Source::Mailbox => self.subscription.take()?,
+            Source::Taken(rest) => rest,
+        };
+        if let Some(position) = delivery.quiet_until.take() {
+            self.cursor.pass(position);
+        }
+        let (queue, now) = (delivery.events.as_mut()?, self.node.database().now());
+        let (changes, events) =
+            self.cursor.follow(queue, &delivery.progress, limit, &self.caller, now)?;
+        let pairs = changes.items.into_iter().zip(events);
+        let items: Vec<_> =
+            pairs.map(|(change, event)| Item { change, encoded: event.encoded }).collect();
+        if items.iter().any(|item| item.lacks_value(self.selection())) {
+            return None;
+        }
+        self.source = if changes.more { Source::Taken(delivery) } else { Source::Mailbox };
+        Some(Batch { items, next: changes.next, more: changes.more })
+    }
+
+    async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
+        let turn = self.subscription.turn_to_read().await;
+        // The wait may have been long.
+        auth::update_rights(&self.node, &mut self.caller)?;
+        // The log has what is in the mailbox.
+        drop(self.subscription.take());
+        let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());
+        let present = self.node.present();
+        let reading = self
+            .node
+            .database()
+            .view(&self.caller, move |view| Batch::read(view, &selection, from, &present, bounds));
+        let batch = reading.await?;
+        drop(turn);
+        if batch.as_ref().is_some_and(|batch| !batch.more) {
+            self.source = Source::Mailbox;
+        }
+        Ok(batch)
+    }
+}

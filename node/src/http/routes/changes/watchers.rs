@@ -1,0 +1,245 @@
+//! Everybody who waits for changes: streams, long polls, and the blocking queries of Consul's clients.
+//!
+//! One task reads the log for all of them ([`reader`]), and runs only while there are any. It looks up who watches each
+//! changed key, so a commit costs nothing to those who watch other keys. Streams and long polls get the changes in a
+//! [`mailbox`]. Blocking queries are only woken, since they return the whole content.
+
+mod mailbox;
+mod queries;
+mod reader;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use kvs_core::consul::PrefixMap;
+use kvs_core::{Key, Kind, Prefix, RecordId};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+
+use self::mailbox::Mailbox;
+pub(crate) use self::mailbox::{Delivery, Event};
+use self::queries::Queries;
+pub(crate) use self::queries::RowWatch;
+use super::Selection;
+use crate::node::Node;
+use crate::storage::records::{KeyFilter, LocalPosition, SharedProgress};
+
+/// How many watchers read by themselves at a time. Thousands do when they connect together, and other requests need
+/// threads too.
+const OWN_READS: usize = 8;
+
+/// The watchers of a node.
+pub(crate) struct Watchers {
+    state: Mutex<State>,
+    /// All commits up to this one were handed over.
+    announced: watch::Sender<u64>,
+    /// See [`Node::cut_off_for`]. Receivers are notified when that begins or ends.
+    cut_off: watch::Sender<Option<Duration>>,
+    own_reads: Semaphore,
+}
+
+#[derive(Default)]
+struct State {
+    /// By what the rows of the watched values begin with.
+    topics: PrefixMap<Topic>,
+    mailboxes: HashMap<u64, Mailbox>,
+    queries: Queries,
+    /// Of topics and mailboxes.
+    last_id: u64,
+    /// `None` unless the reader runs.
+    progress: Option<Arc<SharedProgress>>,
+}
+
+struct Topic {
+    id: u64,
+    mailboxes: BTreeSet<u64>,
+}
+
+impl fmt::Debug for Watchers {
+    /// Omits keys.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watchers").finish_non_exhaustive()
+    }
+}
+
+impl Default for Watchers {
+    fn default() -> Self {
+        Self {
+            state: Mutex::default(),
+            announced: watch::Sender::new(0),
+            cut_off: watch::Sender::new(None),
+            own_reads: Semaphore::new(OWN_READS),
+        }
+    }
+}
+
+impl Watchers {
+    /// Collects the selected changes. A read of the store that follows has all that are not collected.
+    pub(crate) fn subscribe(
+        self: &Arc<Self>,
+        node: &Arc<Node>,
+        selection: Arc<Selection>,
+    ) -> Subscription {
+        let mut guard = self.lock_with_reader(node);
+        let State { topics, mailboxes, last_id, .. } = &mut *guard;
+        let mut new_id = || {
+            *last_id += 1;
+            *last_id
+        };
+        let id = new_id();
+        mailboxes.insert(id, Mailbox::new(selection.values.is_some()));
+        for rows in selection.prefixes.iter().flat_map(rows_of) {
+            let new = || Topic { id: new_id(), mailboxes: BTreeSet::new() };
+            topics.get_or_insert_with(rows, new).mailboxes.insert(id);
+        }
+        drop(guard);
+        Subscription { watchers: self.clone(), id, selection }
+    }
+
+    /// Whether the node is cut off, and for how long. It is up to date while there are watchers.
+    pub(crate) fn cut_off(&self) -> watch::Receiver<Option<Duration>> {
+        self.cut_off.subscribe()
+    }
+
+    /// For a new watcher, which must be added before the lock is released.
+    fn lock_with_reader(self: &Arc<Self>, node: &Arc<Node>) -> MutexGuard<'_, State> {
+        let mut state = self.lock();
+        if state.progress.is_none() {
+            let progress = SharedProgress::at_end(node.present());
+            self.announced.send_replace(progress.position.sequence);
+            self.cut_off.send_replace(node.cut_off_for());
+            node.database().lifecycle().spawn(reader::run(
+                self.clone(),
+                node.clone(),
+                progress.position,
+            ));
+            state.progress = Some(Arc::new(progress));
+        }
+        state
+    }
+
+    /// Whether somebody wants the changes of a key with their values.
+    fn wants_value(&self, key: &Key) -> bool {
+        let (row, state) = (row_of(key), self.lock());
+        let mut ids = state.topics.of(&row).flat_map(|topic| &topic.mailboxes);
+        ids.any(|id| state.mailboxes.get(id).is_some_and(Mailbox::wants_values))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The keys that somebody watches.
+impl KeyFilter for Watchers {
+    fn includes(&self, key: &Key) -> bool {
+        let (row, state) = (row_of(key), self.lock());
+        let has_topic = state.topics.of(&row).next().is_some();
+        has_topic || state.queries.depend_on(key, &row)
+    }
+}
+
+impl State {
+    /// Hands over the changes that follow `from`. A mailbox holds up to `backlog` bytes. Returns the tasks to wake.
+    fn deliver(&mut self, events: &[Event], from: LocalPosition, backlog: usize) -> Vec<Waker> {
+        self.queries.wake(events.iter().map(|event| &*event.shared));
+        let mut by_topic = BTreeMap::<u64, (&Topic, Vec<Event>)>::new();
+        for event in events {
+            let row = row_of(&event.shared.change.key);
+            for topic in self.topics.of(&row) {
+                let (_, events) = by_topic.entry(topic.id).or_insert_with(|| (topic, Vec::new()));
+                events.push(event.clone());
+            }
+        }
+        let mut wakers = Vec::new();
+        for (topic, events) in by_topic.into_values() {
+            let bytes = events.iter().map(Event::bytes).sum();
+            let events = Arc::<[Event]>::from(events);
+            for id in &topic.mailboxes {
+                let Some(mailbox) = self.mailboxes.get_mut(id) else { continue };
+                wakers.extend(mailbox.add(&events, bytes, from, backlog));
+            }
+        }
+        wakers
+    }
+
+    /// Makes everybody read by themselves: it is unknown what follows `from`. Returns the tasks to wake.
+    fn interrupt(&mut self, from: LocalPosition) -> Vec<Waker> {
+        self.queries.wake_all();
+        self.mailboxes.values_mut().filter_map(|mailbox| mailbox.interrupt(from)).collect()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.mailboxes.is_empty() && self.queries.is_empty()
+    }
+}
+
+/// The mailbox of a stream or long poll.
+pub(crate) struct Subscription {
+    watchers: Arc<Watchers>,
+    id: u64,
+    selection: Arc<Selection>,
+}
+
+impl Subscription {
+    pub(crate) const fn selection(&self) -> &Arc<Selection> {
+        &self.selection
+    }
+
+    /// Empties the mailbox.
+    pub(crate) fn take(&self) -> Option<Delivery> {
+        let mut state = self.watchers.lock();
+        let progress = state.progress.clone()?;
+        let mail = state.mailboxes.get_mut(&self.id)?.take();
+        drop(state);
+        Some(mail.open(progress))
+    }
+
+    /// Waits until the mailbox has something.
+    pub(crate) async fn delivered(&self) {
+        poll_fn(|context| {
+            let mut state = self.watchers.lock();
+            let mailbox = state.mailboxes.get_mut(&self.id);
+            mailbox.map_or(Poll::Pending, |mailbox| mailbox.poll(context))
+        })
+        .await;
+    }
+
+    /// Waits until the watcher may read by itself. The semaphore is never closed.
+    pub(crate) async fn turn_to_read(&self) -> Option<SemaphorePermit<'_>> {
+        self.watchers.own_reads.acquire().await.ok()
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut state = self.watchers.lock();
+        state.mailboxes.remove(&self.id);
+        for rows in self.selection.prefixes.iter().flat_map(rows_of) {
+            let Some(topic) = state.topics.get_mut(&rows) else { continue };
+            topic.mailboxes.remove(&self.id);
+            if topic.mailboxes.is_empty() {
+                state.topics.remove(&rows);
+            }
+        }
+    }
+}
+
+fn row_of(key: &Key) -> Vec<u8> {
+    RecordId::value(key.clone()).encode()
+}
+
+/// What the rows of the values at and below a prefix begin with.
+fn rows_of(prefix: &Prefix) -> impl Iterator<Item = Vec<u8>> {
+    let own = match prefix {
+        Prefix::Root => None,
+        Prefix::Under(key) => Some(row_of(key)),
+    };
+    own.into_iter().chain([prefix.range(Kind::Value).0])
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,212 @@
+use bytes::Bytes;
+use futures_util::{FutureExt as _, StreamExt as _};
+use http::HeaderMap;
+use kvs_core::conflict::Conflict;
+use kvs_core::{
+    Body, Command, ContentType, Format, Meta, NodeId, Origin, Superseded, Timestamp, UnixMillis,
+    Value, Version,
+};
+use tempfile::TempDir;
+
+use super::*;
+use crate::http::handler::query::Query;
+use crate::http::handler::value::new_version_id;
+use crate::http::request::client_address::ClientAddress;
+use crate::http::request::session::RequestSession;
+use crate::http::routes::changes::{Batch, Bounds, ValueFormat, Watcher, sse};
+use crate::http::{App, Call};
+use crate::node::running::Running;
+use crate::storage::caller::Caller;
+use crate::storage::records::ChangesCursor;
+use crate::storage::store::MemoryStore;
+use crate::storage::writer::Write;
+
+const BOUNDS: Bounds = Bounds { items: 100, bytes: 1 << 20 };
+
+/// A node without a server.
+pub(crate) struct Fixture {
+    app: App,
+    running: Running,
+    _dir: TempDir,
+}
+
+impl Fixture {
+    pub(crate) fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let running = Running::for_test(dir.path(), Arc::new(MemoryStore::default()));
+        Self { app: App::new(running.node.clone()), running, _dir: dir }
+    }
+
+    pub(crate) const fn node(&self) -> &Arc<Node> {
+        self.app.node()
+    }
+
+    pub(crate) fn watchers(&self) -> &Arc<Watchers> {
+        &self.app.shared.watchers
+    }
+
+    /// Checks that the watchers have left nothing behind.
+    pub(crate) async fn stop(self) {
+        assert!(self.watchers().lock().is_empty());
+        assert!(self.watchers().lock().topics.is_empty());
+        drop(self.app);
+        self.running.stop().await.unwrap();
+    }
+
+    fn call(&self) -> Call {
+        Call {
+            node: self.node().clone(),
+            caller: Caller::local_admin(),
+            query: Query::default(),
+            headers: HeaderMap::new(),
+            body: Bytes::new(),
+            client: ClientAddress::default(),
+            shared: self.app.shared.clone(),
+            session: RequestSession::default(),
+        }
+    }
+
+    /// A watcher that has caught up.
+    async fn watch(&self, prefixes: &[&str]) -> Watcher {
+        let cursor = ChangesCursor::end(&self.node().present());
+        let mut watcher = Watcher::new(&self.call(), selection(prefixes), cursor).unwrap();
+        assert!(read(&mut watcher).await.items.is_empty());
+        watcher
+    }
+
+    async fn put(&self, key: &str, bytes: usize) {
+        let body = Body::Value(Value::plain(ContentType::bytes(), vec![0; bytes].into()));
+        self.commit(value(key), Command::put(body, new_version_id())).await;
+    }
+
+    /// Returns once the watchers were given the commit.
+    async fn commit(&self, record: RecordId, command: Command) {
+        apply(self.node(), record, command).await;
+        self.watchers().watch_rows(self.node(), vec![u8::MAX]).catch_up(self.node()).await;
+    }
+}
+
+fn value(key: &str) -> RecordId {
+    RecordId::value(Key::client(key).unwrap())
+}
+
+fn selection(prefixes: &[&str]) -> Selection {
+    let prefixes = prefixes.iter().map(|key| Prefix::Under(Key::client(key).unwrap())).collect();
+    Selection { prefixes, values: Some(ValueFormat::Json) }
+}
+
+async fn apply(node: &Node, record: RecordId, command: Command) {
+    node.database().write(vec![Write { record, command }]).await.unwrap()[0].unwrap();
+}
+
+pub(crate) async fn write(node: &Node, record: RecordId) {
+    let body = match record.kind {
+        Kind::Value => Body::Value(Value::plain(ContentType::JSON, "1".into())),
+        Kind::Meta => Body::Meta(Meta::default()),
+    };
+    apply(node, record, Command::put(body, new_version_id())).await;
+}
+
+async fn read(watcher: &mut Watcher) -> Batch {
+    watcher.read(BOUNDS).await.unwrap().expect("no reset")
+}
+
+fn keys(batch: &Batch) -> Vec<&str> {
+    batch.items.iter().map(|item| item.change.key.as_str()).collect()
+}
+
+#[tokio::test]
+async fn a_commit_reaches_only_the_mailboxes_of_its_key() {
+    let fixture = Fixture::start();
+    let subscribe =
+        |key: &str| fixture.watchers().subscribe(fixture.node(), selection(&[key]).into());
+    let subscriptions = ["a", "a/b", "a/b/c", "a/bb", "b"].map(subscribe);
+    fixture.put("a/b", 1).await;
+    let has_mail = subscriptions.map(|mailbox| mailbox.delivered().now_or_never().is_some());
+    assert_eq!(has_mail, [true, true, false, false, false]);
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn a_change_is_encoded_once_and_reaches_each_watcher_once() {
+    let fixture = Fixture::start();
+    let mut one = fixture.watch(&["a/b"]).await;
+    let mut other = fixture.watch(&["c", "a", "a/b", "a"]).await;
+    for key in ["a/b", "c", "a/b", "a/x"] {
+        fixture.put(key, 1).await;
+    }
+    let (first, second) = (read(&mut one).await, read(&mut other).await);
+    assert_eq!((keys(&first), keys(&second)), (vec!["a/b"], vec!["c", "a/b", "a/x"]));
+    assert!(Arc::ptr_eq(&first.items[0].encoded, &second.items[1].encoded));
+    assert!(read(&mut other).await.items.is_empty());
+    drop((one, other));
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn the_cursor_of_an_idle_watcher_passes_the_commits_and_purges_of_other_keys() {
+    let fixture = Fixture::start();
+    let mut idle = fixture.watch(&["idle"]).await;
+    let mut unread =
+        Watcher::new(&fixture.call(), selection(&["other"]), idle.cursor().clone()).unwrap();
+    fixture.put("other", 1).await;
+    fixture.commit(value("other"), Command::delete(new_version_id())).await;
+    let (database, present) = (fixture.node().database(), fixture.node().present());
+    assert_eq!(database.writer().purge(present.position.expired).await.unwrap(), 1);
+    let batch = read(&mut idle).await;
+    assert_eq!((batch.items.len(), batch.next.position), (0, present.position));
+    assert!(unread.read(BOUNDS).await.unwrap().is_none(), "it has missed the delete");
+    drop((idle, unread));
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn a_watcher_that_falls_behind_keeps_nothing_and_misses_nothing() {
+    let fixture = Fixture::start();
+    let mut slow = fixture.watch(&["a"]).await;
+    let mut fast = fixture.watch(&["a"]).await;
+    let half = fixture.node().database().settings().limits.stream_backlog.as_len() / 2;
+    let written = ["a/1", "a/2", "a/3", "a/4"];
+    let mut events = Vec::new();
+    for key in written {
+        fixture.put(key, half).await;
+        events.push(Arc::downgrade(&read(&mut fast).await.items[0].encoded));
+    }
+    assert!(events[..3].iter().all(|event| event.strong_count() == 0));
+    let batches = [read(&mut slow).await, read(&mut slow).await];
+    assert_eq!(batches.iter().flat_map(keys).collect::<Vec<_>>(), written);
+    assert_eq!(batches.map(|batch| batch.more), [true, false]);
+
+    fixture.put("a/5", 1).await;
+    let (first, second) = (read(&mut slow).await, read(&mut fast).await);
+    assert!(Arc::ptr_eq(&first.items[0].encoded, &second.items[0].encoded));
+    drop((slow, fast));
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn a_conflict_that_two_nodes_have_recorded_is_sent_once() {
+    let fixture = Fixture::start();
+    fixture.put("a", 1).await;
+    let lost = fixture.node().database().version(&value("a")).await.unwrap().unwrap();
+    let origin = |node| Origin { node: NodeId::from_bytes([node; 16]), ..lost.origin };
+    let winner = Version { origin: origin(1), ..lost.head() };
+    let key = Key::client("a").unwrap();
+    let conflict = Conflict::find(&key, &lost, &winner, Superseded::Older, Timestamp::MIN).unwrap();
+    let response = sse::open(&fixture.call(), selection(&["a"]), None, None).unwrap();
+    let mut chunks = response.into_body().into_data_stream();
+    let mut text = String::new();
+    for node in [1, 2] {
+        let timestamp = Timestamp::at(UnixMillis(lost.timestamp.millis().0 + u64::from(node)));
+        let version = conflict.version(timestamp, origin(node), Format::NEWEST);
+        fixture.commit(conflict.record().unwrap(), Command::Merge(version)).await;
+        let marker = format!("a/{node}");
+        fixture.put(&marker, 1).await;
+        while !text.contains(&marker) {
+            text += str::from_utf8(&chunks.next().await.unwrap().unwrap()).unwrap();
+        }
+    }
+    assert_eq!(text.matches("event: conflict").count(), 1, "{text}");
+    drop(chunks);
+    fixture.stop().await;
+}

@@ -1,0 +1,135 @@
+//! The cluster as this node sees it. [`admin`] changes it.
+
+pub(crate) mod admin;
+pub(crate) mod merge;
+pub(crate) mod site;
+pub(crate) mod upgrade;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use kvs_client::full::ClusterStatus;
+use kvs_client::{Member, Members};
+use kvs_core::engine::{PeerReplication, ReplicationStatus};
+use kvs_core::failure_detector::Liveness;
+use kvs_network::failure_detector::KnownNode;
+use utoipa::openapi::path::OperationBuilder;
+
+use crate::cluster::Cluster;
+use crate::http::handler::response::json;
+use crate::http::openapi::describe::Describe as _;
+use crate::http::{Call, HandlerResult, Problem};
+use crate::node::Node;
+
+/// `GET /cluster`: replication lag and state of this node and its peers.
+pub(crate) async fn status(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let status = status_of(&call.node).await?;
+    json(&ClusterStatus { problems: Some(call.node.problems().await.to_api()), ..status })
+}
+
+pub(crate) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Returns the replication status of this node and its peers"))
+        .answers::<ClusterStatus>(200, "The replication status.")
+        .refuses(&[404, 503])
+}
+
+/// `POST /cluster/sync`: starts a comparison with every reachable peer.
+pub(crate) async fn sync(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let cluster = cluster(&call.node)?;
+    // Taken first, so that clients can recognize comparisons that begin after this request.
+    let now = call.node.database().now().0;
+    cluster.sync_all().await;
+    json(&ClusterStatus { now, ..status_of(&call.node).await? })
+}
+
+pub(crate) fn describe_sync(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Starts a comparison with all peers, which repairs differences"))
+        .answers::<ClusterStatus>(200, "The status at the start of the comparison.")
+        .refuses(&[403, 404, 503])
+}
+
+/// `GET /members/`: this node and the nodes that it knows. Those of other sites have no address that is valid here.
+pub(crate) async fn members(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let mut members = vec![this_node(&call)];
+    if let Some(cluster) = call.node.cluster() {
+        let status = cluster.engine.status().await;
+        let view = cluster.failure_detector.view();
+        members.extend(view.nodes.iter().map(|known| other_node(known, status.as_ref())));
+    }
+    members.sort_by(|left, right| (&left.name, left.id).cmp(&(&right.name, right.id)));
+    json(&Members { members })
+}
+
+pub(crate) fn describe_members(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists the nodes that this node knows"))
+        .answers::<Members>(200, "The known nodes of this site, including this one.")
+        .refuses(&[404])
+}
+
+pub(crate) async fn status_of(node: &Arc<Node>) -> Result<ClusterStatus, Problem> {
+    cluster(node)?.status(node.database()).await?.ok_or(Problem::Stopping)
+}
+
+pub(crate) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
+    match node.cluster() {
+        Some(cluster) => Ok(cluster),
+        None if node.phase().is_some() => {
+            Err(Problem::NotReady("it is waiting for its cluster file"))
+        }
+        None => Err(Problem::SwitchedOff { switch: "clustering_enabled" }),
+    }
+}
+
+fn this_node(call: &Call) -> Member {
+    let settings = call.node.database().settings();
+    let identity = call.node.database().identity();
+    let configured = SocketAddr::new(settings.bind_address, settings.port);
+    let bound = call.shared.address.get().copied().unwrap_or(configured);
+    // Nobody can connect to 0.0.0.0: show the address that the other nodes show.
+    let address = match call.node.cluster() {
+        Some(cluster) if bound.ip().is_unspecified() => cluster.failure_detector.view().me.client,
+        _ => bound,
+    };
+    Member {
+        id: identity.node.uuid(),
+        name: call.node.database().name(),
+        state: "alive".to_owned(),
+        address: address.to_string(),
+        joined: identity.first_started.0,
+        last_seen: call.node.database().now().0,
+        zone: None,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        versions_behind: None,
+    }
+}
+
+fn other_node(known: &KnownNode, status: Option<&ReplicationStatus>) -> Member {
+    let info = &known.info;
+    let peer = status.and_then(|status| status.peers.iter().find(|peer| peer.node == info.node));
+    let has_left = status.is_some_and(|status| status.members.has_departed(info.node));
+    Member {
+        id: info.node.uuid(),
+        name: info.name.clone(),
+        state: if has_left { "left" } else { state_name(known.liveness) }.to_owned(),
+        address: info.client.to_string(),
+        joined: info.first_started.0,
+        last_seen: known.last_seen.0,
+        zone: info.zone.clone(),
+        version: info.release.clone(),
+        versions_behind: peer.and_then(PeerReplication::known_lag),
+    }
+}
+
+const fn state_name(state: Liveness) -> &'static str {
+    match state {
+        Liveness::Alive => "alive",
+        Liveness::Suspect => "suspect",
+        Liveness::Down => "down",
+    }
+}

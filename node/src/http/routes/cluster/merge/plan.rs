@@ -1,0 +1,148 @@
+//! Reads what this store has, so that `kvs_core::store_merge` can decide about each record of the other one.
+
+use kvs_core::id::NodeTag;
+use kvs_core::seen::Seen;
+use kvs_core::store_merge::access::{opens, reveals};
+use kvs_core::store_merge::{
+    MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged, merge_record,
+};
+use kvs_core::wire::VersionError;
+use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
+
+use crate::http::handler::value::new_version_id;
+use crate::storage::records::View;
+use crate::storage::store::{Column, StoreError, rows};
+
+/// A decoded [`Offer`].
+pub(super) struct Offered {
+    record: RecordId,
+    version: Version,
+    earlier: Vec<VersionId>,
+    governing: Option<(RecordId, Version)>,
+}
+
+impl Offered {
+    pub(super) fn decode(offer: Offer) -> Result<Self, VersionError> {
+        let (record, version) = offer.current.decode()?;
+        let governing = offer.governing.map(|governing| governing.decode()).transpose()?;
+        Ok(Self { record, version, earlier: offer.earlier, governing })
+    }
+}
+
+pub(super) struct Planner {
+    batch: MergeBatch,
+    /// What this store had seen when it gave up the other one.
+    receipt: Seen,
+    purge_horizon: Timestamp,
+    latest_date: UnixMillis,
+    is_dry_run: bool,
+}
+
+impl Planner {
+    pub(super) fn new(
+        view: &View<'_>,
+        batch: MergeBatch,
+        purge_horizon: Timestamp,
+        latest_date: UnixMillis,
+        is_dry_run: bool,
+    ) -> Result<Self, StoreError> {
+        let record = batch.member.as_ref().and_then(|member| member.receipt().ok());
+        let found = record.map(|record| view.row(&record)).transpose()?.flatten();
+        let receipt = found.and_then(|(_, version)| {
+            let Body::Value(value) = version.body else { return None };
+            serde_json::from_slice(&value.bytes().ok()?).ok()
+        });
+        Ok(Self {
+            batch,
+            receipt: receipt.unwrap_or_default(),
+            purge_horizon,
+            latest_date,
+            is_dry_run,
+        })
+    }
+
+    pub(super) fn plan(
+        &self,
+        view: &View<'_>,
+        offers: Vec<Offered>,
+    ) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
+        // The sender knows both cluster files, and has left out the tokens and signing keys if they differ.
+        let has_same_cluster_file = true;
+        let merged = offers
+            .into_iter()
+            .filter(|offered| is_merged(&offered.record, &offered.version, has_same_cluster_file));
+        merged.map(|offered| Ok((offered.record.clone(), self.step(view, &offered)?))).collect()
+    }
+
+    fn step(&self, view: &View<'_>, offered: &Offered) -> Result<MergeStep, StoreError> {
+        let Offered { record, version, earlier, .. } = offered;
+        let ours = view.row(record)?.map(|(_, version)| version);
+        let was_here = version.writes().all(|(node, timestamp)| {
+            self.batch.remote_members.contains(&node)
+                || self.receipt.covers(NodeTag::of(node), timestamp)
+        });
+        let had_up_to = if was_here { Timestamp::MAX } else { self.batch.replicated_up_to };
+        let looks_later = ours.as_ref().is_some_and(|ours| version.rank() > ours.rank());
+        let context = MergeContext {
+            now: view.now,
+            latest_date: self.latest_date,
+            replicated_up_to: self.batch.replicated_up_to,
+            purged_up_to: had_up_to.min(self.purge_horizon),
+            is_replaced_there: ours.as_ref().is_some_and(|ours| earlier.contains(&ours.uuid)),
+            is_replaced_here: looks_later && is_in_history(view, record, version.uuid)?,
+            new_id: new_version_id(),
+        };
+        let step = merge_record(record, ours.as_ref(), version, &context);
+        let withheld = match (step.body(), record.kind) {
+            _ if self.batch.may_open || record.key.is_system() => None,
+            (Some(body), Kind::Meta) => {
+                opens_own_keys(view, &record.key, body)?.then_some(Withheld::OpensKeys)
+            }
+            (Some(Body::Value(_)), Kind::Value) => {
+                self.is_revealed(view, offered)?.then_some(Withheld::Revealed)
+            }
+            _ => None,
+        };
+        Ok(withheld.map_or(step, MergeStep::Withhold))
+    }
+
+    /// Whether users could read a value here who cannot in its own store.
+    fn is_revealed(&self, view: &View<'_>, offered: &Offered) -> Result<bool, StoreError> {
+        let Some((record, version)) = offered.governing.clone() else { return Ok(false) };
+        let Body::Meta(there) = version.body.clone() else { return Ok(false) };
+        let (governor, mut here) = view.governing_metadata(&offered.record.key)?.unzip();
+        // A real merge has written the metadata by now. Both keys are ancestors of the value, so the longer one is nearer.
+        if self.is_dry_run
+            && governor.is_none_or(|key| key.as_str().len() <= record.key.as_str().len())
+        {
+            let metadata = Offered { record, version, earlier: Vec::new(), governing: None };
+            if let Some(Body::Meta(merged)) = self.step(view, &metadata)?.body() {
+                here = Some(merged);
+            }
+        }
+        Ok(reveals(&there, &here.unwrap_or_default()))
+    }
+}
+
+fn is_in_history(view: &View<'_>, record: &RecordId, id: VersionId) -> Result<bool, StoreError> {
+    let (start, end) = rows::revisions_of(record);
+    let mut revisions = view.read.scan(Column::Revisions, &start, &end);
+    while let Some((row_key, _)) = revisions.next()? {
+        if rows::read_revision_key(row_key)?.1.uuid == id {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether this store has values at or below `key` that `metadata` there would open.
+fn opens_own_keys(view: &View<'_>, key: &Key, metadata: Body) -> Result<bool, StoreError> {
+    let governing = |key: Option<Key>| -> Result<Meta, StoreError> {
+        let found = key.map(|key| view.governing_metadata(&key)).transpose()?.flatten();
+        Ok(found.map(|(_, meta)| meta).unwrap_or_default())
+    };
+    let after =
+        if let Body::Meta(meta) = metadata { meta } else { governing(key.ancestors().next())? };
+    Ok(opens(&governing(Some(key.clone()))?, &after)
+        && (view.current(key)?.is_ok() || view.has_values_below(key)?))
+}

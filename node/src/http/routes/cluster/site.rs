@@ -1,0 +1,55 @@
+//! Removes a whole site from the cluster: the own one leaves, and a lost one is forgotten.
+
+use std::time::Duration;
+
+use kvs_client::full::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::{cluster, status_of};
+use crate::http::handler::json_body;
+use crate::http::handler::response::json;
+use crate::http::openapi::describe::Describe as _;
+use crate::http::{Call, HandlerResult, Problem};
+
+/// How long a request waits for the site to leave, before it returns the progress.
+const LEAVE_WAIT: Duration = Duration::from_secs(5);
+
+/// `POST /cluster/site/leave`: all members of this site leave the cluster permanently.
+pub(crate) async fn leave(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let status = status_of(&call.node).await?;
+    let mut remaining = cluster(&call.node)?.leave_site(call.node.database(), &status)?;
+    // Either way, the response has the progress.
+    let _ = tokio::time::timeout(LEAVE_WAIT, remaining.wait_for(Vec::is_empty)).await;
+    let remaining = remaining.borrow().iter().map(|member| member.uuid()).collect();
+    json(&SiteDeparture { remaining })
+}
+
+pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
+    let leaving = "The members leave one by one, and the last hands all data over to another site. \
+                   Repeat the request on the same node until `remaining` is empty.";
+    operation
+        .summary(Some("Removes the site of this node from its cluster permanently"))
+        .answers::<SiteDeparture>(200, leaving)
+        .refuses(&[404, 409, 503])
+}
+
+/// `POST /cluster/site/forget`: removes all members of a site that will not come back.
+pub(crate) async fn forget(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let ForgetSiteRequest { site } = json_body::read(&call)?;
+    let name = site.parse().map_err(|error| Problem::Content(format!("site: {error}")))?;
+    cluster(&call.node)?.forget_site(name).await?;
+    tracing::warn!(site, "a site was removed from the cluster");
+    json(&status_of(&call.node).await?)
+}
+
+pub(crate) fn describe_forget(operation: OperationBuilder) -> OperationBuilder {
+    let forgotten = "Its members were removed. Writes that only they had are lost.";
+    operation
+        .summary(Some("Removes a site that will not come back"))
+        .takes_json::<ForgetSiteRequest>()
+        .answers::<ClusterStatus>(200, forgotten)
+        .refuses(&[404, 409, 422, 503])
+}

@@ -1,0 +1,193 @@
+//! The requests that are held until something changes that they read. Those for the same content share one read of the
+//! store and its encoded answer, if their callers have the same rights.
+
+use std::fmt;
+use std::sync::Arc;
+
+use kvs_core::account::Rights;
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::ConsulError;
+use super::answer::{Answer, Selection};
+use crate::http::Problem;
+use crate::http::routes::changes::watchers::{RowWatch, Watchers};
+use crate::node::Node;
+use crate::storage::caller::Caller;
+
+/// Responses that are kept, if they are small. Larger ones are fewer.
+const KEPT_ANSWERS: usize = 32;
+
+/// All held requests of a node.
+pub(crate) struct Watches {
+    /// Of many requests for the same, only one reads the store after a change.
+    answers: Cache<AnswerId, Arc<Answer>, BodyLength>,
+    places: Semaphore,
+    limit: usize,
+}
+
+/// Identifies the response to a request that is held, until what it reads changes.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct AnswerId {
+    selection: Selection,
+    audience: Audience,
+    change: u64,
+}
+
+/// Callers who may read the same.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Audience {
+    Unrestricted,
+    Anonymous,
+    User(Rights),
+}
+
+impl Audience {
+    fn of(caller: &Caller) -> Self {
+        match caller.authenticated() {
+            _ if caller.is_unrestricted() => Self::Unrestricted,
+            Some(user) => Self::User(user.rights.clone()),
+            None => Self::Anonymous,
+        }
+    }
+}
+
+#[derive(Clone)]
+struct BodyLength;
+
+impl Weighter<AnswerId, Arc<Answer>> for BodyLength {
+    fn weight(&self, _id: &AnswerId, answer: &Arc<Answer>) -> u64 {
+        1_024 + answer.body.as_ref().map_or(0, |body| body.len() as u64)
+    }
+}
+
+impl fmt::Debug for Watches {
+    /// Omits keys.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watches").field("held", &self.held()).finish_non_exhaustive()
+    }
+}
+
+impl Watches {
+    /// At most `limit` requests are held. Responses to them have up to `answer_size` bytes.
+    pub(crate) fn new(limit: usize, answer_size: usize) -> Self {
+        Self {
+            answers: Cache::with_weighter(KEPT_ANSWERS, 2 * answer_size as u64, BodyLength),
+            places: Semaphore::new(limit),
+            limit,
+        }
+    }
+
+    /// The number of held requests.
+    pub(crate) fn held(&self) -> usize {
+        self.limit - self.places.available_permits()
+    }
+
+    /// Watches what a request reads.
+    pub(super) fn watch(
+        &self,
+        watchers: &Arc<Watchers>,
+        node: &Arc<Node>,
+        selection: &Selection,
+    ) -> Result<Watch<'_>, ConsulError> {
+        let place =
+            self.places.try_acquire().map_err(|_full| ConsulError::TooManyHeld(self.limit))?;
+        let rows = watchers.watch_rows(node, selection.rows());
+        Ok(Watch { watches: self, selection: selection.clone(), rows, _place: place })
+    }
+}
+
+/// A request that is held until something changes that it reads.
+pub(super) struct Watch<'a> {
+    watches: &'a Watches,
+    selection: Selection,
+    pub(super) rows: RowWatch,
+    _place: SemaphorePermit<'a>,
+}
+
+impl Watch<'_> {
+    /// The present response. Changes from now on end the next [`RowWatch::changed`].
+    pub(super) async fn read(
+        &mut self,
+        node: &Arc<Node>,
+        caller: &Caller,
+    ) -> Result<Arc<Answer>, Problem> {
+        let (selection, change) = (&self.selection, self.rows.last_change());
+        let answers = &self.watches.answers;
+        let id = AnswerId { selection: selection.clone(), audience: Audience::of(caller), change };
+        let now = node.database().now();
+        let has_expired = |answer: &Answer| answer.expiry.is_some_and(|expiry| expiry <= now);
+        answers.remove_if(&id, |answer| has_expired(answer));
+        let reading = async { selection.read(node, caller).await.map(Arc::new) };
+        answers.get_or_insert_async(&id, reading).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::consul::KeyPath;
+    use kvs_core::{Key, RecordId};
+
+    use super::*;
+    use crate::http::routes::changes::watchers::tests::{Fixture, write};
+    use crate::http::routes::consul::answer::Form;
+
+    fn watch<'a>(watches: &'a Watches, fixture: &Fixture, path: &str, form: Form) -> Watch<'a> {
+        let selection = Selection { path: KeyPath::parse(path).unwrap(), form };
+        watches.watch(fixture.watchers(), fixture.node(), &selection).unwrap()
+    }
+
+    /// Which requests a write wakes.
+    async fn woken(node: &Arc<Node>, held: &mut [Watch<'_>], record: RecordId) -> Vec<bool> {
+        let before: Vec<_> = held.iter_mut().map(|watch| watch.rows.last_change()).collect();
+        write(node, record).await;
+        held[0].rows.catch_up(node).await;
+        held.iter_mut().zip(before).map(|(watch, last)| watch.rows.last_change() != last).collect()
+    }
+
+    #[tokio::test]
+    async fn a_write_wakes_only_those_who_read_its_key() {
+        let (fixture, watches) = (Fixture::start(), Watches::new(6, 1 << 20));
+        let keys = Form::Keys { separator: String::new() };
+        let paths = [
+            ("a/b", Form::Pair),
+            ("a/", Form::Pairs),
+            ("", keys),
+            ("a", Form::Pair),
+            ("a/b/c", Form::Pairs),
+            ("b", Form::Pairs),
+        ];
+        let mut held = paths.map(|(path, form)| watch(&watches, &fixture, path, form));
+        assert_eq!(watches.held(), 6);
+        let key = Key::client("a/b").unwrap();
+        let by_value = woken(fixture.node(), &mut held, RecordId::value(key.clone())).await;
+        assert_eq!(by_value, [true, true, true, false, false, false]);
+        // Others may now be allowed to read what is below.
+        let by_metadata = woken(fixture.node(), &mut held, RecordId::meta(key)).await;
+        assert_eq!(by_metadata, [true, true, true, false, true, false]);
+
+        drop(held);
+        assert_eq!(watches.held(), 0);
+        fixture.stop().await;
+    }
+
+    #[tokio::test]
+    async fn the_store_is_read_once_for_all_who_wait_for_the_same() {
+        let (fixture, watches) = (Fixture::start(), Watches::new(2, 1 << 20));
+        let key = Key::client("a/b").unwrap();
+        for (path, form) in [("a", Form::Pairs), ("a/b", Form::Pair)] {
+            let mut held = [0, 1].map(|_| watch(&watches, &fixture, path, form.clone()));
+            let mut answers = Vec::new();
+            for _ in 0..2 {
+                woken(fixture.node(), &mut held, RecordId::value(key.clone())).await;
+                for watch in &mut held {
+                    answers.push(watch.read(fixture.node(), &Caller::local_admin()).await.unwrap());
+                }
+            }
+            let is_same = |one: usize, other: usize| Arc::ptr_eq(&answers[one], &answers[other]);
+            assert_eq!([is_same(0, 1), is_same(1, 2), is_same(2, 3)], [true, false, true]);
+        }
+        fixture.stop().await;
+    }
+}

@@ -1,0 +1,251 @@
+//! PUT and DELETE.
+
+use bytes::Bytes;
+use http::StatusCode;
+use kvs_core::codec::MAX_REVISIONS;
+use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash};
+use kvs_core::decide::Condition;
+use kvs_core::json::{self, JsonError};
+use kvs_core::value::{ContentType, Value};
+use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
+
+use super::error::LOCKS;
+use super::{ConsulError, check_parameters};
+use crate::http::handler::acks::{AckParameters, Acks};
+use crate::http::handler::query::Query;
+use crate::http::handler::{response, value};
+use crate::http::write::{Change, Intent, commit, prepare, submit};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::node::Node;
+use crate::storage::records::Revision;
+use crate::storage::writer::WriteError;
+
+const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
+                             clients could both succeed; `consul_cas_in_cluster` allows it nevertheless";
+
+pub(crate) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
+    check_parameters(&call.node, &mut call.query)?;
+    if call.query.take("acquire").is_some() || call.query.take("release").is_some() {
+        return Err(LOCKS.into());
+    }
+    let flags = call.query.take_number("flags")?.unwrap_or_default();
+    let cas = take_cas(&call.node, &mut call.query)?;
+    let key = match path.key() {
+        // A folder, which exists as soon as there is a key in it.
+        Err(KeyError::TrailingSlash) if call.body.is_empty() => return response::json(&true),
+        Err(KeyError::Empty) => return Err(ConsulError::NoKey.into()),
+        key => key?,
+    };
+    let condition = match cas {
+        None => Condition::Always,
+        Some(0) => Condition::Absent,
+        Some(index) => match version_with(&call, &key, index).await? {
+            Some(condition) => condition,
+            None => return response::json(&false),
+        },
+    };
+    // By default, as many nodes as the metadata of the key asks for.
+    let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
+    let body = Body::Value(value_of(&call).await?);
+    let mut intent = Intent::new(key, Change::Put(body, None), condition).with_flags(flags);
+    if path.had_double_slash() {
+        intent.id = with_double_slash(intent.id);
+    }
+    // The same bytes are written again, too. Consul would skip that, but here another value may be on its way to this
+    // node, which would win over the value that the client has written last.
+    match commit(&call, &intent).await {
+        Ok(_) => acknowledge(&call, acks).await,
+        Err(Problem::Precondition(_)) => response::json(&false),
+        Err(problem) => Err(problem),
+    }
+}
+
+pub(crate) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
+    check_parameters(&call.node, &mut call.query)?;
+    let is_recursive = call.query.take("recurse").is_some();
+    let cas = take_cas(&call.node, &mut call.query)?;
+    if is_recursive {
+        if cas.is_some() {
+            return Err(ConsulError::Conflicting("cas, recurse").into());
+        }
+        return delete_prefix(&call, path).await;
+    }
+    let key = match path.key() {
+        Err(KeyError::Empty) => return Err(ConsulError::NoKey.into()),
+        // There is no such key, which is what the client wants.
+        Err(_) => return response::json(&true),
+        Ok(key) => key,
+    };
+    check_spelling(&call, &key, path.had_double_slash()).await?;
+    let condition = match cas {
+        None => Condition::Always,
+        Some(index) => match version_with(&call, &key, index).await? {
+            Some(condition) => condition,
+            None => return response::json(&is_absent(&call, &key).await?),
+        },
+    };
+    let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
+    if delete_key(&call, &key, condition).await? {
+        acknowledge(&call, acks).await
+    } else {
+        response::json(&false)
+    }
+}
+
+/// Refuses to delete `a/b` if it was written as `a//b`. Terraform's `consul_key_prefix` writes the names that it wants, and
+/// then deletes all others that a list returns: it would delete what it has just written. Refusing the write instead would
+/// break every client that only joins paths carelessly.
+///
+/// Likewise refuses to delete `a//b` if it was written as `a/b` since: that is how `consul_keys` corrects the path.
+async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Result<(), Problem> {
+    let owned = key.clone();
+    let reading = call.view(move |view| {
+        let mut spellings = Vec::new();
+        view.visit_history(
+            &owned,
+            UnixMillis(0),
+            Timestamp::MAX,
+            |Revision { version, .. }| {
+                let has_value = version.absence(view.now).is_none();
+                spellings.extend(has_value.then(|| has_double_slash(version.uuid)));
+                has_value && spellings.len() <= MAX_REVISIONS
+            },
+        )?;
+        Ok(spellings)
+    });
+    let spellings = reading.await?;
+    if spellings.first() == Some(&!with_double_slash) && spellings.contains(&true) {
+        return Err(ConsulError::DoubleSlash(key.to_string()).into());
+    }
+    Ok(())
+}
+
+/// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
+async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
+    let limit = call.node.database().settings().limits.scan_keys;
+    let found = call.view(move |view| {
+        let mut keys = Vec::new();
+        view.visit_prefix(&path.rows_of_prefix(), |key, head, _row| {
+            if head.absence(view.now).is_none() {
+                keys.push(key);
+            }
+            Ok(keys.len() <= limit)
+        })?;
+        Ok(keys)
+    });
+    let keys = found.await?;
+    if keys.len() > limit {
+        return Err(ConsulError::TooManyKeys(limit).into());
+    }
+    let mut writes = Vec::with_capacity(keys.len());
+    for key in &keys {
+        let intent = Intent::new(key.clone(), Change::Tombstone, Condition::Always);
+        writes.push(prepare(call, &intent).await?);
+    }
+    let acks = Acks::check(call, AckParameters::default(), keys.iter()).await?;
+    let group = call.node.database().settings().limits.batch_items;
+    let mut writes = writes.into_iter();
+    for keys in keys.chunks(group) {
+        let group = writes.by_ref().take(group).collect();
+        let results = submit(call, &call.node.database().attempts(), group).await?;
+        for (key, result) in keys.iter().zip(results) {
+            match result {
+                Ok(_) => {}
+                // Its owner has changed meanwhile.
+                Err(WriteError::Rejected(_)) => {
+                    delete_key(call, key, Condition::Always).await?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    acknowledge(call, acks).await
+}
+
+/// Returns whether the condition holds.
+async fn delete_key(call: &Call, key: &Key, condition: Condition) -> Result<bool, Problem> {
+    match commit(call, &Intent::new(key.clone(), Change::Tombstone, condition)).await {
+        // To this caller, the key does not exist.
+        Ok(_) | Err(Problem::Absent(_)) => Ok(true),
+        Err(Problem::Precondition(current)) => Ok(current.is_none()),
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Waits for other nodes if the metadata of the key asks for that.
+async fn acknowledge(call: &Call, acks: Acks) -> HandlerResult {
+    let response = acks.wait(call, response::json(&true)?).await;
+    // Clients take every status but 200 for an error, and so it is: the write may be lost with this node.
+    if response.status() == StatusCode::ACCEPTED {
+        Err(ConsulError::TooFewAcks.into())
+    } else {
+        Ok(response)
+    }
+}
+
+/// The condition that the version with this index is still the current one; `None` if it is not.
+async fn version_with(call: &Call, key: &Key, index: u64) -> Result<Option<Condition>, Problem> {
+    let Some(version) = call.node.database().newest(&call.caller, key).await? else {
+        return Ok(None);
+    };
+    let head = version.head();
+    let is_current =
+        head.absence(call.node.database().now()).is_none() && modify_index(key, &head) == index;
+    Ok(is_current.then(|| Condition::Is(vec![head.uuid])))
+}
+
+async fn is_absent(call: &Call, key: &Key) -> Result<bool, Problem> {
+    let version = call.node.database().newest(&call.caller, key).await?;
+    Ok(version.is_none_or(|version| version.absence(call.node.database().now()).is_some()))
+}
+
+/// Takes the parameter `cas`, which only one node can check for all.
+fn take_cas(node: &Node, query: &mut Query) -> Result<Option<u64>, Problem> {
+    let cas = query.take_number("cas")?;
+    let others =
+        node.cluster().map_or(0, |cluster| cluster.engine.latest().coverage.others_with_data.len());
+    if cas.is_some() && others > 0 && !node.database().settings().consul_cas_in_cluster {
+        return Err(ConsulError::Unsupported(SEVERAL_NODES).into());
+    }
+    Ok(cas)
+}
+
+/// The body as a value. Its content type is ignored, since some clients send `application/json` with anything.
+async fn value_of(call: &Call) -> Result<Value, Problem> {
+    let (node, body) = (call.node.clone(), call.body.clone());
+    let building = move || {
+        let settings = node.database().settings();
+        let content_type = content_type(&body, settings.limits.json_depth);
+        value::compressed(settings, content_type, body)
+    };
+    value::offload_if_large(call.body.len(), building).await
+}
+
+fn content_type(body: &Bytes, json_depth: usize) -> ContentType {
+    let text = match json::check(body, json_depth) {
+        Ok(_) => return ContentType::JSON,
+        Err(JsonError::NotUtf8(_)) => "application/octet-stream",
+        Err(_) => "text/plain; charset=utf-8",
+    };
+    ContentType::parse(text).unwrap_or(ContentType::JSON)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_content_type_is_that_of_the_bytes() {
+        for (body, expected) in [
+            (&b"{\"a\": 1}"[..], "application/json"),
+            (b"80", "application/json"),
+            (b"hello", "text/plain; charset=utf-8"),
+            (b"", "text/plain; charset=utf-8"),
+            (b"[[[]]]", "text/plain; charset=utf-8"),
+            (b"\xff\x00", "application/octet-stream"),
+        ] {
+            let found = content_type(&Bytes::copy_from_slice(body), 2);
+            assert_eq!(found.as_str(), expected, "{body:?}");
+        }
+    }
+}

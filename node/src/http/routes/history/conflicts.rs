@@ -1,0 +1,147 @@
+//! `/kv/{prefix}/_conflicts`: concurrent writes of which one lost.
+
+use std::time::Duration;
+
+use kvs_client::{self as api, ConflictVersion, JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
+use kvs_core::account::{AccountPath, Directory};
+use kvs_core::conflict::{Conflict, FieldValues, Winner};
+use kvs_core::fields::Field;
+use kvs_core::{Body, Key, Prefix, UnixMillis, Version};
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value as Json, json};
+use utoipa::openapi::path::OperationBuilder;
+
+use crate::http::handler::response::{ListBody, with_type};
+use crate::http::handler::ttl;
+use crate::http::openapi::describe::{Describe as _, count, text};
+use crate::http::routes::history;
+use crate::http::routes::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
+use crate::http::{Call, HandlerResult};
+use crate::storage::records::{ConflictPosition, Cursor as _, View};
+use crate::storage::store::StoreError;
+
+pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
+    let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let after = call.query.take("after");
+    let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
+    call.query.finish()?;
+    let answer_size = call.node.database().settings().limits.answer_size.as_len();
+    let node = call.node.clone();
+    let body = call.view(move |view| {
+        let mut body = ListBody::new(answer_size);
+        let mut at = after;
+        // One by one, since their values may fill the response.
+        for _ in 0..limit {
+            let page = view.conflicts(&prefix, at.as_ref(), 1)?;
+            for conflict in &page.items {
+                let mut item = item(view, conflict)?;
+                if let Some(route) = account_route(
+                    &node.database().authenticator().directory(),
+                    &conflict.key,
+                    view.now,
+                ) {
+                    item.key = route;
+                }
+                if !body.add_json(&item) {
+                    return Ok(body.finish(at.map(|at| at.to_text()).as_deref()));
+                }
+            }
+            at = page.next;
+            if at.is_none() {
+                break;
+            }
+        }
+        Ok(body.finish(at.map(|at| at.to_text()).as_deref()))
+    });
+    Ok(with_type(JSON_CONTENT_TYPE, body.await?))
+}
+
+pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists conflicts at and below a prefix, the latest first"))
+        .description(Some(
+            "Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
+             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users \
+             and groups are listed without a prefix, for callers who may read these.",
+        ))
+        .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
+        .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
+        .answers::<PageView<api::Conflict>>(200, "The conflicts, with both values.")
+}
+
+pub(crate) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict, StoreError> {
+    let Winner { uuid, timestamp, origin } = conflict.winner;
+    let winner = ConflictVersion {
+        uuid: uuid.uuid(),
+        timestamp: timestamp.millis().0,
+        origin: origin.uuid(),
+        op: None,
+        data: None,
+        content_type: None,
+        data_base64: None,
+    };
+    let lost = ConflictVersion {
+        uuid: conflict.lost.uuid.uuid(),
+        timestamp: conflict.lost.timestamp.millis().0,
+        origin: conflict.lost.origin.node.uuid(),
+        ..winner.clone()
+    };
+    let key = conflict.key.as_str();
+    let reason = history::reason(conflict.reason);
+    if let Some(FieldValues { field, lost: lost_value, winner: value }) = &conflict.field {
+        let (lost, winner) =
+            (with_field(lost, *field, lost_value), with_field(winner, *field, value));
+        return Ok(api::Conflict { key: format!("{key}/_metadata"), reason, lost, winner });
+    }
+    let winner = match view.winner(conflict)? {
+        Some(version) => with_content(winner, &version)?,
+        None => winner,
+    };
+    Ok(api::Conflict {
+        key: key.to_owned(),
+        reason,
+        lost: with_content(lost, &conflict.lost)?,
+        winner,
+    })
+}
+
+/// The route of the account with this key; nothing for other keys. It has ids in place of names that are gone.
+fn account_route(directory: &Directory, key: &Key, now: UnixMillis) -> Option<String> {
+    let (group, user) = match AccountPath::parse(key)? {
+        AccountPath::User(name) => return Some(format!("/api/users/{name}")),
+        AccountPath::Group(name) => return Some(format!("/api/groups/{name}")),
+        AccountPath::Membership(group, user) => (group, user),
+        _ => return None,
+    };
+    let group =
+        directory.group_by_id(group).map_or(group.to_string(), |group| group.name.to_string());
+    let user =
+        directory.user_by_id(user, now).map_or(user.to_string(), |user| user.name.to_string());
+    Some(format!("/api/groups/{group}/members/{user}"))
+}
+
+/// Adds the value of a field, as a patch would have it.
+fn with_field(shown: ConflictVersion, field: Field, value: &Json) -> ConflictVersion {
+    let value = match (field, value.as_u64()) {
+        (Field::Ttl, Some(millis)) => json!(ttl::text(Duration::from_millis(millis))),
+        _ => value.clone(),
+    };
+    let data = to_raw_value(&json!({ field.name(): value })).ok();
+    ConflictVersion { op: Some(RevisionOp::Put), data, ..shown }
+}
+
+/// Adds the value of a version, or that it is a delete.
+fn with_content(shown: ConflictVersion, version: &Version) -> Result<ConflictVersion, StoreError> {
+    let Body::Value(value) = &version.body else {
+        return Ok(ConflictVersion { op: Some(RevisionOp::Delete), ..shown });
+    };
+    let damaged = |error: String| StoreError::Damaged(format!("version {}: {error}", version.uuid));
+    let bytes = value.bytes().map_err(|error| damaged(error.to_string()))?;
+    let value = if value.content_type.is_json() {
+        let text = String::from_utf8(bytes.to_vec()).map_err(|error| damaged(error.to_string()))?;
+        api::Value::Json(RawValue::from_string(text).map_err(|error| damaged(error.to_string()))?)
+    } else {
+        api::Value::bytes(value.content_type.as_str(), bytes)
+    };
+    Ok(ConflictVersion { op: Some(RevisionOp::Put), ..shown }.with_value(value))
+}

@@ -1,0 +1,76 @@
+//! `/kv/{prefix}/_recent`: the versions of all keys of a prefix, newest first, with their authors.
+
+use std::collections::BTreeMap;
+
+use kvs_client::{Page, RecentVersion, RevisionOp};
+use kvs_core::{BodyKind, Head, Kind, Prefix, RecordId, Right, Timestamp, UserId, VersionId};
+use utoipa::openapi::path::OperationBuilder;
+
+use super::{RevisionCursor, past};
+use crate::http::handler::response::json;
+use crate::http::openapi::describe::{Describe as _, count, text, text_like};
+use crate::http::request::auth;
+use crate::http::routes::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
+use crate::http::{Call, HandlerResult};
+use crate::storage::records::{Cursor as _, Recent, RecordPosition};
+
+pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
+    auth::check_reads_within(&call.caller, &prefix)?;
+    let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let after =
+        call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
+    let until = call.query.take_time("until")?.map_or(Timestamp::MAX, Timestamp::at);
+    call.query.finish()?;
+    let before = after
+        .map_or((until, VersionId::from_bytes([0; 16])), |after| (after.timestamp, after.uuid));
+    let oldest = call.node.database().oldest_revision();
+    // One more shows whether there is another page.
+    let mut recent = Recent { before, oldest, limit: limit + 1, found: BTreeMap::new() };
+    let mut next = Some(RecordPosition::first(Kind::Meta));
+    while let Some(from) = next {
+        let prefix = prefix.clone();
+        (next, recent) = call
+            .view(move |view| Ok((view.find_recent(&prefix, &from, &mut recent)?, recent)))
+            .await?;
+    }
+    let last = recent.found.keys().nth(1).filter(|_| recent.found.len() > limit);
+    let next = last.map(|&(timestamp, uuid)| RevisionCursor { timestamp, uuid }.to_text());
+    let items =
+        recent.found.values().rev().take(limit).map(|(record, head)| item(&call, record, head));
+    json(&Page { items: items.collect(), next })
+}
+
+fn item(call: &Call, record: &RecordId, head: &Head) -> RecentVersion {
+    let database = call.node.database();
+    let author = head.lineage.and_then(|lineage| lineage.author);
+    let may_name = author == call.caller.user() || call.caller.permits(Right::ReadUsers);
+    let name = |id| {
+        Some(database.authenticator().directory().user_by_id(id, database.now())?.name.to_string())
+    };
+    RecentVersion {
+        key: record.key.to_string(),
+        metadata: record.kind == Kind::Meta,
+        uuid: head.uuid.uuid(),
+        timestamp: head.timestamp.millis().0,
+        op: if head.body == BodyKind::Tombstone { RevisionOp::Delete } else { RevisionOp::Put },
+        origin: head.origin.node.uuid(),
+        author: author.map(UserId::uuid),
+        author_name: author.filter(|_| may_name).and_then(name),
+    }
+}
+
+pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists the versions that this node has at and below a prefix, newest first"))
+        .description(Some(
+            "Each page reads all keys of the prefix. To follow changes, use `_changes`.",
+        ))
+        .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
+        .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
+        .query(
+            "until",
+            text_like(past::TIME),
+            "List only versions before this time, in Unix milliseconds or RFC 3339.",
+        )
+        .answers::<Page<RecentVersion>>(200, "The versions.")
+}

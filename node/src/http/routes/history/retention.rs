@@ -1,0 +1,78 @@
+//! `/kv/{prefix}/_retention`: for how long a prefix keeps every version.
+
+use kvs_client::{Page, Retention, RetentionRequest};
+use kvs_core::Prefix;
+use kvs_core::retention::RetentionRule;
+use kvs_core::rules::RuleKind;
+use utoipa::openapi::path::OperationBuilder;
+
+use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::response::{json, no_content};
+use crate::http::handler::{json_body, ttl};
+use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::routes::history;
+use crate::http::{Call, HandlerResult, Problem, rules};
+use crate::storage::local;
+
+pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
+    call.query.finish()?;
+    let retentions = call.view(|view| local::retentions(view.read)).await?;
+    let purge_horizon = call.node.database().purge_horizon().millis();
+    let listed = retentions.iter().filter(|(prefix, retention)| {
+        !retention.period.is_zero() && rules::is_listed(&call, prefix, &asked)
+    });
+    let items = listed.map(|(prefix, retention)| Retention {
+        prefix: prefix.as_str().to_owned(),
+        period: ttl::text(retention.period),
+        complete_from: retentions.complete_from(prefix.as_str(), purge_horizon).0,
+    });
+    json(&Page { items: items.collect(), next: None })
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists the retention periods above, at and below a prefix"))
+        .answers::<Page<Retention>>(200, "All of them, on one page.")
+}
+
+pub(crate) async fn set(mut call: Call, prefix: Prefix) -> HandlerResult {
+    rules::check_change(&call, &prefix)?;
+    if prefix.as_str().contains('*') {
+        return Err(Problem::Content(
+            "a retention period is for a prefix, not for a pattern with *".to_owned(),
+        ));
+    }
+    history::check_enabled(&call)?;
+    let acks = Acks::of_parameter(&mut call).await?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let RetentionRequest { period } = json_body::read(&call)?;
+    let period =
+        ttl::parse(&period).map_err(|reason| Problem::Content(format!("period: {reason}")))?;
+    let rule = RetentionRule { prefix: prefix.as_str().to_owned(), period };
+    rules::set(&call, RuleKind::Retention, prefix.as_str(), &rule).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Makes a key and all keys below it keep every version for a period"))
+        .takes_json::<RetentionRequest>()
+        .answers_with(204, response_with("The period was set.", &[]))
+        .refuses(&[404, 422])
+}
+
+pub(crate) async fn delete(mut call: Call, prefix: Prefix) -> HandlerResult {
+    rules::check_change(&call, &prefix)?;
+    let acks = Acks::of_parameter(&mut call).await?;
+    rules::delete(&call, RuleKind::Retention, prefix.as_str()).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some(
+            "Ends the retention period of a prefix, and deletes the versions that only it has kept",
+        ))
+        .answers_with(204, response_with("The period was ended.", &[]))
+        .refuses(&[404])
+}

@@ -1,0 +1,150 @@
+//! The results of a batch, in the order of its items.
+
+use std::io::Write as _;
+
+use http::StatusCode;
+use kvs_client::JSON_CONTENT_TYPE;
+use kvs_core::{Body, Key, Right};
+
+use super::Finished;
+use crate::http::handler::response::with_type;
+use crate::http::handler::value;
+use crate::http::{Call, HandlerResult, Problem, denial};
+use crate::storage::records::View;
+use crate::storage::writer::Receipt;
+
+/// Bytes of a typical result, for the initial capacity.
+const TYPICAL_SIZE: usize = 112;
+
+/// The response to a batch after all writes.
+pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
+    let limit = call.node.database().settings().limits.answer_size.as_len();
+    let text = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
+        let write = move |view: &View<'_>| {
+            let mut hidden = Vec::new();
+            let text = text(Some(view), items, limit, &mut hidden);
+            Ok((text, hidden))
+        };
+        let (text, hidden) = call.view(write).await?;
+        for key in &hidden {
+            denial::record_hidden(call, key, Right::Read);
+        }
+        text
+    } else {
+        text(None, items, limit, &mut Vec::new())
+    };
+    Ok(with_type(JSON_CONTENT_TYPE, text))
+}
+
+/// Writes all results. Adds keys that the caller may not read to `hidden`.
+fn text(
+    view: Option<&View<'_>>,
+    items: Vec<Finished>,
+    limit: usize,
+    hidden: &mut Vec<Key>,
+) -> Vec<u8> {
+    let mut out = Vec::with_capacity(12 + items.len() * TYPICAL_SIZE);
+    out.extend_from_slice(b"{\"items\":[");
+    for (at, item) in items.into_iter().enumerate() {
+        if at > 0 {
+            out.push(b',');
+        }
+        add(&mut out, view, item, limit, hidden);
+    }
+    out.extend_from_slice(b"]}");
+    out
+}
+
+/// Writes a result or, if it fails or does not fit into the response, a problem.
+fn add(
+    out: &mut Vec<u8>,
+    view: Option<&View<'_>>,
+    item: Finished,
+    limit: usize,
+    hidden: &mut Vec<Key>,
+) {
+    let start = out.len();
+    let is_get = matches!(item, Finished::Get(_));
+    let mut result = write(out, view, item, limit, hidden);
+    if is_get && out.len() > limit {
+        result = Err(Problem::TooLarge { what: "answer", limit });
+    }
+    if let Err(problem) = result {
+        out.truncate(start);
+        write_problem(out, &problem);
+    }
+}
+
+fn write(
+    out: &mut Vec<u8>,
+    view: Option<&View<'_>>,
+    item: Finished,
+    limit: usize,
+    hidden: &mut Vec<Key>,
+) -> Result<(), Problem> {
+    match item {
+        Finished::Refused(problem) => Err(problem),
+        // Nothing more fits, so it need not be read.
+        Finished::Get(_) if out.len() >= limit => Err(Problem::TooLarge { what: "answer", limit }),
+        Finished::Get(key) => read(out, view, key, hidden),
+        Finished::NoContent => {
+            write_status(out, StatusCode::NO_CONTENT);
+            out.push(b'}');
+            Ok(())
+        }
+        Finished::Put(receipt) => {
+            write_receipt(out, &receipt);
+            Ok(())
+        }
+    }
+}
+
+fn read(
+    out: &mut Vec<u8>,
+    view: Option<&View<'_>>,
+    key: Key,
+    hidden: &mut Vec<Key>,
+) -> Result<(), Problem> {
+    let view = view.ok_or_else(|| Problem::Internal("a batch has no view to read".to_owned()))?;
+    let version = match view.current(&key)? {
+        Ok(version) => version,
+        Err(absence) => {
+            if view.hides(&key) {
+                hidden.push(key);
+            }
+            return Err(Problem::Absent(absence));
+        }
+    };
+    let Body::Value(value) = &version.body else {
+        return Err(Problem::Internal(format!("version {} is no value", version.uuid)));
+    };
+    write_status(out, StatusCode::OK);
+    out.push(b',');
+    value::write_members(out, version.uuid, version.timestamp.millis(), value)?;
+    out.push(b'}');
+    Ok(())
+}
+
+fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
+    write_status(out, if receipt.created { StatusCode::CREATED } else { StatusCode::OK });
+    out.push(b',');
+    value::write_identity(out, receipt.uuid, receipt.timestamp.millis());
+    out.push(b'}');
+}
+
+/// Writes the beginning of a result.
+fn write_status(out: &mut Vec<u8>, status: StatusCode) {
+    out.extend_from_slice(b"{\"status\":");
+    out.extend_from_slice(status.as_str().as_bytes());
+}
+
+fn write_problem(out: &mut Vec<u8>, problem: &Problem) {
+    if let Problem::Damaged(error) | Problem::Internal(error) = problem {
+        tracing::error!(error, "an item of a batch failed");
+    }
+    write_status(out, problem.status());
+    // Writing plain structs to memory cannot fail.
+    let _ = write!(out, ",\"problem\":");
+    let _ = serde_json::to_writer(&mut *out, &problem.view(None));
+    out.push(b'}');
+}

@@ -1,0 +1,218 @@
+//! JSON Schemas: their routes, and the check of every value that a client writes.
+//!
+//! Versions of other nodes are never checked. A node that refused one would differ from the others for good.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_client::{Page, SchemaItem, Validation, Violation};
+use kvs_core::rules::RuleKind;
+use kvs_core::{Body, Key, Prefix};
+use kvs_schema::KeyPattern;
+use kvs_system::time::monotonic;
+use utoipa::openapi::path::OperationBuilder;
+
+use super::listing::tree::MAX_DEPTH;
+use super::listing::{MAX_ITEMS, take_after};
+use crate::database::schemas::{SchemaRule, StoredSchema};
+use crate::http::cursor_cipher::CursorCipher;
+use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::response::{json, no_content};
+use crate::http::handler::{json_body, value};
+use crate::http::openapi::describe::{
+    Describe as _, JSON, anything, bytes, response_with, switch, text,
+};
+use crate::http::request::auth;
+use crate::http::{Call, HandlerResult, Problem, rules};
+use crate::storage::records::{Entry, ListPosition, TreeBounds};
+
+/// A page of violations ends after this time, since each value can take a second.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+const AFTER: &str =
+    "Continue after this cursor, the `next` of the previous page, which can be empty.";
+
+/// Refuses a value that violates a schema of its key. The caller's permission is checked before, since the error
+/// reveals a part of the schema.
+pub(crate) async fn enforce(call: &Call, key: &Key, body: &Body) -> Result<(), Problem> {
+    let schemas = call.node.database().schemas();
+    let rules = schemas.of(key);
+    match body {
+        Body::Value(value) if !rules.is_empty() => {
+            // Boxed: it would otherwise enlarge the future of every write.
+            let violation = Box::pin(schemas.check(&rules, key, value)).await?;
+            violation.map_or(Ok(()), |violation| Err(Problem::SchemaViolated(Box::new(violation))))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// `POST /kv/{key}/_validate`.
+pub(crate) async fn validate(call: Call, key: Key) -> HandlerResult {
+    call.query.finish()?;
+    let schemas = call.node.database().schemas();
+    let rules = schemas.of(&key);
+    let violation = schemas.check(&rules, &key, &value::from_request(&call).await?).await?;
+    json(&Validation {
+        schemas: rules.iter().map(|rule| rule.pattern.0.to_string()).collect(),
+        violation,
+    })
+}
+
+pub(crate) fn describe_validate(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Checks a value against the schemas of a key, and writes nothing"))
+        .takes(
+            &[(JSON, anything()), ("application/octet-stream", bytes().into())],
+            "The value, as for a write.",
+        )
+        .answers::<Validation>(200, "The result.")
+}
+
+/// `GET /kv/{prefix}/_schemas`.
+pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
+    call.query.finish()?;
+    let item = |rule: Arc<SchemaRule>| SchemaItem {
+        pattern: rule.pattern.0.to_string(),
+        timestamp: rule.written.0,
+    };
+    let mut items: Vec<SchemaItem> = listed(&call, &asked).map(item).collect();
+    items.sort_by(|one, other| one.pattern.cmp(&other.pattern));
+    json(&Page { items, next: None })
+}
+
+fn listed(call: &Call, asked: &Prefix) -> impl Iterator<Item = Arc<SchemaRule>> {
+    let all = call.node.database().schemas().all();
+    all.into_iter().filter(|rule| rules::is_listed(call, &rule.pattern.prefix(), asked))
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists the schemas that can apply at and below a prefix"))
+        .answers::<Page<SchemaItem>>(200, "All of them, on one page.")
+}
+
+/// `GET /kv/{prefix}/_schema`. Callers can read the schemas above their scopes, too.
+pub(crate) async fn read(call: Call, path: Prefix) -> HandlerResult {
+    call.query.finish()?;
+    let pattern = pattern_of(path)?;
+    auth::check_reads_within(&call.caller, &pattern.prefix())?;
+    let rule = listed(&call, &Prefix::Root).find(|rule| rule.pattern == pattern);
+    json(&rule.ok_or(rules::absent(RuleKind::Schema))?.text)
+}
+
+fn pattern_of(path: Prefix) -> Result<KeyPattern, Problem> {
+    Ok(KeyPattern(match path {
+        Prefix::Root => Key::client("**")?,
+        Prefix::Under(key) => key,
+    }))
+}
+
+pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Reads the schema of a prefix or pattern"))
+        .answers_with(200, response_with("The JSON Schema.", &[(JSON, anything())]))
+        .refuses(&[404])
+}
+
+/// `PUT /kv/{prefix}/_schema`.
+pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
+    let pattern = pattern_of(path)?;
+    let prefix = pattern.prefix();
+    rules::check_change(&call, &prefix)?;
+    let (is_dry_run, after) = (call.query.take_switch("dry_run")?, take_after(&mut call, &prefix)?);
+    let acks = acks::AckParameters::take(&mut call)?;
+    call.query.finish()?;
+    let acks = Acks::check(&call, acks, std::iter::empty()).await?;
+    let rule = compile(&call, pattern).await?;
+    if !is_dry_run {
+        let stored =
+            StoredSchema { pattern: rule.pattern.0.to_string(), schema: rule.text.clone() };
+        rules::set(&call, RuleKind::Schema, &stored.pattern, &stored).await?;
+    }
+    let rules_of = |key: &Key| Vec::from_iter(rule.pattern.matches(key).then(|| rule.clone()));
+    let response = find_violations(&call, prefix, after, rules_of).await?;
+    Ok(if is_dry_run { response } else { acks.wait(&call, response).await })
+}
+
+async fn compile(call: &Call, pattern: KeyPattern) -> Result<Arc<SchemaRule>, Problem> {
+    json_body::expect_json(call, &["application/schema+json"], "application/json")?;
+    let database = call.node.database();
+    kvs_core::json::check(&call.body, database.settings().limits.json_depth)?;
+    let text =
+        serde_json::from_slice(&call.body).map_err(|error| Problem::Content(error.to_string()))?;
+    let rule = SchemaRule::new(pattern, text, database.now());
+    let compiling = database.schemas().run_long(move || match rule.compile() {
+        Ok(_) => Ok(Arc::new(rule)),
+        Err(error) => Err(Problem::Content(error.to_string())),
+    });
+    compiling.await?
+}
+
+pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
+    let about = "A prefix stands for a key and all keys below it. In a pattern, `*` stands for any characters within a \
+                 segment, and the segment `**` for any number of segments.";
+    acks::describe_without_default(operation)
+        .summary(Some("Sets the JSON Schema of a prefix or pattern"))
+        .description(Some(about))
+        .query("dry_run", switch(), "Only list the keys that violate the schema.")
+        .query("after", text(), AFTER)
+        .takes(&[(JSON, anything())], "The JSON Schema.")
+        .answers::<Page<Violation>>(
+            200,
+            "The existing keys that violate it. Request further pages with `dry_run`.",
+        )
+        .refuses(&[422])
+}
+
+/// `DELETE /kv/{prefix}/_schema`.
+pub(crate) async fn delete(mut call: Call, path: Prefix) -> HandlerResult {
+    let pattern = pattern_of(path)?;
+    rules::check_change(&call, &pattern.prefix())?;
+    let acks = Acks::of_parameter(&mut call).await?;
+    rules::delete(&call, RuleKind::Schema, pattern.0.as_str()).await?;
+    Ok(acks.wait(&call, no_content()).await)
+}
+
+pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+    acks::describe_without_default(operation)
+        .summary(Some("Deletes the schema of a prefix or pattern"))
+        .answers_with(204, response_with("The schema was deleted.", &[]))
+        .refuses(&[404])
+}
+
+/// `GET /kv/{prefix}/_violations`.
+pub(crate) async fn violations(mut call: Call, prefix: Prefix) -> HandlerResult {
+    auth::check_reads_within(&call.caller, &prefix)?;
+    let after = take_after(&mut call, &prefix)?;
+    call.query.finish()?;
+    find_violations(&call, prefix, after, |key| call.node.database().schemas().of(key)).await
+}
+
+pub(crate) fn describe_violations(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists the keys at and below a prefix whose values violate a schema"))
+        .query("after", text(), AFTER)
+        .answers::<Page<Violation>>(200, "The first violation of each key.")
+}
+
+async fn find_violations(
+    call: &Call,
+    prefix: Prefix,
+    after: Option<ListPosition>,
+    rules_of: impl Fn(&Key) -> Vec<Arc<SchemaRule>>,
+) -> HandlerResult {
+    let database = call.node.database();
+    let bytes = database.settings().limits.answer_size.as_len();
+    let bounds = TreeBounds { limit: MAX_ITEMS, depth: MAX_DEPTH, own: true, bytes };
+    let mut page = call.view(move |view| view.tree(&prefix, after.as_ref(), bounds)).await?;
+    let (mut items, began) = (Vec::new(), monotonic());
+    for Entry { key, version } in page.items {
+        let Body::Value(value) = &version.body else { continue };
+        items.extend(database.schemas().check(&rules_of(&key), &key, value).await?);
+        if began.elapsed() > PAGE_TIME {
+            page.next = Some(ListPosition::after_value(&key));
+            break;
+        }
+    }
+    json(&Page { items, next: page.next.map(|next| CursorCipher::of(call).write(&next)) })
+}

@@ -1,0 +1,6 @@
+//! The routes about this node alone: its health, metrics, backups and audit log.
+
+pub(crate) mod audit;
+pub(crate) mod backups;
+pub(crate) mod health;
+pub(crate) mod metrics;

@@ -1,0 +1,255 @@
+//! The tamper-evident audit log of this node.
+
+use std::net::Ipv6Addr;
+
+use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer};
+use kvs_core::audit::{Entry, Event, Hash, KeyHash, KeyHasher, Outcome, SignedTreeHead, Subject};
+use kvs_core::{Key, NodeId, RecordId, UnixMillis};
+use utoipa::openapi::path::OperationBuilder;
+
+use crate::http::handler::query::Query;
+use crate::http::handler::response::json;
+use crate::http::openapi::describe::{Describe as _, count, switch, text};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::node::Node;
+use crate::storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
+use crate::storage::local;
+use crate::storage::store::{Read, StoreError};
+
+/// Entries on a page: by default, and at most.
+const DEFAULT_LIMIT: usize = 100;
+const MAX_LIMIT: usize = 1000;
+
+/// The largest integer that every JSON parser reads exactly.
+const MAX_NUMBER: usize = (1 << 53) - 1;
+
+/// The query parameters of the list.
+struct EntryQuery {
+    from: u64,
+    limit: usize,
+    key: Option<Key>,
+    proofs: bool,
+}
+
+impl EntryQuery {
+    fn take(query: &mut Query) -> Result<Self, Problem> {
+        let parsed = Self {
+            from: take_number(query, "from")?.unwrap_or(0),
+            limit: query.take_count("limit", MAX_LIMIT)?.unwrap_or(DEFAULT_LIMIT),
+            key: query.take("key").map(|key| Key::client(&key)).transpose()?,
+            proofs: query.take_switch("proofs")?,
+        };
+        query.finish()?;
+        Ok(parsed)
+    }
+}
+
+/// `GET /api/audit`: entries, oldest first.
+pub(crate) async fn list(mut call: Call) -> HandlerResult {
+    let wanted = EntryQuery::take(&mut call.query)?;
+    let (head, key) = signed(&call.node)?;
+    let node = call.node.clone();
+    let size = head.head.size;
+    let found = call.node.database().view(&call.caller, move |view| {
+        let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
+        entries(view.read, &log, &wanted, (size, view.scan_keys))
+    });
+    let (entries, next) = found.await?;
+    json(&AuditPage { head: view_head(&head, &key), entries, next })
+}
+
+pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Lists entries of the node's tamper-evident audit log"))
+        .query("from", count(0, MAX_NUMBER), "The index of the first entry (default: the oldest).")
+        .query("limit", count(1, MAX_LIMIT), "The maximum number of entries (default: 100).")
+        .query("key", text(), "Return only entries about this key.")
+        .query("proofs", switch(), "Include a proof for each entry that the head covers it.")
+        .answers::<AuditPage>(200, "The entries, oldest first.")
+        .refuses(&[404, 503])
+}
+
+/// `GET /api/audit/head`: the signed tree head, and what this node has seen of its peers' logs.
+pub(crate) async fn head(mut call: Call) -> HandlerResult {
+    let since = take_number(&mut call.query, "since")?;
+    call.query.finish()?;
+    let (head, key) = signed(&call.node)?;
+    let size = head.head.size;
+    if since.is_some_and(|since| since > size) {
+        let reason = format!("must be at most {size}, the number of entries under the head");
+        return Err(Problem::query("since", reason));
+    }
+    let node = call.node.clone();
+    let proof = call.node.database().view(&call.caller, move |view| {
+        let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
+        match since.map(|since| log.consistency(since, size)).transpose() {
+            Ok(proof) => Ok(Ok(proof.flatten())),
+            Err(ProofError::NoArchive(entry)) => Ok(Err(Problem::NoArchive(entry))),
+            Err(ProofError::Store(error)) => Err(error),
+        }
+    });
+    let proof = proof.await??.map(|proof| hashes(&proof));
+    let peers = call.node.database().audit().peers();
+    let silent = call.node.database().audit().silent();
+    let view =
+        |(node, seen): (&NodeId, &ObservedLog)| view_peer(*node, seen, silent.get(node).copied());
+    let peers = peers.iter().map(view).collect();
+    json(&AuditHead { proof, peers, ..view_head(&head, &key) })
+}
+
+pub(crate) fn describe_head(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Returns the signed tree head of the node's audit log"))
+        .query(
+            "since",
+            count(0, MAX_NUMBER),
+            "Include a proof that the log was only appended to since it had this size.",
+        )
+        .answers::<AuditHead>(200, "The tree head with its signature.")
+        .refuses(&[404, 503])
+}
+
+fn signed(node: &Node) -> Result<(SignedTreeHead, PublicKey), Problem> {
+    if !node.database().audit().is_on() {
+        return Err(Problem::SwitchedOff { switch: "tamper_logging_enabled" });
+    }
+    node.database().audit().head().ok_or(Problem::NotReady("the log has no signed head yet"))
+}
+
+/// The entries that match, and where the next page starts. Reads at most `scan` entries.
+fn entries(
+    read: &dyn Read,
+    log: &LogReader<'_>,
+    wanted: &EntryQuery,
+    (size, scan): (u64, usize),
+) -> Result<(Vec<AuditEntry>, Option<u64>), StoreError> {
+    let about = wanted.key.as_ref().map(|key| hashes_of(read, key)).transpose()?;
+    let mut entries = Vec::new();
+    let from = wanted.from.max(log.deleted());
+    let end = size.min(from.saturating_add(scan as u64));
+    for sequence in from..end {
+        if entries.len() == wanted.limit {
+            return Ok((entries, Some(sequence)));
+        }
+        let Some(row) = log.row(sequence)? else { continue };
+        let entry = log.entry(sequence)?;
+        let is_wanted = |entry: &Entry| {
+            let is_about = |hash| about.as_ref().is_some_and(|about| about.contains(&hash));
+            about.is_none() || entry.key.is_some_and(is_about)
+        };
+        let Some(entry) = entry.filter(is_wanted) else { continue };
+        let proof = wanted.proofs.then(|| log.inclusion(sequence, size)).transpose()?.flatten();
+        entries.push(view_entry(&entry, &row, proof.as_deref()));
+    }
+    Ok((entries, (end < size).then_some(end)))
+}
+
+/// The hashes of a key in the log: one for its value and one for its metadata.
+fn hashes_of(read: &dyn Read, key: &Key) -> Result<Vec<KeyHash>, StoreError> {
+    let Some(identity) = local::identity(read)? else { return Ok(Vec::new()) };
+    let records = [RecordId::value(key.clone()), RecordId::meta(key.clone())];
+    let hasher = KeyHasher::new(identity.digest_key.bytes());
+    Ok(records.iter().map(|record| hasher.hash(record)).collect())
+}
+
+fn take_number(query: &mut Query, name: &'static str) -> Result<Option<u64>, Problem> {
+    let Some(text) = query.take(name) else { return Ok(None) };
+    match text.parse() {
+        Ok(number) if number <= MAX_NUMBER as u64 => Ok(Some(number)),
+        _ => Err(Problem::query(name, format!("must be a whole number from 0 to {MAX_NUMBER}"))),
+    }
+}
+
+fn view_head(SignedTreeHead { head, signature }: &SignedTreeHead, key: &PublicKey) -> AuditHead {
+    AuditHead {
+        cluster: head.cluster,
+        node: head.node.uuid(),
+        size: head.size,
+        root: hex(&head.root),
+        time: head.time.0,
+        signature: hex(signature),
+        key: hex(key),
+        proof: None,
+        peers: Vec::new(),
+    }
+}
+
+fn view_peer(node: NodeId, seen: &ObservedLog, silent: Option<UnixMillis>) -> AuditPeer {
+    let head = &seen.head.head;
+    let rewritten = seen.alarm.as_ref().map(|alarm| alarm.why.to_string());
+    let silent_since = silent.map(|since| since.0);
+    AuditPeer { node: node.uuid(), size: head.size, time: head.time.0, rewritten, silent_since }
+}
+
+fn view_entry(entry: &Entry, row: &[u8], proof: Option<&[Hash]>) -> AuditEntry {
+    let (hash, bytes) = row.split_at_checked(32).unwrap_or_default();
+    let mut view = AuditEntry {
+        sequence: entry.sequence,
+        time: entry.time.0,
+        event: String::new(),
+        uuid: None,
+        right: None,
+        count: None,
+        subject: subject(entry.subject),
+        key: entry.key.map(|key| hex(&key.0)),
+        outcome: outcome(entry.outcome).to_owned(),
+        hash: hex(hash),
+        bytes: hex(bytes),
+        proof: proof.map(hashes),
+    };
+    name_event(&mut view, entry.event);
+    view
+}
+
+fn name_event(view: &mut AuditEntry, event: Event) {
+    let name = match event {
+        Event::Write(uuid) => set_uuid(view, uuid.uuid(), "write"),
+        Event::Delete(uuid) => set_uuid(view, uuid.uuid(), "delete"),
+        Event::Metadata(uuid) => set_uuid(view, uuid.uuid(), "metadata"),
+        Event::AccountApplied(uuid) => set_uuid(view, uuid.uuid(), "account-applied"),
+        Event::TokenUse(token) => set_uuid(view, token.uuid(), "token-use"),
+        Event::PeerRewrote(node) => set_uuid(view, node.uuid(), "peer-rewrote"),
+        Event::Denial(right) => {
+            view.right = Some(right.to_string());
+            "denial"
+        }
+        Event::Admin(right) => {
+            view.right = Some(right.to_string());
+            "admin"
+        }
+        Event::LoginFailures(count) => {
+            view.count = Some(count);
+            "login-failures"
+        }
+        Event::Started => "started",
+    };
+    name.clone_into(&mut view.event);
+}
+
+fn set_uuid(view: &mut AuditEntry, uuid: uuid::Uuid, name: &'static str) -> &'static str {
+    view.uuid = Some(uuid);
+    name
+}
+
+fn subject(subject: Subject) -> String {
+    match subject {
+        Subject::Anonymous => "anonymous".to_owned(),
+        Subject::Socket => "socket".to_owned(),
+        Subject::Node => "node".to_owned(),
+        Subject::User(user) => format!("user:{user}"),
+        Subject::Peer(node) => format!("peer:{node}"),
+        Subject::Address(address) => format!("address:{}", Ipv6Addr::from(address).to_canonical()),
+    }
+}
+
+const fn outcome(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Done => "done",
+        Outcome::Refused => "refused",
+        Outcome::Failed => "failed",
+    }
+}
+
+fn hashes(proof: &[Hash]) -> Vec<String> {
+    proof.iter().map(|hash| hex(hash)).collect()
+}

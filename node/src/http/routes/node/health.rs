@@ -1,0 +1,144 @@
+//! Liveness, readiness and health of the node.
+
+use std::time::Duration;
+
+use http::HeaderValue;
+use kvs_client::BUILD_PROFILE_HEADER;
+use kvs_client::full::Health;
+use kvs_core::Right;
+use utoipa::openapi::path::OperationBuilder;
+
+use crate::cluster::{self, Cluster};
+use crate::database::admin::Departure;
+use crate::http::handler::response::json;
+use crate::http::openapi::describe::Describe as _;
+use crate::http::{Call, HandlerResult, Problem};
+use crate::node::problems::Stops;
+use crate::node::{Node, Unwritable};
+
+/// How long to wait for the state of replication. Without it, the response leaves it out.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `GET /livez` checks nothing but that the process answers. Whatever else fails, a restart would not help.
+pub(crate) async fn live(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let mut response = json(&health(&call.node))?;
+    let profile = kvs_system::profile::unless_release();
+    if let Some(profile) = profile.and_then(|name| HeaderValue::from_str(name).ok()) {
+        response.headers_mut().insert(BUILD_PROFILE_HEADER, profile);
+    }
+    Ok(response)
+}
+
+pub(crate) fn describe_live(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Checks whether the process is alive"))
+        .answers::<Health>(200, "The process is alive.")
+}
+
+/// `GET /readyz`: whether the node should receive requests.
+pub(crate) async fn ready(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    check_ready(&call.node)?;
+    json(&health(&call.node))
+}
+
+pub(crate) fn check_ready(node: &Node) -> Result<(), Problem> {
+    if node.database().lifecycle().finishing_requests().is_cancelled() {
+        return Err(Problem::NotReady("it is stopping"));
+    }
+    if node.database().writer().has_ended() {
+        return Err(Problem::NotReady("its writer has ended"));
+    }
+    check_disk(node)?;
+    if node.database().store().has_failed() {
+        return Err(Problem::NotReady("its store failed and is being reopened"));
+    }
+    if let Some(departure) = node.database().admin().departure() {
+        return Err(Problem::Departing(departure));
+    }
+    if node.database().admin().is_draining() {
+        return Err(Problem::NotReady("it is draining"));
+    }
+    if !node.is_synced() && node.database().is_disk_full() {
+        return Err(Problem::NotReady(
+            "its disk has less free space than `disk_reserve`, so it cannot copy its cluster's data",
+        ));
+    }
+    if !node.is_synced() {
+        return Err(Problem::Syncing);
+    }
+    if node.database().settings().auth_enabled && !node.database().authenticator().is_ready() {
+        return Err(Problem::AccountsNotLoaded);
+    }
+    if node.cluster().is_some_and(Cluster::should_yield_to_others) {
+        return Err(Problem::Unwritable(Unwritable::DuplicateNode));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_disk(node: &Node) -> Result<(), Problem> {
+    node.disabling_fault().map_or(Ok(()), |fault| Err(Problem::NotReady(fault.reason())))
+}
+
+pub(crate) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Checks whether the node is ready to serve"))
+        .answers::<Health>(200, "The node is ready.")
+        .refuses(&[503])
+}
+
+/// `GET /health`. Callers without `admin:cluster:read` see only the status, mode, version and format.
+pub(crate) async fn state(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let node = &call.node;
+    let format = Some(node.database().writer().format().number());
+    let public = Health { status: status(node).to_owned(), format, ..health(node) };
+    if node.database().settings().auth_enabled && !call.caller.permits(Right::ReadCluster) {
+        return json(&public);
+    }
+    let node_id = Some(node.database().identity().node.uuid());
+    let view = async {
+        tokio::time::timeout(REPLICATION_TIMEOUT, node.cluster()?.engine.status()).await.ok()?
+    };
+    let (view, problems) = tokio::join!(view, node.problems());
+    let view = view.as_ref();
+    json(&Health {
+        node_id,
+        members: view.map(|view| view.members.joined().count() as u64),
+        convergence: view.map(|view| cluster::convergence(node.database(), view)),
+        filled: view.and_then(|view| view.bootstrap_share),
+        reason: problems.causes(&[Stops::Serving, Stops::Writes, Stops::Replication]),
+        problems: Some(problems.to_api()),
+        ..public
+    })
+}
+
+pub(crate) fn describe_state(operation: OperationBuilder) -> OperationBuilder {
+    operation
+        .summary(Some("Returns the status, mode, version and current problems of the node"))
+        .answers::<Health>(200, "The state of the node.")
+}
+
+fn status(node: &Node) -> &'static str {
+    if node.database().lifecycle().finishing_requests().is_cancelled() {
+        return "stopping";
+    }
+    let draining = node.database().admin().is_draining().then_some("draining");
+    node.database().admin().departure().map(Departure::name).or(draining).unwrap_or("ok")
+}
+
+fn health(node: &Node) -> Health {
+    Health {
+        status: "ok".to_owned(),
+        mode: node.health_mode().name().to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        format: None,
+        node_id: None,
+        members: None,
+        convergence: None,
+        filled: None,
+        reason: None,
+        problems: None,
+    }
+}

@@ -1,0 +1,135 @@
+//! `/metrics`, in the OpenMetrics text format. Labels never contain keys or values: they come from the route
+//! table and other fixed sets.
+
+mod cluster;
+mod edges;
+mod encoder;
+mod problems;
+mod requests;
+mod scrape;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use http::StatusCode;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
+use utoipa::openapi::path::OperationBuilder;
+
+use self::problems::ProblemCounts;
+use self::requests::RequestMetrics;
+use self::scrape::Scrape;
+use crate::database::ReadError;
+use crate::http::denial::DenialKind;
+use crate::http::handler::response::with_type;
+use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::routes::cluster::status_of;
+use crate::http::{Call, HandlerResult, Problem, ROUTES, Route};
+use crate::node::problems::Problems;
+
+/// After this time, the response has only the problems, which explain the delay. Prometheus waits for 10 seconds.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The media type of the OpenMetrics text format.
+const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Counts requests by operation, without locks.
+#[derive(Debug)]
+pub struct Metrics {
+    /// In the order of the route table.
+    operations: Box<[RequestMetrics]>,
+    /// Requests without a route.
+    unrouted: RequestMetrics,
+    /// Denials for credentials, and for permissions.
+    denials: [AtomicU64; 2],
+    /// Held while metrics are collected, so that a disk that hangs does not block another thread with each request.
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        let operations = ROUTES.iter().map(|_route| RequestMetrics::default()).collect();
+        Self {
+            operations,
+            unrouted: RequestMetrics::default(),
+            denials: Default::default(),
+            turn: Arc::default(),
+        }
+    }
+}
+
+impl Metrics {
+    /// Counts a request.
+    pub fn record(&self, route: Option<&'static Route>, status: StatusCode, took: Duration) {
+        let at = route.and_then(|route| ROUTES.iter().position(|row| std::ptr::eq(row, route)));
+        let operation = at.and_then(|at| self.operations.get(at)).unwrap_or(&self.unrouted);
+        operation.record(status, took);
+    }
+
+    /// Counts a denial, which is for credentials or for permissions.
+    pub(crate) fn record_denial(&self, kind: &DenialKind) {
+        let [credentials, permission] = &self.denials;
+        let counter = match kind {
+            DenialKind::Unauthorized(_) => credentials,
+            DenialKind::Forbidden(_) => permission,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Denials by label.
+    fn denials(&self) -> [(&'static str, u64); 2] {
+        let count = |at: usize| self.denials[at].load(Ordering::Relaxed);
+        [("credentials", count(0)), ("permission", count(1))]
+    }
+
+    /// The operations that were called, by name.
+    fn called(&self) -> impl Iterator<Item = (&'static str, &RequestMetrics)> {
+        let routed = ROUTES.iter().map(|route| route.operation).zip(&self.operations);
+        let all = routed.chain([("none", &self.unrouted)]);
+        all.filter(|(_, operation)| operation.was_called())
+    }
+}
+
+/// `GET /metrics`.
+pub(crate) async fn serve(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let problems = call.node.problems().await;
+    let all = tokio::time::timeout(TIMEOUT, write_all(call, problems.clone())).await;
+    let text = all.unwrap_or_else(|_late| write([Box::new(ProblemCounts(problems))]))?;
+    Ok(with_type(CONTENT_TYPE, text))
+}
+
+async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
+    let turn = call.shared.metrics.turn.clone().lock_owned().await;
+    let database = call.node.database().clone();
+    // A task of its own, which keeps the turn after its request has given up.
+    let collecting = database.lifecycle().spawn(async move {
+        let _turn = turn;
+        let cluster = status_of(&call.node).await.ok();
+        let edge = call.node.edge_status().await;
+        let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
+        // On a blocking thread, since the store takes locks to compute its sizes.
+        let writing = move || write([Box::new(ProblemCounts(problems)), Box::new(scrape)]);
+        tokio::task::spawn_blocking(writing).await
+    });
+    collecting.await.flatten().map_err(ReadError::from)?
+}
+
+pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+    let metrics = "The metrics. They contain no keys or values.";
+    operation
+        .summary(Some("Returns metrics in the OpenMetrics text format"))
+        .answers_with(200, response_with(metrics, &[(CONTENT_TYPE, text().into())]))
+        .refuses(&[404])
+}
+
+fn write<const N: usize>(collectors: [Box<dyn Collector>; N]) -> Result<String, Problem> {
+    let mut registry = Registry::with_prefix("kvs");
+    for collector in collectors {
+        registry.register_collector(collector);
+    }
+    let mut text = String::new();
+    encode(&mut text, &registry).map_err(|error| Problem::Internal(error.to_string()))?;
+    Ok(text)
+}

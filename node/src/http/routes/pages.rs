@@ -1,0 +1,4 @@
+//! The web pages that the node serves.
+
+pub(crate) mod console;
+pub(crate) mod docs;
