@@ -1,4 +1,5 @@
-//! The HTTP API. Only this module knows status codes.
+//! The HTTP API. Its handlers parse a request, call [`operations`](crate::operations) or the node, and write the response.
+//! Only this module knows status codes.
 //!
 //! | module | what it does |
 //! | --- | --- |
@@ -10,28 +11,21 @@
 //! | `openapi` | generates the description of the API |
 
 mod app;
-mod cursor_cipher;
-mod denial;
 mod handler;
-mod key_access;
 mod openapi;
 mod problem;
 mod request;
 mod route;
 mod routes;
-mod rules;
 pub mod server;
-mod write;
 
 pub use app::App;
-pub use denial::Denial;
 pub(crate) use handler::acks::{ACKS, SITES};
 pub use handler::{Call, Handler, HandlerResult};
 pub use openapi::document;
 pub use problem::Problem;
 pub(crate) use request::cut_off::CUT_OFF;
 pub(crate) use request::rate_limit::HEADERS as RATE_LIMIT_HEADERS;
-pub use request::rate_limit::TooManyRequests;
 pub(crate) use request::session::{SESSION, SESSION_LOST};
 pub(crate) use request::unread_body::{BodyUnread, Lingering};
 pub use request::{respond, router};

@@ -1,13 +1,16 @@
-//! Holds the modules to their order: each one uses only those before it.
+//! Holds the modules to their order: each one uses only those before it. Also keeps HTTP out of `operations`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The modules of the crate, each behind those that it may use.
-const CRATE: &str = "storage auth audit database cluster backup node http commands";
+const CRATE: &str = "storage auth audit database cluster backup node operations http commands";
 /// The same for the modules of `storage`.
 const STORAGE: &str =
     "note store audit_log digest local clock caller writer records mount_check planted_conflict";
+/// The crates and names by which code would depend on HTTP.
+const HTTP: &str = "http http_body http_body_util axum hyper hyper_util h2 tower tower_http reqwest utoipa \
+                    StatusCode HeaderMap HeaderName HeaderValue headers query";
 
 /// Code without its comments and unit tests, which may use anything.
 fn code(text: &str) -> String {
@@ -41,6 +44,11 @@ fn used(code: &str, parent: &str) -> Vec<String> {
         }
     }
     found
+}
+
+fn words_of_http(code: &str) -> impl Iterator<Item = &str> {
+    let words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.filter(|word| HTTP.split_whitespace().any(|known| known == *word))
 }
 
 /// The files of a module that are not tests, each with the number of `super::` that lead out of the module.
@@ -79,6 +87,22 @@ fn assert_order(order: &str, folder: &str, declaration: &str, parent: &str) {
 fn no_module_uses_a_later_one() {
     assert_order(CRATE, "src", include_str!("lib.rs"), "crate::");
     assert_order(STORAGE, "src/storage", include_str!("storage.rs"), "crate::storage::");
+}
+
+#[test]
+fn operations_know_nothing_of_http() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut wrong = Vec::new();
+    for (path, _) in
+        ["operations.rs", "operations"].iter().flat_map(|name| files(&source.join(name), 1))
+    {
+        let code = code(&fs::read_to_string(&path).unwrap());
+        wrong.extend(words_of_http(&code).map(|word| format!("{} uses {word}", path.display())));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let found: Vec<_> =
+        words_of_http("use http::Uri; let _ = axum::body(x.headers, httpd);").collect();
+    assert_eq!(found, ["http", "axum", "headers"]);
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! | [`cluster`] | replicates that database to other nodes |
 //! | [`backup`] | creates and restores backups, and keeps the store of a node that starts over |
 //! | [`node`] | starts and stops all parts, and administers accounts |
+//! | [`operations`] | carries out what clients ask for: permissions, writes, copies, rollbacks, mirroring |
 //! | [`http`] | serves the API and the console |
 //! | [`commands`] | runs the commands of `kvs` |
 
@@ -22,6 +23,7 @@ pub mod commands;
 pub mod database;
 pub mod http;
 pub mod node;
+pub mod operations;
 pub mod storage;
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ pub mod running;
 pub mod sessions;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use kvs_core::engine::{DiskFault, LastContact, Phase, ReplicationStatus};
@@ -53,6 +54,13 @@ pub enum Unwritable {
     DuplicateNode,
 }
 
+/// The requests that were denied since the node started, by what their callers lacked.
+#[derive(Debug, Default)]
+pub(crate) struct DenialCounts {
+    pub(crate) credentials: AtomicU64,
+    pub(crate) permission: AtomicU64,
+}
+
 #[derive(Debug)]
 pub struct Node {
     pub(crate) database: Arc<Database>,
@@ -63,6 +71,7 @@ pub struct Node {
     file_faults: file_checks::FileFaults,
     pub(crate) identities: Identities,
     pub(crate) rate_limiter: RateLimiter,
+    pub(crate) denials: DenialCounts,
     pub(crate) loaded: loaded::LoadedFiles,
     probes: problems::Probes,
 }

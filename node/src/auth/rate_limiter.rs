@@ -1,5 +1,5 @@
 //! Counts the requests of each caller, and those of each address with invalid credentials, in memory.
-//! `http/request/rate_limit.rs` applies the limits to requests.
+//! `http/request/rate_limit.rs` applies the limits to requests, and `operations/rate_limit.rs` to their items.
 //!
 //! The table of callers is bounded. A caller whose row is evicted has their full limit again. Rows that were
 //! used only once are evicted first, so filling the table from many addresses gains nothing.

@@ -8,13 +8,14 @@ use http::HeaderMap;
 use kvs_config::{Network, Settings};
 use tokio::sync::Semaphore;
 
-use super::request::client_address::{ClientAddress, Transport, forwarded_for};
+use super::request::client_address::{Transport, forwarded_for};
 use super::request::unread_body::Lingering;
 use super::routes::changes::streams::Streams;
 use super::routes::changes::watchers::Watchers;
 use super::routes::consul::Watches;
 use super::routes::node::metrics::Metrics;
 use crate::node::Node;
+use crate::operations::ClientAddress;
 use crate::storage::caller::Certificate;
 
 /// What all requests to a node share.

@@ -10,27 +10,18 @@ pub(super) mod validators;
 pub(super) mod value;
 
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Response};
-use kvs_core::access::AccessSettings;
-use kvs_core::{Key, Right};
 
 use self::query::Query;
 use super::Problem;
 use super::app::SharedState;
-use super::denial::{self, DeniedRequest};
-use super::request::auth;
-use super::request::client_address::ClientAddress;
-use super::request::session::RequestSession;
-use crate::database::ReadError;
-use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::records::View;
-use crate::storage::store::StoreError;
+use crate::operations::Context;
 
 /// The result of a handler.
 pub type HandlerResult = Result<Response<Body>, Problem>;
@@ -78,32 +69,26 @@ impl<PathParams> fmt::Debug for dyn Handler<PathParams> {
     }
 }
 
-/// An authorized request.
+/// An authorized request. It dereferences to its context, which is all that operations get of it.
 #[derive(Debug)]
 pub struct Call {
-    pub node: Arc<Node>,
-    pub caller: Caller,
+    pub context: Context,
     pub query: Query,
     pub headers: HeaderMap,
     /// Empty if the route ignores bodies.
     pub body: Bytes,
-    pub client: ClientAddress,
     pub shared: Arc<SharedState>,
-    pub(crate) session: RequestSession,
+}
+
+impl Deref for Call {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
 }
 
 impl Call {
-    /// Runs longer reads on one snapshot, in a thread that may block. What they show becomes part of the
-    /// client's session.
-    pub async fn view<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, ReadError> {
-        let (found, shown) = self.node.database().view_and_note(&self.caller, read).await?;
-        self.session.merge(&shown);
-        Ok(found)
-    }
-
     /// Whether the header `Accept` names a media type.
     pub fn accepts(&self, media_type: &str) -> Result<bool, Problem> {
         let accept = self.header("accept")?.unwrap_or_default();
@@ -111,26 +96,7 @@ impl Call {
         Ok(named.any(|named| named.trim().eq_ignore_ascii_case(media_type)))
     }
 
-    /// The settings that authorization depends on.
-    pub fn access_settings(&self) -> AccessSettings {
-        auth::access_settings(&self.node)
-    }
-
-    /// Records a problem in the audit log if it is a denial. For problems that are reported within the
-    /// body of a response; others are recorded by the dispatcher.
-    pub fn record_denial(&self, problem: Problem, key: Option<&Key>) -> Problem {
-        let subject = self.caller.subject();
-        let client = self.client;
-        let denied = DeniedRequest { subject, client, key, right: Right::Write };
-        denial::record(&self.node, &self.shared, denied, &problem);
-        problem
-    }
-
-    /// The value of a header.
-    ///
-    /// # Errors
-    ///
-    /// The value is not visible ASCII.
+    /// The value of a header, which must be visible ASCII.
     pub fn header(&self, name: &'static str) -> Result<Option<&str>, Problem> {
         let value = self.headers.get(name);
         let text = value.map(|value| value.to_str().map_err(|_bytes| Problem::header(name)));

@@ -28,6 +28,8 @@ use super::handler::query::Query;
 use super::{Access, App, Call, HandlerResult, Problem, Route};
 use crate::database::admin::Departure;
 use crate::node::Node;
+use crate::operations::write::check_writable;
+use crate::operations::{Context, Error};
 
 /// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
 /// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.
@@ -82,20 +84,13 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     // A write must win against everything that its client has seen.
     if !head.method.is_safe() {
-        session.begin_writes(&app.node).await?;
+        session.state.begin_writes(&app.node, session.is_of_data).await?;
     }
     let rules = ResultRules::of(&head.headers);
     let App { node, shared, transport, .. } = app;
-    let call = Call {
-        node,
-        caller,
-        query,
-        headers: head.headers,
-        body,
-        client: transport.client(),
-        shared,
-        session: session.clone(),
-    };
+    let context =
+        Context { node, caller, client: transport.client(), session: session.state.clone() };
+    let call = Call { context, query, headers: head.headers, body, shared };
     rules.apply(target.call(call).await)
 }
 
@@ -117,44 +112,25 @@ impl ResultRules {
     fn apply(self, result: HandlerResult) -> HandlerResult {
         let result = if self.is_strict { result.and_then(strict::check) } else { result };
         result.map_err(|problem| match problem {
-            Problem::Precondition(_) if self.has_weak_tag => Problem::WeakTag,
+            Problem::Operation(Error::Precondition(_)) if self.has_weak_tag => Problem::WeakTag,
             problem => problem,
         })
     }
 }
 
 /// Checks whether the node may serve the route in its current state.
-fn check_node_serves(node: &Node, route: &Route) -> Result<(), Problem> {
+fn check_node_serves(node: &Node, route: &Route) -> Result<(), Error> {
     let is_of_accounts = matches!(route.access, Access::Accounts(_));
     if !is_of_accounts && !route.is_of_keys() {
         return Ok(());
     }
     if node.database().admin().has_left() {
-        return Err(Problem::Departing(Departure::Left));
+        return Err(Error::Departing(Departure::Left));
     }
     let may_be_behind = is_of_accounts || node.database().settings().serve_while_syncing;
     // An empty node would answer "never written" for all keys of its cluster.
     if !node.is_synced() && (!may_be_behind || node.is_empty()) {
-        return Err(Problem::Syncing);
+        return Err(Error::Syncing);
     }
     if route.changes() { check_writable(node) } else { Ok(()) }
-}
-
-/// Checks whether the node accepts client writes now.
-pub(crate) fn check_writable(node: &Node) -> Result<(), Problem> {
-    if let Some(departure) = node.database().admin().departure() {
-        return Err(Problem::Departing(departure));
-    }
-    if node.database().is_read_only() {
-        return Err(Problem::ReadOnly);
-    }
-    if let Some(fault) = node.database().disk().withdrawal() {
-        return Err(Problem::NotReady(fault.reason()));
-    }
-    // Before the node has the data of its cluster, a write could overwrite newer data that the node has not received
-    // yet.
-    if node.is_empty() {
-        return Err(Problem::Syncing);
-    }
-    Ok(node.check_writable()?)
 }

@@ -14,7 +14,7 @@ pub(super) mod pages;
 use kvs_core::Right;
 
 use self::accounts::{groups, permissions, sign_in, tokens, users};
-use self::cluster::{admin, merge, site, upgrade};
+use self::cluster::{admin, site, upgrade};
 use self::history::{conflicts, recent, retention, rollback};
 use self::keys::listing::{self, tree};
 use self::keys::{batch, export, import, kv, metadata, schemas, transfer};
@@ -198,10 +198,10 @@ pub static ROUTES: &[Route] = &[
     Route::post("cluster_rejoin", "/cluster/rejoin", Endpoint::Plain(&admin::rejoin))
         .access(CLUSTER)
         .describe(admin::describe_rejoin),
-    Route::post("cluster_merge", "/cluster/merge", Endpoint::Plain(&merge::merge))
+    Route::post("cluster_merge", "/cluster/merge", Endpoint::Plain(&admin::merge))
         .access(CLUSTER)
         .body(BodyRule::Batch)
-        .describe(merge::describe),
+        .describe(admin::describe_merge),
     Route::post("cluster_restart", "/cluster/restart", Endpoint::Plain(&admin::restart))
         .access(CLUSTER)
         .describe(admin::describe_restart),

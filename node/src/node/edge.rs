@@ -1,4 +1,4 @@
-//! The node as a part of an edge or of a hub. `kvs-edge` has the mirror's decisions, and `http/routes/edges` the hub's routes.
+//! The node as a part of an edge or of a hub. `kvs-edge` has the mirror's decisions, and `operations/hub.rs` the hub's side.
 
 mod connection;
 mod guards;

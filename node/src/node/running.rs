@@ -23,8 +23,8 @@ use crate::backup::{self, Backups};
 use crate::cluster::replication::stored_members;
 use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
-use crate::node::Node;
 use crate::node::loaded::LoadedFiles;
+use crate::node::{DenialCounts, Node};
 use crate::node::{accounts, edge, file_checks, problems};
 use crate::storage::local;
 use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
@@ -136,6 +136,7 @@ impl Running {
             is_clustered: plan.is_some(),
             cluster: slot.clone(),
             database: database.clone(),
+            denials: DenialCounts::default(),
             loaded: LoadedFiles::default(),
             probes: problems::Probes::default(),
         });

@@ -9,6 +9,7 @@ use kvs_core::{UnixMillis, Version};
 
 use super::validators::{Tag, TagList, date};
 use crate::http::{Call, Problem};
+use crate::operations::Error;
 
 /// The condition in the headers of a write.
 pub(crate) fn of_request(call: &Call) -> Result<Condition, Problem> {
@@ -50,7 +51,7 @@ pub(crate) fn is_not_modified(
     let if_match = list(headers, IF_MATCH).and_then(|text| matches(&text).ok());
     let unmodified = unmodified_since(headers).map(Condition::WrittenBefore);
     if if_match.or(unmodified).is_some_and(|condition| !condition.holds(Some(version))) {
-        return Err(Problem::Precondition(Some(version.uuid)));
+        return Err(Error::Precondition(Some(version.uuid)).into());
     }
     if let Some(text) = list(headers, IF_NONE_MATCH) {
         return Ok(matches_none(&text).is_ok_and(|condition| !condition.holds(Some(version))));

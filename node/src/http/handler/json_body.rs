@@ -9,7 +9,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, Visitor};
 
 use crate::http::{Call, Problem};
+use crate::operations::Error;
 
+pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
 /// The content type that curl sends by default.
 const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -51,10 +53,21 @@ pub(crate) fn refuse_encoded(call: &Call) -> Result<(), Problem> {
 
 /// Parses a JSON object.
 pub(crate) fn read<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
-    json::check(&call.body, call.node.database().settings().limits.json_depth)?;
+    expect_json(call, &[], "application/json")?;
+    parse(call)
+}
+
+/// The same for a body that may be a merge patch.
+pub(crate) fn read_patch<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
+    expect_json(call, &[MERGE_PATCH], "application/json or application/merge-patch+json")?;
+    parse(call)
+}
+
+fn parse<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
+    json::check(&call.body, call.database().settings().limits.json_depth)?;
     let Object(body) = serde_json::from_slice(&call.body).map_err(|error| {
         let named = wrong_member::<T>(&call.body);
-        Problem::Content(named.unwrap_or(format!("the body is invalid: {error}")))
+        Error::Content(named.unwrap_or(format!("the body is invalid: {error}")))
     })?;
     Ok(body)
 }

@@ -53,10 +53,6 @@ impl Query {
     }
 
     /// Takes a flag: given without a value, `true` or `false`.
-    ///
-    /// # Errors
-    ///
-    /// It has another value.
     pub fn take_switch(&mut self, name: &'static str) -> Result<bool, Problem> {
         match self.take(name).as_deref() {
             None | Some("false") => Ok(false),
@@ -68,10 +64,6 @@ impl Query {
     }
 
     /// Takes a whole number from 1 to `greatest`.
-    ///
-    /// # Errors
-    ///
-    /// The value is not a number, or out of range.
     pub fn take_count(
         &mut self,
         name: &'static str,
@@ -85,10 +77,6 @@ impl Query {
     }
 
     /// Takes a number of 64 bits.
-    ///
-    /// # Errors
-    ///
-    /// The value is not a number, or has more bits.
     pub fn take_number(&mut self, name: &'static str) -> Result<Option<u64>, Problem> {
         let Some(text) = self.take(name) else { return Ok(None) };
         let invalid = |_number| Problem::query(name, "must be a whole number of at most 64 bits");

@@ -6,7 +6,8 @@ use http::{HeaderValue, Response, StatusCode};
 use kvs_client::JSON_CONTENT_TYPE;
 use serde::Serialize;
 
-use crate::http::{HandlerResult, Problem};
+use crate::http::HandlerResult;
+use crate::operations::Error;
 
 /// 200 with a JSON body.
 pub(crate) fn json(body: &impl Serialize) -> HandlerResult {
@@ -15,7 +16,7 @@ pub(crate) fn json(body: &impl Serialize) -> HandlerResult {
 
 /// A JSON body with another status.
 pub(crate) fn json_with_status(status: StatusCode, body: &impl Serialize) -> HandlerResult {
-    let text = serde_json::to_vec(body).map_err(|error| Problem::Internal(error.to_string()))?;
+    let text = serde_json::to_vec(body).map_err(|error| Error::Internal(error.to_string()))?;
     let mut response = with_type(JSON_CONTENT_TYPE, text);
     *response.status_mut() = status;
     Ok(response)

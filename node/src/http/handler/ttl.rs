@@ -21,11 +21,7 @@ pub(crate) fn of_request(call: &mut Call) -> Result<Option<Duration>, Problem> {
     }
 }
 
-/// Parses a time to live.
-///
-/// # Errors
-///
-/// A reason for clients.
+/// Parses a time to live. The error is a reason for clients.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     match text.parse::<kvs_config::Duration>() {
         Ok(ttl) if ttl < LEAST => Err(format!("{text} is too short: the least is {LEAST}")),

@@ -1,4 +1,4 @@
-//! Values in requests and responses: content types, limits, and their JSON and raw forms.
+//! Values in requests and responses: content types, and their JSON and raw forms.
 
 use std::io::Write as _;
 
@@ -11,78 +11,33 @@ use http::header::{
     X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use kvs_config::Settings;
 use kvs_core::json::JsonError;
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, UnixMillis, Version, VersionId, json};
+use kvs_core::{Body, UnixMillis, Version, VersionId};
 use uuid::Uuid;
 
 use super::json_body::{essence, is_form, refuse_encoded};
 use super::{condition, validators};
-use crate::database::ReadError;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::Error;
+use crate::operations::values::{self, offload_if_large};
 use crate::storage::writer::Receipt;
-
-/// Bodies up to this size are processed on the async worker, which is faster than handing them to another
-/// thread. Larger ones would delay other requests.
-const SMALL_BODY: usize = 64 << 10;
-
-pub(crate) fn new_version_id() -> VersionId {
-    VersionId::new(Uuid::new_v4())
-}
 
 /// The value in the body of a request.
 pub(crate) async fn from_request(call: &Call) -> Result<Value, Problem> {
     refuse_encoded(call)?;
     let content_type = content_type(call)?;
     let (node, body) = (call.node.clone(), call.body.clone());
-    let built =
-        offload_if_large(body.len(), move || build(node.database().settings(), content_type, body))
-            .await?;
-    built.map_err(|problem| match problem {
-        Problem::Json(error @ (JsonError::Syntax(_) | JsonError::NotUtf8(_))) => {
+    let built = offload_if_large(body.len(), move || {
+        values::build(node.database().settings(), content_type, body)
+    })
+    .await?;
+    built.map_err(|error| match error {
+        Error::Json(error @ (JsonError::Syntax(_) | JsonError::NotUtf8(_))) => {
             Problem::JsonValue(error)
         }
-        problem => problem,
+        error => error.into(),
     })
-}
-
-/// Runs work on `size` bytes, on a blocking thread if they are many.
-pub(crate) async fn offload_if_large<T: Send + 'static>(
-    size: usize,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Problem> {
-    if size <= SMALL_BODY {
-        return Ok(work());
-    }
-    Ok(tokio::task::spawn_blocking(work).await.map_err(ReadError::from)?)
-}
-
-/// Builds a value: checks it against the limits and compresses it if configured.
-pub(crate) fn build(
-    settings: &Settings,
-    content_type: ContentType,
-    bytes: Bytes,
-) -> Result<Value, Problem> {
-    check_size(settings, bytes.len())?;
-    if content_type.is_json() {
-        json::check(&bytes, settings.limits.json_depth)?;
-    }
-    Ok(compressed(settings, content_type, bytes))
-}
-
-/// Builds a value of bytes that were checked.
-pub(crate) fn compressed(settings: &Settings, content_type: ContentType, bytes: Bytes) -> Value {
-    if settings.compression_enabled {
-        Value::compressed(content_type, bytes, settings.compression_level)
-    } else {
-        Value::plain(content_type, bytes)
-    }
-}
-
-pub(crate) fn check_size(settings: &Settings, size: usize) -> Result<(), Problem> {
-    let limit = settings.limits.value_size.as_len();
-    if size > limit { Err(Problem::TooLarge { what: "value", limit }) } else { Ok(()) }
 }
 
 /// The content type of a request. JSON if it has none, or the one that curl sends by default.
@@ -109,10 +64,10 @@ pub(crate) enum Shape {
 /// The response to a read: the value, or 304 if the client has this version.
 pub(crate) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerResult {
     let Body::Value(value) = &version.body else {
-        return Err(Problem::Internal(format!("version {} is no value", version.uuid)));
+        return Err(Error::Internal(format!("version {} is no value", version.uuid)).into());
     };
     let written = version.timestamp.millis();
-    let now = call.node.database().now();
+    let now = call.database().now();
     let mut response = Response::new(HttpBody::empty());
     let headers = response.headers_mut();
     *headers = HeaderMap::with_capacity(HEADERS);
@@ -201,7 +156,7 @@ pub(crate) fn write_value(
 }
 
 fn bytes(uuid: VersionId, value: &Value) -> Result<Bytes, Problem> {
-    value.bytes().map_err(|error| Problem::Damaged(format!("version {uuid}: {error}")))
+    value.bytes().map_err(|error| Error::Damaged(format!("version {uuid}: {error}")).into())
 }
 
 /// The response to a write.

@@ -6,12 +6,11 @@ use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::rate_limit::RateLimitStatus;
 use kvs_core::{Key, Right};
 
-use super::client_address::ClientAddress;
-use crate::http::app::SharedState;
-use crate::http::denial::{self, DeniedRequest};
 use crate::http::route::RequestPath;
 use crate::http::{Access, HandlerResult, Problem, Route};
 use crate::node::Node;
+use crate::operations::ClientAddress;
+use crate::operations::denial::{self, DeniedRequest};
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::caller::Caller;
 
@@ -48,14 +47,9 @@ impl AuditContext {
     }
 
     /// Records a denial. Returns the entry to record for an action of an administrator.
-    pub(crate) fn finish(
-        &self,
-        node: &Node,
-        shared: &SharedState,
-        result: &HandlerResult,
-    ) -> Option<AuditEvent> {
+    pub(crate) fn finish(&self, node: &Node, result: &HandlerResult) -> Option<AuditEvent> {
         if let Err(problem) = result
-            && self.record_denial(node, shared, problem)
+            && self.record_denial(node, problem)
         {
             return None;
         }
@@ -66,13 +60,21 @@ impl AuditContext {
         Some(AuditEvent { event, subject, record: None, outcome })
     }
 
-    fn record_denial(&self, node: &Node, shared: &SharedState, problem: &Problem) -> bool {
-        let key = self.key();
-        let right = self.right();
-        let subject = self.subject;
-        let client = self.client;
-        let denied = DeniedRequest { subject, client, key: key.as_ref(), right };
-        denial::record(node, shared, denied, problem)
+    fn record_denial(&self, node: &Node, problem: &Problem) -> bool {
+        let (subject, client) = (self.subject, self.client);
+        match problem {
+            Problem::Operation(error) => {
+                let (key, right) = (self.key(), self.right());
+                let denied = DeniedRequest { subject, client, key: key.as_ref(), right };
+                denial::record(node, denied, error)
+            }
+            // An unreachable issuer counts as invalid credentials: a caller could cause such requests on purpose.
+            Problem::CrossOrigin | Problem::IssuerUnreachable(_) | Problem::SignInFailed(_) => {
+                node.database().audit().login_failed(client.ip());
+                true
+            }
+            _ => false,
+        }
     }
 
     /// The right of a route by which administrators change something.

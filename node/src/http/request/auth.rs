@@ -1,5 +1,5 @@
 //! Authentication of requests, and whether a caller may call a route. What callers may do with single
-//! keys is checked by [`crate::http::key_access`] for changes, and by `database/read.rs` for reads.
+//! keys is checked by `operations/key_access.rs` for changes, and by `database/read.rs` for reads.
 
 use std::sync::Arc;
 
@@ -7,14 +7,15 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri};
 use kvs_core::access::AccessSettings;
 use kvs_core::token::TokenError;
-use kvs_core::{Key, Prefix, Right};
+use kvs_core::{Key, Right};
 
-use super::client_address::{ClientAddress, Transport};
+use super::client_address::Transport;
 use super::{csrf, rate_limit};
 use crate::auth::identities::Authenticated;
 use crate::auth::{self, AuthError};
-use crate::http::{Access, Denial, Endpoint, Problem, Route};
+use crate::http::{Access, Endpoint, Problem, Route};
 use crate::node::Node;
+use crate::operations::{ClientAddress, Denial, Error, scopes};
 use crate::storage::caller::{AuthenticatedUser, Caller, Certificate};
 
 /// What identifies the sender of a request.
@@ -45,7 +46,7 @@ pub(crate) async fn authenticate(
 ) -> Result<Caller, Problem> {
     let auth_enabled = node.database().settings().auth_enabled;
     if !auth_enabled && matches!(route.access, Access::Accounts(_) | Access::Authenticated) {
-        return Err(Problem::SwitchedOff { switch: "auth_enabled" });
+        return Err(Error::SwitchedOff { switch: "auth_enabled" }.into());
     }
     match credentials.transport {
         Transport::AdminSocket => Ok(Caller::local_admin()),
@@ -152,7 +153,7 @@ fn check_certificate(
 fn without_accounts(route: &Route, settings: AccessSettings) -> Result<Caller, Problem> {
     match route.access {
         Access::PublicInPart => Ok(Caller::anonymous(settings)),
-        _ => Err(Problem::AccountsNotLoaded),
+        _ => Err(Error::AccountsNotLoaded.into()),
     }
 }
 
@@ -214,67 +215,21 @@ fn check_access(
         Access::Public | Access::PublicInPart | Access::EachItem | Access::Authenticated => Ok(()),
         Access::PublicIf(switch) if switch.is_on(node.database().settings()) => Ok(()),
         Access::PublicIf(switch) if is_without_auth => {
-            Err(Problem::SwitchedOff { switch: switch.name() })
+            Err(Error::SwitchedOff { switch: switch.name() }.into())
         }
-        Access::PublicIf(_) => Ok(check_admin_right(caller, Right::ReadCluster)?),
+        Access::PublicIf(_) => Ok(scopes::check_admin_right(caller, Right::ReadCluster)?),
         Access::Keys(rights) => match (route.endpoint, key) {
-            (Endpoint::Key(..), Some(key)) => Ok(check_rights_on(caller, rights, key)?),
-            _ => Ok(check_rights(caller, rights)?),
+            (Endpoint::Key(..), Some(key)) => Ok(scopes::check_rights_on(caller, rights, key)?),
+            _ => Ok(scopes::check_rights(caller, rights)?),
         },
         Access::Reading(_) | Access::Admin(_) if is_without_auth => {
             let client = credentials.transport.client();
             csrf::check_admin(route, client, credentials.headers, credentials.host())
         }
         Access::Reading(right) | Access::Admin(right) | Access::Accounts(right) => {
-            Ok(check_admin_right(caller, right)?)
+            Ok(scopes::check_admin_right(caller, right)?)
         }
     }
-}
-
-pub(crate) fn check_admin_right(caller: &Caller, right: Right) -> Result<(), Denial> {
-    if caller.permits(right) {
-        Ok(())
-    } else if caller.is_anonymous() {
-        Err(Denial::MissingCredentials)
-    } else {
-        Err(Denial::Scope(right))
-    }
-}
-
-/// Checks whether the caller has the scopes for all of these rights on `key`.
-pub(crate) fn check_rights_on(caller: &Caller, rights: &[Right], key: &Key) -> Result<(), Denial> {
-    check_rights(caller, rights)?;
-    let Some(user) = caller.authenticated() else { return Ok(()) };
-    match rights.iter().find(|right| !user.rights.scopes.permits_on(**right, key)) {
-        Some(right) => Err(Denial::ScopeOn(*right, key.clone())),
-        None => Ok(()),
-    }
-}
-
-/// Checks whether the caller's scopes let it read any key at or below a prefix.
-pub(crate) fn check_reads_within(caller: &Caller, prefix: &Prefix) -> Result<(), Denial> {
-    if let Prefix::Under(key) = prefix
-        && let Some(mut readable) = caller.prefixes_without(key)
-        && !readable.any(|path| prefix.overlaps(path))
-    {
-        return Err(Denial::ScopeOn(Right::Read, key.clone()));
-    }
-    Ok(())
-}
-
-/// Updates the rights of a caller whose request has been open for a while.
-pub(crate) fn update_rights(node: &Node, caller: &mut Caller) -> Result<(), Denial> {
-    let Some(user) = caller.authenticated() else { return Ok(()) };
-    let database = node.database();
-    let current = database.authenticator().with_current_rights(user, database.now());
-    *caller = caller.with_user(current.map_err(Denial::Token)?);
-    Ok(())
-}
-
-/// Checks whether the caller has all of these rights on any key.
-pub(crate) fn check_rights(caller: &Caller, rights: &[Right]) -> Result<(), Denial> {
-    let denied = rights.iter().find_map(|right| caller.denied_everywhere(*right));
-    denied.map_or(Ok(()), |reason| Err(Denial::Rule(reason)))
 }
 
 /// Checks whether an anonymous caller may read or write any key.

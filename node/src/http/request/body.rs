@@ -8,6 +8,7 @@ use kvs_edge::message::transfer_time;
 
 use crate::http::{BodyRule, Problem};
 use crate::node::Node;
+use crate::operations::Error;
 use crate::storage::caller::Caller;
 
 /// Reads the body, unless the route ignores it.
@@ -39,7 +40,7 @@ async fn read_body(rule: BodyRule, settings: &Settings, body: &mut Body) -> Resu
         BodyRule::Batch => ("batch", settings.limits.batch_size.as_len()),
         BodyRule::File => ("file", settings.limits.value_size.as_len()),
     };
-    let too_large = || Problem::TooLarge { what, limit };
+    let too_large = || Error::TooLarge { what, limit }.into();
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }

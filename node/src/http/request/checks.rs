@@ -5,14 +5,15 @@ use http::request::Parts;
 use kvs_core::session::Needed;
 use kvs_core::token::TokenError;
 
-use crate::http::request::audit_context::AuditContext;
-use crate::http::request::auth::{self, RequestCredentials};
-use crate::http::request::rate_limit;
-use crate::http::request::session::{RequestSession, is_of_node, overwrites, reads_value};
+use super::audit_context::AuditContext;
+use super::auth::{self, RequestCredentials};
+use super::rate_limit;
+use super::session::{RequestSession, is_of_node, overwrites, reads_value};
 use crate::http::route::{RequestPath, Target};
 use crate::http::routes::consul;
-use crate::http::{Access, App, Denial, Problem, Route};
+use crate::http::{Access, App, Problem, Route};
 use crate::node::Node;
+use crate::operations::{Denial, Error};
 use crate::storage::caller::Caller;
 
 /// A request whose route is known.
@@ -135,7 +136,7 @@ impl<'a> RoutedRequest<'a> {
 fn may_be_allowed_later(caller: &Result<Caller, Problem>) -> bool {
     match caller {
         Ok(caller) => caller.user().is_some(),
-        Err(Problem::Denied(Denial::Token(error))) => {
+        Err(Problem::Operation(Error::Denied(Denial::Token(error)))) => {
             matches!(error, TokenError::User | TokenError::Unmapped(_))
         }
         Err(_) => false,

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use http::header::{HOST, ORIGIN};
 use http::{HeaderMap, HeaderValue, Uri};
 
-use super::client_address::ClientAddress;
 use crate::http::{Access, Problem, Route};
+use crate::operations::{ClientAddress, Error};
 
 /// The schemes that pages of this node may have been loaded with.
 const ANY_SCHEME: [&str; 2] = ["http", "https"];
@@ -23,7 +23,7 @@ pub(crate) fn check_admin(
         return Ok(());
     }
     if !client.is_local() {
-        return Err(Problem::NotLocal);
+        return Err(Error::NotLocal.into());
     }
     let is_cross_origin = is_cross_origin(headers, &ANY_SCHEME, host);
     if is_cross_origin || !host.is_none_or(is_own_host) {

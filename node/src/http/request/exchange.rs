@@ -9,11 +9,11 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response};
 use kvs_system::time::monotonic;
 
+use super::audit_context::AuditContext;
+use super::session::RequestSession;
+use super::unread_body::UnreadBody;
+use super::{cut_off, rate_limit};
 use crate::http::app::SharedState;
-use crate::http::request::audit_context::AuditContext;
-use crate::http::request::session::RequestSession;
-use crate::http::request::unread_body::UnreadBody;
-use crate::http::request::{cut_off, rate_limit};
 use crate::http::routes::changes::sse;
 use crate::http::routes::consul::{self, ConsulRequest};
 use crate::http::{App, HandlerResult, Problem};
@@ -51,7 +51,7 @@ impl Exchange {
 
     /// Records a denial or the action of an administrator, and returns the result unchanged.
     pub(super) async fn record_in_audit_log(&self, result: HandlerResult) -> HandlerResult {
-        if let Some(admin_action) = self.audit.finish(&self.node, &self.shared, &result) {
+        if let Some(admin_action) = self.audit.finish(&self.node, &result) {
             // Failures are logged and counted, and undo nothing.
             let _ = self.node.database().audit().record_durably(admin_action).await;
         }
@@ -60,7 +60,7 @@ impl Exchange {
 
     /// Adds what the client knows after this result to its session.
     pub(super) async fn complete_session(&self, has_failed: bool) {
-        self.session.complete(&self.node, has_failed).await;
+        self.session.state.complete(&self.node, has_failed).await;
     }
 
     /// A problem document, or plain text for a Consul client.

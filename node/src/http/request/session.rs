@@ -1,13 +1,12 @@
 //! The header `Kvs-Session`: a client that sends back what it got is never answered with something older
 //! than what it wrote or saw before, on whichever node it is.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use kvs_core::session::{ClientSession, Needed, Session};
-use kvs_core::{Command, Key, NodeId, Right, Version};
+use kvs_core::session::{ClientSession, Needed};
+use kvs_core::{Key, NodeId, Right};
 use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::{Header, RefOr};
@@ -16,7 +15,8 @@ use crate::http::handler::condition;
 use crate::http::openapi::describe::{Describe as _, text, text_like};
 use crate::http::{Access, Endpoint, Problem, Route};
 use crate::node::Node;
-use crate::storage::writer::Write;
+use crate::operations::Error;
+use crate::operations::session::SessionState;
 
 pub(crate) const SESSION: HeaderName = HeaderName::from_static("kvs-session");
 /// Members that were given up with writes that the client knows, and that may be lost.
@@ -25,36 +25,16 @@ pub(crate) const SESSION_LOST: HeaderName = HeaderName::from_static("kvs-session
 const PREFER: HeaderName = HeaderName::from_static("prefer");
 
 /// The session of one request.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct RequestSession {
-    state: Arc<Mutex<State>>,
+    pub(super) state: SessionState,
     lost: Vec<NodeId>,
     /// Whether the request has a session.
     is_given: bool,
     /// Whether the route is about keys or accounts: see [`has_session`].
-    is_of_data: bool,
+    pub(super) is_of_data: bool,
     /// The header of a request to an empty node, which is repeated as it is.
     unread: Vec<HeaderValue>,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    /// What the client knows by its request, and in the end by the response.
-    session: ClientSession,
-    /// What the response shows.
-    shown: Session,
-    /// Whether the request shows or changes metadata or accounts.
-    is_of_rules: bool,
-    /// What the node had accepted before the request, while that may write more.
-    accepted_before: Option<Session>,
-}
-
-impl State {
-    /// Adds writes of this node.
-    fn add_accepted(&mut self, known: Session) {
-        let rules = if self.is_of_rules { known.clone() } else { Session::new() };
-        self.session.merge(&ClientSession { known, rules, alternative: Session::new() });
-    }
 }
 
 impl RequestSession {
@@ -67,7 +47,7 @@ impl RequestSession {
     ) -> Result<(), Problem> {
         self.is_of_data = has_session(route);
         if matches!(route.access, Access::Accounts(_)) || route.path.ends_with("/_metadata") {
-            self.note_rules();
+            self.state.note_rules();
         }
         if !headers.contains_key(SESSION) {
             return Ok(());
@@ -75,7 +55,7 @@ impl RequestSession {
         // Before a node has joined, it lacks the key of its cluster. Clients drop a session that is called invalid.
         if node.is_empty() {
             self.unread = headers.get_all(SESSION).iter().cloned().collect();
-            return if is_of_node(route) { Ok(()) } else { Err(Problem::Syncing) };
+            return if is_of_node(route) { Ok(()) } else { Err(Error::Syncing.into()) };
         }
         let key = node.session_key();
         let mut session = ClientSession::default();
@@ -86,23 +66,18 @@ impl RequestSession {
             }
         }
         self.is_given = !session.known.is_empty();
-        self.lock().session = session;
+        self.state.with(|known| *known = session);
         Ok(())
-    }
-
-    /// Makes later writes of the client wait for what this request writes, and shows from now on.
-    pub(crate) fn note_rules(&self) {
-        self.lock().is_of_rules = true;
     }
 
     /// Whether the node lacks something that the client knows.
     pub(crate) fn is_behind(&self, node: &Node) -> bool {
-        self.is_given && node.is_behind(&self.lock().session)
+        self.is_given && self.state.with(|session| node.is_behind(session))
     }
 
     /// Whether the node has a value of `key` that is at least as late as any that the client can know.
     pub(crate) async fn has_final_value(&self, node: &Node, key: Key) -> bool {
-        let session = self.lock().session.clone();
+        let session = self.state.with(|session| session.clone());
         node.has_final_value(key, &session).await
     }
 
@@ -116,78 +91,11 @@ impl RequestSession {
         if !self.is_given {
             return Ok(());
         }
-        let mut session = self.lock().session.clone();
+        let mut session = self.state.with(|session| session.clone());
         self.lost =
             node.wait_for_session(&mut session, needed, longest_wait(node, headers)).await?;
-        self.lock().session = session;
+        self.state.with(|known| *known = session);
         Ok(())
-    }
-
-    /// Makes the next write of this node later than everything that the client knows.
-    pub(crate) async fn begin_writes(&self, node: &Node) -> Result<(), Problem> {
-        let session = self.lock().session.known.clone();
-        if !session.is_empty() {
-            if node.is_behind_clock_of(&session) {
-                return Err(Problem::SessionAhead);
-            }
-            node.write_after(&session).await?;
-        }
-        let accepted = self.is_of_data.then(|| node.accepted());
-        self.lock().accepted_before = accepted;
-        Ok(())
-    }
-
-    /// Adds the writes of a request that writes nothing more. What other clients write from here on is not a part of the
-    /// session, so the nodes that acknowledge the request can serve it.
-    pub(crate) fn end_writes(&self, node: &Node) {
-        let mut state = self.lock();
-        if state.accepted_before.take().is_some() {
-            state.add_accepted(node.accepted());
-        }
-    }
-
-    /// Keeps the writes of other clients out of the session, for a request that writes nothing despite its method.
-    pub(crate) fn write_nothing(&self) {
-        self.lock().accepted_before = None;
-    }
-
-    /// Lets a write replace what the client knows and this node lacks.
-    pub(crate) fn add_context(&self, node: &Node, write: Write) -> Write {
-        let missing = node.missing(&self.lock().session.known);
-        if missing.is_empty() {
-            return write;
-        }
-        Write { command: Command::WithContext(missing, Box::new(write.command)), ..write }
-    }
-
-    /// Adds a version that the response shows.
-    pub(crate) fn show(&self, version: &Version) {
-        let mut shown = Session::new();
-        shown.add(version.origin.node, version.timestamp);
-        self.merge(&shown);
-    }
-
-    pub(crate) fn merge(&self, shown: &Session) {
-        let mut state = self.lock();
-        if state.is_of_rules {
-            state.session.rules.merge(shown);
-        }
-        state.shown.merge(shown);
-    }
-
-    /// Adds what the request has written and the response shows. A request that failed without a write does not depend on
-    /// what other clients wrote to this node.
-    pub(crate) async fn complete(&self, node: &Node, has_failed: bool) {
-        let shown = {
-            let mut state = self.lock();
-            state.accepted_before.take_if(|before| has_failed && *before == node.accepted());
-            std::mem::take(&mut state.shown)
-        };
-        self.end_writes(node);
-        if !shown.is_empty() {
-            let shown = node.session_with(shown).await;
-            self.lock().session.merge(&shown);
-        }
     }
 
     /// Adds the session to a response. Every response to a request with a session has it, since clients
@@ -199,10 +107,8 @@ impl RequestSession {
         if !self.is_of_data && !self.is_given {
             return;
         }
-        let mut state = self.lock();
-        if !state.session.known.is_empty()
-            && let Ok(text) =
-                HeaderValue::from_maybe_shared(Bytes::from(node.session_text(&mut state.session)))
+        if let Some(text) = self.state.text(node)
+            && let Ok(text) = HeaderValue::from_maybe_shared(Bytes::from(text))
         {
             headers.insert(SESSION, text);
         }
@@ -213,10 +119,6 @@ impl RequestSession {
         if let Ok(text) = HeaderValue::from_str(&lost.join(", ")) {
             headers.insert(SESSION_LOST, text);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::http::handler::query::Query;
 use crate::http::openapi::describe::{Describe as _, count, text};
 use crate::http::{Call, Problem};
 use crate::node::accounts::{AccountAdmin, AccountError};
+use crate::operations::Error;
 use crate::storage::records::{BadCursor, Cursor};
 
 /// Items on a page: by default, and at most.
@@ -82,9 +83,9 @@ fn existing_name(what: &'static str, text: &str) -> Result<Name, Problem> {
 
 /// Parses the name for a new user or group.
 pub(crate) fn new_name(text: &str) -> Result<Name, Problem> {
-    text.parse().map_err(|error| Problem::Content(format!("name: {error}")))
+    text.parse().map_err(|error| Error::Content(format!("name: {error}")).into())
 }
 
 pub(crate) fn parse_scopes(texts: &[String]) -> Result<ScopeSet, Problem> {
-    ScopeSet::parse(texts).map_err(|error| Problem::Content(format!("scopes: {error}")))
+    ScopeSet::parse(texts).map_err(|error| Error::Content(format!("scopes: {error}")).into())
 }

@@ -45,8 +45,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let range = take_range(&mut call.query)?;
     let wait = take_wait(&mut call.query)?;
     call.query.finish()?;
-    let bounds =
-        Bounds { items, bytes: call.node.database().settings().limits.answer_size.as_len() };
+    let bounds = Bounds { items, bytes: call.database().settings().limits.answer_size.as_len() };
     if let Some(range) = range {
         if !wait.is_zero() {
             return Err(Problem::query("wait", "does not work with since or until; use a cursor"));

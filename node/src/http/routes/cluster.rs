@@ -1,7 +1,6 @@
 //! The cluster as this node sees it. [`admin`] changes it.
 
 pub(crate) mod admin;
-pub(crate) mod merge;
 pub(crate) mod site;
 pub(crate) mod upgrade;
 
@@ -20,6 +19,7 @@ use crate::http::handler::response::json;
 use crate::http::openapi::describe::Describe as _;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
+use crate::operations::Error;
 
 /// `GET /cluster`: replication lag and state of this node and its peers.
 pub(crate) async fn status(call: Call) -> HandlerResult {
@@ -40,7 +40,7 @@ pub(crate) async fn sync(call: Call) -> HandlerResult {
     call.query.finish()?;
     let cluster = cluster(&call.node)?;
     // Taken first, so that clients can recognize comparisons that begin after this request.
-    let now = call.node.database().now().0;
+    let now = call.database().now().0;
     cluster.sync_all().await;
     json(&ClusterStatus { now, ..status_of(&call.node).await? })
 }
@@ -73,22 +73,22 @@ pub(crate) fn describe_members(operation: OperationBuilder) -> OperationBuilder 
 }
 
 pub(crate) async fn status_of(node: &Arc<Node>) -> Result<ClusterStatus, Problem> {
-    cluster(node)?.status(node.database()).await?.ok_or(Problem::Stopping)
+    cluster(node)?.status(node.database()).await?.ok_or(Error::Stopping.into())
 }
 
 pub(crate) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
     match node.cluster() {
         Some(cluster) => Ok(cluster),
         None if node.phase().is_some() => {
-            Err(Problem::NotReady("it is waiting for its cluster file"))
+            Err(Error::NotReady("it is waiting for its cluster file").into())
         }
-        None => Err(Problem::SwitchedOff { switch: "clustering_enabled" }),
+        None => Err(Error::SwitchedOff { switch: "clustering_enabled" }.into()),
     }
 }
 
 fn this_node(call: &Call) -> Member {
-    let settings = call.node.database().settings();
-    let identity = call.node.database().identity();
+    let settings = call.database().settings();
+    let identity = call.database().identity();
     let configured = SocketAddr::new(settings.bind_address, settings.port);
     let bound = call.shared.address.get().copied().unwrap_or(configured);
     // Nobody can connect to 0.0.0.0: show the address that the other nodes show.
@@ -98,11 +98,11 @@ fn this_node(call: &Call) -> Member {
     };
     Member {
         id: identity.node.uuid(),
-        name: call.node.database().name(),
+        name: call.database().name(),
         state: "alive".to_owned(),
         address: address.to_string(),
         joined: identity.first_started.0,
-        last_seen: call.node.database().now().0,
+        last_seen: call.database().now().0,
         zone: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         versions_behind: None,

@@ -27,9 +27,9 @@ pub(crate) use self::error::{ConsulError, ConsulRequest};
 use self::hold::Blocking;
 pub(crate) use self::watches::Watches;
 use crate::http::handler::query::Query;
-use crate::http::request::auth;
-use crate::http::{Call, HandlerResult, Problem, Route, denial};
+use crate::http::{Call, HandlerResult, Problem, Route};
 use crate::node::Node;
+use crate::operations::{Error, denial, scopes};
 
 /// All routes of Consul's API begin with this.
 pub(crate) const ROOT: &str = "/v1/";
@@ -43,7 +43,7 @@ const CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-cons
 
 /// `GET /v1/kv/{key}`.
 pub(crate) async fn read(mut call: Call, path: KeyPath) -> HandlerResult {
-    check_parameters(&call.node, &mut call.query)?;
+    check_parameters(&call.context.node, &mut call.query)?;
     let is_consistent = call.query.take("consistent").is_some();
     let selection = Selection { form: take_form(&mut call.query), path };
     if selection.is_single() && selection.path.as_str().is_empty() {
@@ -90,7 +90,7 @@ pub(crate) fn take_held_time(response: &mut Response<Body>) -> Duration {
 /// Checks whether the setting for these routes is on.
 pub(crate) fn check_enabled(route: &Route, settings: &Settings) -> Result<(), Problem> {
     if route.path.starts_with(ROOT) && !settings.consul_api_enabled {
-        return Err(Problem::SwitchedOff { switch: "consul_api_enabled" });
+        return Err(Error::SwitchedOff { switch: "consul_api_enabled" }.into());
     }
     Ok(())
 }
@@ -113,9 +113,9 @@ fn take_form(query: &mut Query) -> Form {
 fn check_read(call: &Call, selection: &Selection) -> Result<(), Problem> {
     match selection.path.key() {
         Ok(key) if selection.is_single() => {
-            Ok(auth::check_rights_on(&call.caller, &[Right::Read], &key)?)
+            Ok(scopes::check_rights_on(&call.caller, &[Right::Read], &key)?)
         }
-        _ => Ok(auth::check_rights(&call.caller, &[Right::Read])?),
+        _ => Ok(scopes::check_rights(&call.caller, &[Right::Read])?),
     }
 }
 

@@ -1,15 +1,11 @@
 //! `/api/edges` at a hub and `/api/edge` at an edge, for administrators. [`mirror`] answers the edges themselves.
 
-mod access;
 mod changes;
 pub(crate) mod mirror;
-mod report;
 
 use kvs_client::Page;
-use kvs_core::Format;
 use kvs_core::account::Name;
 use kvs_edge::invitation::Grant;
-use kvs_edge::overlap;
 use kvs_edge::status::{Edge, EdgeStatus, InvitedEdge};
 use utoipa::openapi::path::OperationBuilder;
 
@@ -19,6 +15,7 @@ use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Describe as _;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::{Error, hub};
 
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
@@ -36,33 +33,11 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 pub(crate) async fn invite(call: Call, name: String) -> HandlerResult {
     call.query.finish()?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let (name, grant): (Name, Grant) = (accounts::new_name(&name)?, json_body::read(&call)?);
-    grant.check().map_err(|error| Problem::Content(error.to_string()))?;
-    if call.node.database().writer().format() < Format::Four {
-        return Err(Problem::NeedsUpgrade("edges"));
-    }
-    check_unowned(&call, &name, &grant)?;
+    hub::check_invitation(&call, &name, &grant)?;
     let scopes = accounts::parse_scopes(&grant.scopes().collect::<Vec<_>>())?;
     let token = accounts::admin(&call).invite_edge(name, grant, scopes).await?;
-    json(&InvitedEdge { token, tls: call.node.database().settings().tls.cert_file.is_some() })
-}
-
-/// Checks that no other store owns keys that the edge is to push.
-fn check_unowned(call: &Call, name: &Name, grant: &Grant) -> Result<(), Problem> {
-    let is_wanted = |prefix: &str| grant.push.iter().any(|pushed| overlap(pushed, prefix));
-    let taken = |by: String| Problem::Content(format!("each key has one owner, and {by}"));
-    call.node.check_not_pulled(is_wanted).map_err(|owner| taken(owner.to_string()))?;
-    let database = call.node.database();
-    let Some(known) = database.edges().read() else { return Ok(()) };
-    let directory = database.authenticator().directory();
-    for (prefix, users) in known.pushers.iter().filter(|(prefix, _)| is_wanted(prefix)) {
-        let mut users = users.iter().filter_map(|user| directory.user_by_id(*user, database.now()));
-        if let Some(other) = users.find(|user| user.name != *name) {
-            return Err(taken(format!("the edge {} pushes {prefix}", other.name)));
-        }
-    }
-    Ok(())
+    json(&InvitedEdge { token, tls: call.database().settings().tls.cert_file.is_some() })
 }
 
 pub(crate) fn describe_invite(operation: OperationBuilder) -> OperationBuilder {
@@ -78,8 +53,8 @@ pub(crate) fn describe_invite(operation: OperationBuilder) -> OperationBuilder {
 
 pub(crate) async fn status(call: Call) -> HandlerResult {
     call.query.finish()?;
-    if call.node.database().lifecycle().is_restart_requested() {
-        return Err(Problem::Stopping);
+    if call.database().lifecycle().is_restart_requested() {
+        return Err(Error::Stopping.into());
     }
     json(&call.node.edge_status().await.ok_or(Problem::NoEdge)?)
 }
@@ -94,10 +69,10 @@ pub(crate) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn leave(call: Call) -> HandlerResult {
     call.query.finish()?;
     let last = call.node.edge_status().await.ok_or(Problem::NoEdge)?;
-    if call.node.database().settings().edge_file.is_some() {
+    if call.database().settings().edge_file.is_some() {
         return Err(Problem::StillInvited);
     }
-    save(&call, &EdgeRecord::Own(None)).await?;
+    hub::save(&call, &EdgeRecord::Own(None)).await?;
     json(&last)
 }
 
@@ -108,10 +83,4 @@ pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
         ))
         .answers::<EdgeStatus>(200, "The last status. All keys stay.")
         .refuses(&[404, 409])
-}
-
-async fn save(call: &Call, record: &EdgeRecord) -> Result<(), Problem> {
-    let results =
-        call.node.database().write_for(call.caller.subject(), vec![record.to_write()?]).await?;
-    Ok(results.into_iter().try_for_each(|result| result.map(drop))?)
 }

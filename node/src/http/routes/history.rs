@@ -8,20 +8,15 @@ pub(crate) mod rollback;
 
 use http::StatusCode;
 use kvs_client::{self as api, Page, RestoreRequest, RevisionOp};
-use kvs_core::decide::Expiry;
-use kvs_core::{
-    Absence, Body, Key, Right, Superseded, Timestamp, UnixMillis, Version, VersionId, consul,
-};
+use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, Version, VersionId};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::keys::kv;
-use crate::http::handler::acks::{self, Acks};
 use crate::http::handler::response::json;
-use crate::http::handler::{condition, json_body, value};
+use crate::http::handler::{acks, condition, json_body, value};
 use crate::http::openapi::describe::{Describe as _, count, text};
-use crate::http::write::{Change, Intent, Purpose, commit};
-use crate::http::{Call, HandlerResult, Problem, denial};
-use crate::storage::caller::Caller;
+use crate::http::{Call, HandlerResult};
+use crate::operations::{Error, denial, history};
 use crate::storage::records::{Cursor, Revision};
 
 /// Revisions on a page: by default, and at most.
@@ -34,8 +29,8 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     call.query.finish()?;
-    check_enabled(&call)?;
-    let (of_key, oldest) = (key.clone(), call.node.database().oldest_revision());
+    history::check_enabled(&call)?;
+    let (of_key, oldest) = (key.clone(), call.database().oldest_revision());
     let reading = call.view(move |view| {
         let (mut page, mut last) = (None, None::<RevisionCursor>);
         let up_to = after.map_or(Timestamp::MAX, |after| after.timestamp);
@@ -54,7 +49,7 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
     });
     let Some(page) = reading.await? else {
         denial::record_if_hidden(&call, &key).await;
-        return Err(Problem::Absent(Absence::NeverWritten));
+        return Err(Error::Absent(Absence::NeverWritten).into());
     };
     json(&page)
 }
@@ -73,24 +68,12 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /kv/{key}/_restore`: writes the value of an older version as a new version.
 pub(crate) async fn restore(mut call: Call, key: Key) -> HandlerResult {
-    let acks = Acks::of_request(&mut call, &key).await?;
+    let acks = acks::of_request(&mut call, &key).await?;
     call.query.finish()?;
     let condition = condition::of_request(&call)?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let RestoreRequest { uuid } = json_body::read(&call)?;
-    let uuid = VersionId::new(uuid);
-    let version = revision(&call, key.clone(), uuid).await?;
-    if let Some(absence) = version.absence(call.node.database().now()) {
-        let reason = format!("revision {uuid} has no value to restore: it is {absence}");
-        return Err(Problem::Content(reason));
-    }
-    // A deleted value comes back with the lifetime that it has left.
-    let left = version.expires_at.map(|at| at.since(call.node.database().now()));
-    let intent = Intent::new(key, Change::Put(version.body, Some(Expiry::Keep(left))), condition)
-        .with_flags(consul::flags(version.uuid))
-        .with_purpose(Purpose::Restore(version.owner));
-    let receipt = commit(&call, &intent).await?;
-    Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
+    let receipt = history::restore(&call, key, VersionId::new(uuid), condition).await?;
+    Ok(acks::wait(&call, acks, value::written(&receipt, StatusCode::OK)).await)
 }
 
 pub(crate) fn describe_restore(operation: OperationBuilder) -> OperationBuilder {
@@ -99,48 +82,6 @@ pub(crate) fn describe_restore(operation: OperationBuilder) -> OperationBuilder 
         .takes_json::<RestoreRequest>()
         .answers_with(200, kv::written("The value was restored as a new version."))
         .refuses(&[404, 412, 422])
-}
-
-/// A retained version of a key, which may be a tombstone.
-pub(crate) async fn revision(call: &Call, key: Key, uuid: VersionId) -> Result<Version, Problem> {
-    if call.node.database().settings().revision_history_enabled
-        && let Some(found) = find(&call.caller, call, key.clone(), uuid).await?
-    {
-        return Ok(found.version);
-    }
-    // It may have lost a conflict, which every node lists, also without a history.
-    let of_key = key.clone();
-    if let Some(lost) = call.view(move |view| view.lost_version(&of_key, uuid)).await? {
-        return Ok(lost);
-    }
-    check_enabled(call)?;
-    if !call.caller.is_unrestricted()
-        && find(&Caller::local_admin(), call, key.clone(), uuid).await?.is_some()
-    {
-        denial::record_hidden(call, &key, Right::Read);
-    }
-    Err(Problem::NoRevision(uuid))
-}
-
-pub(crate) fn check_enabled(call: &Call) -> Result<(), Problem> {
-    let is_enabled = call.node.database().settings().revision_history_enabled;
-    is_enabled.then_some(()).ok_or(Problem::SwitchedOff { switch: "revision_history_enabled" })
-}
-
-async fn find(
-    caller: &Caller,
-    call: &Call,
-    key: Key,
-    uuid: VersionId,
-) -> Result<Option<Revision>, Problem> {
-    let oldest = call.node.database().oldest_revision();
-    let (found, shown) = call
-        .node
-        .database()
-        .view_and_note(caller, move |view| view.revision(&key, uuid, oldest))
-        .await?;
-    call.session.merge(&shown);
-    Ok(found)
 }
 
 fn item(revision: &Revision, now: UnixMillis) -> api::Revision {

@@ -28,6 +28,7 @@ use crate::http::problem::NotForgotten;
 use crate::http::{App, Problem, respond};
 use crate::node::Node;
 use crate::node::problems::Stops;
+use crate::operations::Error;
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::local::kept;
 
@@ -134,9 +135,9 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
 }
 
 fn not_ready(node: &Node) -> Option<String> {
-    let problem = health::check_ready(node).err()?;
-    let waits_for = node.waits_for(None).filter(|_| matches!(problem, Problem::Syncing));
-    Some(waits_for.map_or_else(|| problem.to_string(), |what| format!("it waits for {what}")))
+    let error = health::check_ready(node).err()?;
+    let waits_for = node.waits_for(None).filter(|_| matches!(error, Error::Syncing));
+    Some(waits_for.map_or_else(|| error.to_string(), |what| format!("it waits for {what}")))
 }
 
 /// Whether an order changes anything: the operator repeats its orders.
@@ -197,7 +198,9 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
 /// The codes that released operators know.
 fn refusal(problem: &Problem) -> ErrorReply {
     let code = match problem {
-        Problem::Stopping => return ErrorReply::new(503, "stopping", problem.to_string()),
+        Problem::Operation(Error::Stopping) => {
+            return ErrorReply::new(503, "stopping", problem.to_string());
+        }
         Problem::OnlyMember => "only-member",
         Problem::NotMember => "not-member",
         Problem::NotForgotten(NotForgotten::Reachable(_)) => "reachable",

@@ -7,9 +7,8 @@ use kvs_core::{GroupId, UserId};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
-use crate::http::handler::acks::{self, Acks};
-use crate::http::handler::json_body;
 use crate::http::handler::response::{json, json_with_status, no_content};
+use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
@@ -18,7 +17,7 @@ use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish()?;
-    let directory = call.node.database().authenticator().directory();
+    let directory = call.database().authenticator().directory();
     json(&page.select(directory.groups().map(|group| (group.name.to_string(), view(group)))))
 }
 
@@ -30,12 +29,11 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /api/groups`.
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &[], "application/json")?;
+    let acks = acks::of_parameter(&mut call).await?;
     let NewAccount { name, scopes } = json_body::read(&call)?;
     let group = admin(&call).create_group(new_name(&name)?, parse_scopes(&scopes)?).await?;
     let response = json_with_status(StatusCode::CREATED, &view(&group))?;
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
@@ -50,7 +48,7 @@ pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish()?;
     let name = existing_name("group", &text)?;
-    let directory = call.node.database().authenticator().directory();
+    let directory = call.database().authenticator().directory();
     let group = directory.group(&name);
     json(&view(group.ok_or(AccountError::Unknown { what: "group", name: text })?))
 }
@@ -61,13 +59,12 @@ pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
 
 /// `PATCH /api/groups/{name}`.
 pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
-    let GroupPatch { scopes } = json_body::read(&call)?;
+    let acks = acks::of_parameter(&mut call).await?;
+    let GroupPatch { scopes } = json_body::read_patch(&call)?;
     let change = GroupChange { scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()? };
     let group = admin(&call).update_group(&existing_name("group", &name)?, change).await?;
     let response = json(&view(&group))?;
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
@@ -80,9 +77,9 @@ pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
 
 /// `DELETE /api/groups/{name}`.
 pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     admin(&call).delete_group(&existing_name("group", &name)?).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
@@ -106,11 +103,11 @@ pub(crate) async fn list_members(mut call: Call, text: String) -> HandlerResult 
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish()?;
     let name = existing_name("group", &text)?;
-    let directory = call.node.database().authenticator().directory();
+    let directory = call.database().authenticator().directory();
     let group = directory.group(&name);
     let group = group.ok_or(AccountError::Unknown { what: "group", name: text })?;
     let members = directory.members_of(group.id).filter_map(|id| {
-        let name = directory.user_by_id(id, call.node.database().now())?.name.to_string();
+        let name = directory.user_by_id(id, call.database().now())?.name.to_string();
         Some((name.clone(), GroupMember { id: UserId::uuid(id), name }))
     });
     let mut members: Vec<_> = members.collect();
@@ -152,8 +149,8 @@ async fn change_membership(
     user: &str,
     change: MembershipChange,
 ) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     let (group, user) = (existing_name("group", group)?, existing_name("user", user)?);
     admin(&call).change_membership(&group, &user, change).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }

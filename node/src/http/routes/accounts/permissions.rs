@@ -11,15 +11,17 @@ use utoipa::openapi::path::OperationBuilder;
 use super::existing_name;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Describe as _, one_of, text};
-use crate::http::{Call, Denial, HandlerResult, Problem, key_access};
+use crate::http::request::auth;
+use crate::http::{Call, HandlerResult, Problem};
 use crate::node::accounts::AccountError;
+use crate::operations::{Denial, key_access};
 use crate::storage::caller::{AuthenticatedUser, Caller};
 
 /// `GET /api/whoami`.
 pub(crate) async fn whoami(call: Call) -> HandlerResult {
     call.query.finish()?;
     let user = call.caller.authenticated();
-    let directory = call.node.database().authenticator().directory();
+    let directory = call.database().authenticator().directory();
     let ids = user.map(|user| user.rights.groups.clone()).unwrap_or_default();
     let groups = ids.iter().filter_map(|id| Some(directory.group_by_id(*id)?.name.to_string()));
     json(&WhoAmI {
@@ -61,8 +63,8 @@ pub(crate) async fn explain(mut call: Call) -> HandlerResult {
     let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
     call.query.finish()?;
     let (subject, user) = subject(&call, user)?;
-    let acl = key_access::context(&call, &key).await?;
-    let now = call.node.database().now();
+    let acl = key_access::acl(&call, &key).await?;
+    let now = call.database().now();
     // A caller who may not read the key gets the answer for a key that does not exist.
     let may_read = call.caller.decide(Action::Read, &acl.to_read(&key), now).is_allowed();
     let resource = match (may_read, action) {
@@ -119,8 +121,8 @@ fn subject(call: &Call, user: Option<Name>) -> Result<(Caller, Option<String>), 
 
 /// A caller with all rights of a user, as with a token for all of their scopes.
 fn as_user(call: &Call, name: &Name) -> Result<Caller, Problem> {
-    let now = call.node.database().now();
-    let directory = call.node.database().authenticator().directory();
+    let now = call.database().now();
+    let directory = call.database().authenticator().directory();
     let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
     let user = directory.user(name, now).ok_or_else(unknown)?;
     let rights = Rights {
@@ -129,5 +131,5 @@ fn as_user(call: &Call, name: &Name) -> Result<Caller, Problem> {
         scopes: directory.scopes_of(user),
     };
     let user = AuthenticatedUser::hypothetical(name.clone(), rights, now);
-    Ok(Caller::of_user(Arc::new(user), call.access_settings()))
+    Ok(Caller::of_user(Arc::new(user), auth::access_settings(&call.node)))
 }

@@ -9,7 +9,8 @@ use crate::http::handler::response::json;
 use crate::http::openapi::describe::Describe as _;
 use crate::http::request::client_address::Transport;
 use crate::http::request::rate_limit;
-use crate::http::{Call, Denial, HandlerResult, Problem};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::Denial;
 
 /// `GET /api/sign-in`.
 pub(crate) async fn list(call: Call) -> HandlerResult {
@@ -26,12 +27,11 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 /// `POST /api/sign-in`. A wrong code counts as invalid credentials.
 pub(crate) async fn exchange(call: Call) -> HandlerResult {
     call.query.finish()?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let code: SignInCode = json_body::read(&call)?;
     rate_limit::check_credentials(&call.node, call.client, None)?;
-    let signed_in = call.node.identities().sign_in(&code, call.node.database().now()).await;
+    let signed_in = call.node.identities().sign_in(&code, call.database().now()).await;
     let token = signed_in.map_err(|error| match error {
-        ExternalAuthError::Invalid(error) => Problem::Denied(Denial::Token(error)),
+        ExternalAuthError::Invalid(error) => Denial::Token(error).into(),
         ExternalAuthError::Unreachable { reason, .. } => Problem::SignInFailed(reason),
     });
     let count = |problem: &Problem| {

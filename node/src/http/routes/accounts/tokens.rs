@@ -10,20 +10,20 @@ use kvs_core::{TokenId, UnixMillis, UserId};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
-use crate::http::handler::acks::{self, Acks};
 use crate::http::handler::response::{json, json_with_status, no_content};
-use crate::http::handler::{json_body, ttl};
+use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Describe as _, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::accounts::{AccountError, NewToken};
+use crate::operations::Error;
 
 /// `GET /api/tokens`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     let user = call.query.take("user").map(|text| existing_name("user", &text)).transpose()?;
     call.query.finish()?;
-    let now = call.node.database().now();
-    let directory = call.node.database().authenticator().directory();
+    let now = call.database().now();
+    let directory = call.database().authenticator().directory();
     let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
     let selected = directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user));
     json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
@@ -39,24 +39,20 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /api/tokens`.
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &[], "application/json")?;
+    let acks = acks::of_parameter(&mut call).await?;
     let NewTokenBody { user, scopes, ttl } = json_body::read(&call)?;
     let ttl = ttl.map(|text| ttl::parse(&text)).transpose();
     let new = NewToken {
         user: user.map(|text| existing_name("user", &text)).transpose()?,
         scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()?,
-        ttl: ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?,
+        ttl: ttl.map_err(|reason| Error::Content(format!("ttl: {reason}")))?,
     };
     let created = admin(&call).create_token(new).await?;
-    let about = view(
-        &call.node.database().authenticator().directory(),
-        &created.record,
-        call.node.database().now(),
-    );
+    let about =
+        view(&call.database().authenticator().directory(), &created.record, call.database().now());
     let response =
         json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })?;
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
@@ -71,8 +67,8 @@ pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn read(call: Call, id: String) -> HandlerResult {
     call.query.finish()?;
     let id = parse_id(&id)?;
-    let now = call.node.database().now();
-    let directory = call.node.database().authenticator().directory();
+    let now = call.database().now();
+    let directory = call.database().authenticator().directory();
     let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
     json(&view(&directory, token, now))
 }
@@ -85,9 +81,9 @@ pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
 
 /// `DELETE /api/tokens/{token}`.
 pub(crate) async fn revoke(mut call: Call, id: String) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     admin(&call).revoke_token(parse_id(&id)?).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_revoke(operation: OperationBuilder) -> OperationBuilder {
@@ -125,8 +121,8 @@ fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
 pub(crate) async fn list_keys(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish()?;
-    let directory = call.node.database().authenticator().directory();
-    let keys = directory.signing_keys(call.node.database().now()).map(|(_, key)| {
+    let directory = call.database().authenticator().directory();
+    let keys = directory.signing_keys(call.database().now()).map(|(_, key)| {
         let kid = key.kid.to_string();
         (kid.clone(), TokenKey { kid, created: key.created_at.0 })
     });
@@ -141,15 +137,14 @@ pub(crate) fn describe_list_keys(operation: OperationBuilder) -> OperationBuilde
 
 /// `POST /api/keys`.
 pub(crate) async fn rotate_keys(mut call: Call) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &[], "application/json")?;
+    let acks = acks::of_parameter(&mut call).await?;
     let RotateKeys { revoke_old } = json_body::read(&call)?;
     let (kid, revoked) = admin(&call).rotate_key(revoke_old).await?;
     tracing::warn!(%kid, revoked = revoked.len(), "signing key created; it signs tokens once all members have it");
     let revoked = revoked.iter().map(ToString::to_string).collect();
     let response =
         json_with_status(StatusCode::CREATED, &RotatedKeys { kid: kid.to_string(), revoked })?;
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_rotate_keys(operation: OperationBuilder) -> OperationBuilder {

@@ -7,9 +7,8 @@ use kvs_core::account::{Directory, User};
 use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
-use crate::http::handler::acks::{self, Acks};
-use crate::http::handler::json_body;
 use crate::http::handler::response::{json, json_with_status, no_content};
+use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::node::accounts::{AccountError, UserChange};
@@ -18,8 +17,8 @@ use crate::node::accounts::{AccountError, UserChange};
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let page = PageQuery::take(&mut call.query)?;
     call.query.finish()?;
-    let directory = call.node.database().authenticator().directory();
-    let users = directory.users(call.node.database().now());
+    let directory = call.database().authenticator().directory();
+    let users = directory.users(call.database().now());
     json(&page.select(users.map(|user| (user.name.to_string(), view(&directory, user)))))
 }
 
@@ -31,15 +30,14 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 
 /// `POST /api/users`.
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &[], "application/json")?;
+    let acks = acks::of_parameter(&mut call).await?;
     let NewAccount { name, scopes } = json_body::read(&call)?;
     let user = admin(&call).create_user(new_name(&name)?, parse_scopes(&scopes)?).await?;
     let response = json_with_status(
         StatusCode::CREATED,
-        &view(&call.node.database().authenticator().directory(), &user),
+        &view(&call.database().authenticator().directory(), &user),
     )?;
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
@@ -54,8 +52,8 @@ pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish()?;
     let name = existing_name("user", &text)?;
-    let directory = call.node.database().authenticator().directory();
-    let user = directory.user(&name, call.node.database().now());
+    let directory = call.database().authenticator().directory();
+    let user = directory.user(&name, call.database().now());
     let user = user.ok_or(AccountError::Unknown { what: "user", name: text })?;
     json(&view(&directory, user))
 }
@@ -66,14 +64,13 @@ pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
 
 /// `PATCH /api/users/{name}`.
 pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &["application/merge-patch+json"], "application/json")?;
-    let UserPatch { scopes, disabled } = json_body::read(&call)?;
+    let acks = acks::of_parameter(&mut call).await?;
+    let UserPatch { scopes, disabled } = json_body::read_patch(&call)?;
     let scopes = scopes.map(|texts| parse_scopes(&texts)).transpose()?;
     let change = UserChange { scopes, disabled };
     let user = admin(&call).update_user(&existing_name("user", &name)?, change).await?;
-    let response = json(&view(&call.node.database().authenticator().directory(), &user))?;
-    Ok(acks.wait(&call, response).await)
+    let response = json(&view(&call.database().authenticator().directory(), &user))?;
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
@@ -86,9 +83,9 @@ pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
 
 /// `DELETE /api/users/{name}`.
 pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     admin(&call).delete_user(&existing_name("user", &name)?).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {

@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use super::batch::encode;
 use super::{After, Batch, Bounds, Encoded, Item, Selection, ValueFormat, Watcher};
-use crate::http::cursor_cipher::CursorCipher;
 use crate::http::handler::response::{ListBody, with_type};
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::cursor_cipher::CursorCipher;
 use crate::storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
 use crate::storage::store::StoreError;
 
@@ -70,7 +70,7 @@ async fn long_poll(
         let batch = watcher.read(bounds).await?.ok_or(Problem::CursorUnknown)?;
         let now = Instant::now();
         let is_over =
-            deadline <= now || call.node.database().lifecycle().ending_streams().is_cancelled();
+            deadline <= now || call.database().lifecycle().ending_streams().is_cancelled();
         if is_over || batch.items.iter().any(is_listed) {
             break batch;
         }

@@ -20,7 +20,8 @@ pub(crate) use self::signals::HEARTBEAT;
 pub(crate) use self::signals::requested_heartbeat;
 use super::{After, Selection, Watcher};
 use crate::http::handler::response::with_type;
-use crate::http::{Call, HandlerResult, Problem};
+use crate::http::{Call, HandlerResult};
+use crate::operations::Error;
 use crate::storage::records::ChangesCursor;
 
 /// The media type of server-sent events.
@@ -48,8 +49,8 @@ pub(crate) fn open(
         (None, Some(text)) => Some(After::parse(text)?),
         (None, None) => Some(After::Now),
     };
-    if call.node.database().lifecycle().finishing_requests().is_cancelled() {
-        return Err(Problem::Stopping);
+    if call.database().lifecycle().finishing_requests().is_cancelled() {
+        return Err(Error::Stopping.into());
     }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);
     let position = after.map_or(Ok(None), |after| after.resume(&call.node))?;

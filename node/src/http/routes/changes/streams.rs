@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_core::audit::Subject;
 
 use crate::http::Problem;
-use crate::http::request::client_address::ClientAddress;
+use crate::operations::ClientAddress;
 
 /// Counts the open streams of a node.
 #[derive(Debug)]

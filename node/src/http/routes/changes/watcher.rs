@@ -11,12 +11,12 @@ use kvs_core::{Right, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::streams::StreamPermit;
+use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
-use crate::http::request::auth;
-use crate::http::routes::changes::streams::StreamPermit;
-use crate::http::routes::changes::watchers::{Delivery, Subscription};
 use crate::http::{Call, Problem};
 use crate::node::Node;
+use crate::operations::scopes;
 use crate::storage::caller::Caller;
 use crate::storage::records::ChangesCursor;
 
@@ -58,7 +58,7 @@ impl Watcher {
             cursor,
             subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
             source: Source::Log,
-            accounts: call.node.database().authenticator().changes(),
+            accounts: call.database().authenticator().changes(),
             _permit: permit,
         })
     }
@@ -123,8 +123,8 @@ impl Watcher {
     }
 
     fn update_rights(&mut self) -> Result<(), Problem> {
-        auth::update_rights(&self.node, &mut self.caller)?;
-        Ok(auth::check_rights(&self.caller, &[Right::Read])?)
+        scopes::update_rights(&self.node, &mut self.caller)?;
+        Ok(scopes::check_rights(&self.caller, &[Right::Read])?)
     }
 
     /// The next of the changes that were read for all; `None` if the watcher has to read by itself.
@@ -153,7 +153,7 @@ impl Watcher {
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         let turn = self.subscription.turn_to_read().await;
         // The wait may have been long.
-        auth::update_rights(&self.node, &mut self.caller)?;
+        scopes::update_rights(&self.node, &mut self.caller)?;
         // The log has what is in the mailbox.
         drop(self.subscription.take());
         let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());

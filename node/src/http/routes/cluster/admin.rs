@@ -1,9 +1,9 @@
-//! Administration of a node and its cluster: mode, drain, restart, leave, rejoin, forget.
+//! Administration of a node and its cluster: mode, drain, restart, leave, rejoin, merge, forget.
 
 use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, Health};
-use kvs_client::{Drained, ForgetRequest, ModeRequest, NodeMode};
+use kvs_client::{Drained, ForgetRequest, Merged, ModeRequest, NodeMode};
 use kvs_core::NodeId;
 use kvs_core::engine::{Phase, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
@@ -15,11 +15,12 @@ use super::{cluster, status_of};
 use crate::cluster::Cluster;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::{Describe as _, bytes, switch};
 use crate::http::problem::NotForgotten;
 use crate::http::routes::node::health;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
+use crate::operations::{Error, merge};
 
 /// How long a drain waits until a peer has all writes of this node.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,9 +28,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// `POST /cluster/mode`: accepts or refuses client writes.
 pub(crate) async fn mode(call: Call) -> HandlerResult {
     call.query.finish()?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let ModeRequest { mode } = json_body::read(&call)?;
-    call.node.database().set_read_only(mode == NodeMode::ReadOnly).await?;
+    call.database().set_read_only(mode == NodeMode::ReadOnly).await?;
     tracing::info!(mode = call.node.health_mode().name(), "the mode was set");
     health::state(call).await
 }
@@ -47,7 +47,7 @@ pub(crate) async fn drain(call: Call) -> HandlerResult {
     call.query.finish()?;
     begin_drain(&call.node);
     let to = match call.node.cluster() {
-        Some(cluster) => cluster.hand_over(call.node.database(), FLUSH_TIMEOUT).await,
+        Some(cluster) => cluster.hand_over(call.database(), FLUSH_TIMEOUT).await,
         None => None,
     };
     json(&Drained { flushed: to.is_some(), to: to.map(NodeId::uuid) })
@@ -71,7 +71,7 @@ pub(crate) fn begin_drain(node: &Node) {
 pub(crate) async fn restart(call: Call) -> HandlerResult {
     call.query.finish()?;
     tracing::info!("restarting with the present configuration");
-    call.node.database().lifecycle().request_restart_with_new_settings();
+    call.database().lifecycle().request_restart_with_new_settings();
     health::state(call).await
 }
 
@@ -121,9 +121,7 @@ pub(crate) async fn begin_leave(node: &Node, cluster: &Cluster) -> Result<(), Pr
 pub(crate) async fn rejoin(call: Call) -> HandlerResult {
     call.query.finish()?;
     let status = status_of(&call.node).await?;
-    if !call.node.database().admin().has_left()
-        && !status.peers.iter().any(|peer| peer.founded_apart)
-    {
+    if !call.database().admin().has_left() && !status.peers.iter().any(|peer| peer.founded_apart) {
         return Err(Problem::NothingToRejoin);
     }
     cluster(&call.node)?.rejoin().await;
@@ -141,10 +139,28 @@ pub(crate) fn describe_rejoin(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[404, 409, 503])
 }
 
+/// `POST /cluster/merge`: takes over versions of another store.
+pub(crate) async fn merge(mut call: Call) -> HandlerResult {
+    let is_dry_run = call.query.take_switch("dry_run")?;
+    call.query.finish()?;
+    json(&merge::merge(&call, &call.body, is_dry_run).await?)
+}
+
+pub(crate) fn describe_merge(operation: OperationBuilder) -> OperationBuilder {
+    let body = "Versions in the encoding that nodes use, as `kvs cluster merge` sends them.";
+    operation
+        .summary(Some(
+            "Merges records of another store, without replacing newer ones; requires all scopes",
+        ))
+        .query("dry_run", switch(), "Only return what would change.")
+        .takes(&[("application/octet-stream", bytes().into())], body)
+        .answers::<Merged>(200, "What became of the records.")
+        .refuses(&[409, 422, 503, 507])
+}
+
 /// `POST /cluster/forget`: removes a member that will not come back.
 pub(crate) async fn forget(call: Call) -> HandlerResult {
     call.query.finish()?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let ForgetRequest { node } = json_body::read(&call)?;
     let cluster = cluster(&call.node)?;
     let member = find_member(&view(cluster).await?, &node)?;
@@ -185,7 +201,7 @@ pub(crate) async fn forget_member(
 }
 
 async fn view(cluster: &Cluster) -> Result<ReplicationStatus, Problem> {
-    cluster.engine.status().await.ok_or(Problem::Stopping)
+    cluster.engine.status().await.ok_or(Error::Stopping.into())
 }
 
 /// Finds a member by ID or, among joined ones, by name.

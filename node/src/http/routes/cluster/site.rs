@@ -9,7 +9,8 @@ use super::{cluster, status_of};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Describe as _;
-use crate::http::{Call, HandlerResult, Problem};
+use crate::http::{Call, HandlerResult};
+use crate::operations::Error;
 
 /// How long a request waits for the site to leave, before it returns the progress.
 const LEAVE_WAIT: Duration = Duration::from_secs(5);
@@ -18,7 +19,7 @@ const LEAVE_WAIT: Duration = Duration::from_secs(5);
 pub(crate) async fn leave(call: Call) -> HandlerResult {
     call.query.finish()?;
     let status = status_of(&call.node).await?;
-    let mut remaining = cluster(&call.node)?.leave_site(call.node.database(), &status)?;
+    let mut remaining = cluster(&call.node)?.leave_site(call.database(), &status)?;
     // Either way, the response has the progress.
     let _ = tokio::time::timeout(LEAVE_WAIT, remaining.wait_for(Vec::is_empty)).await;
     let remaining = remaining.borrow().iter().map(|member| member.uuid()).collect();
@@ -37,9 +38,8 @@ pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
 /// `POST /cluster/site/forget`: removes all members of a site that will not come back.
 pub(crate) async fn forget(call: Call) -> HandlerResult {
     call.query.finish()?;
-    json_body::expect_json(&call, &[], "application/json")?;
     let ForgetSiteRequest { site } = json_body::read(&call)?;
-    let name = site.parse().map_err(|error| Problem::Content(format!("site: {error}")))?;
+    let name = site.parse().map_err(|error| Error::Content(format!("site: {error}")))?;
     cluster(&call.node)?.forget_site(name).await?;
     tracing::warn!(site, "a site was removed from the cluster");
     json(&status_of(&call.node).await?)

@@ -9,9 +9,9 @@ use super::{cluster, status_of};
 use crate::cluster::replication::stored_members;
 use crate::database::Database;
 use crate::http::handler::response::json;
-use crate::http::handler::value::new_version_id;
 use crate::http::openapi::describe::Describe as _;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::values::new_version_id;
 use crate::storage::writer::Write;
 
 pub(crate) async fn upgrade(call: Call) -> HandlerResult {
@@ -20,7 +20,7 @@ pub(crate) async fn upgrade(call: Call) -> HandlerResult {
         cluster(&call.node)?.upgrade_format().await?;
         status_of(&call.node).await?
     } else {
-        upgrade_standalone(call.node.database()).await?
+        upgrade_standalone(call.database()).await?
     };
     tracing::info!(format = status.format, "the cluster writes this data format");
     json(&status)

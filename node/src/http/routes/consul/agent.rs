@@ -13,8 +13,8 @@ use crate::http::{Call, HandlerResult};
 
 /// `GET /v1/agent/self`. Terraform's provider needs the datacenter, and `consul watch` the name.
 pub(crate) async fn this_node(call: Call) -> HandlerResult {
-    let settings = call.node.database().settings();
-    let name = call.node.database().name();
+    let settings = call.database().settings();
+    let name = call.database().name();
     let datacenter = &settings.consul_datacenter;
     let address = address(&call).ip().to_string();
     let body = json!({
@@ -32,7 +32,7 @@ pub(crate) async fn leader(call: Call) -> HandlerResult {
 
 /// `GET /v1/catalog/datacenters`.
 pub(crate) async fn datacenters(call: Call) -> HandlerResult {
-    let body = json!([call.node.database().settings().consul_datacenter]);
+    let body = json!([call.database().settings().consul_datacenter]);
     constant(call, body).await
 }
 
@@ -43,7 +43,7 @@ pub(crate) async fn services(call: Call) -> HandlerResult {
 
 /// The response with something that never changes.
 async fn constant(mut call: Call, body: Value) -> HandlerResult {
-    check_parameters(&call.node, &mut call.query)?;
+    check_parameters(&call.context.node, &mut call.query)?;
     if let Some(blocking) = Blocking::take(&mut call.query)?.filter(|blocking| blocking.index == 1)
     {
         hold_constant(&call.node, blocking).await;
@@ -54,7 +54,7 @@ async fn constant(mut call: Call, body: Value) -> HandlerResult {
 }
 
 fn address(call: &Call) -> SocketAddr {
-    let settings = call.node.database().settings();
+    let settings = call.database().settings();
     let configured = || SocketAddr::new(settings.bind_address, settings.port);
     call.shared.address.get().copied().unwrap_or_else(configured)
 }

@@ -9,7 +9,8 @@ use kvs_core::consul::KeyPath;
 use thiserror::Error;
 
 use super::{KV, ROOT, token};
-use crate::http::{Denial, Problem};
+use crate::http::Problem;
+use crate::operations::{Denial, Error};
 
 /// Why a request of a Consul client fails, where the other routes know no such case.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -130,19 +131,27 @@ impl ConsulRequest {
     }
 
     fn describe(&self, problem: &Problem) -> (StatusCode, String) {
-        match problem {
+        let error = match problem {
+            Problem::Operation(error) => error,
+            // Not 404, which would mean that a key does not exist.
+            Problem::NoRoute => {
+                return (StatusCode::NOT_IMPLEMENTED, self.not_offered().to_owned());
+            }
+            _ => return (problem.status(), problem.to_string()),
+        };
+        match error {
             // Never 401, which some clients take for disabled access control.
-            Problem::Denied(denial @ (Denial::Token(_) | Denial::MalformedCredentials)) => {
+            Error::Denied(denial @ (Denial::Token(_) | Denial::MalformedCredentials)) => {
                 (StatusCode::FORBIDDEN, format!("ACL not found: {denial}"))
             }
-            Problem::Denied(Denial::MissingCredentials) => {
+            Error::Denied(Denial::MissingCredentials) => {
                 let text = "Permission denied: this requires a token in the header X-Consul-Token";
                 (StatusCode::FORBIDDEN, text.to_owned())
             }
-            Problem::Denied(_) | Problem::ReadOnly | Problem::Key(KeyError::System) => {
+            Error::Denied(_) | Error::ReadOnly | Error::Key(KeyError::System) => {
                 (StatusCode::FORBIDDEN, format!("Permission denied: {problem}"))
             }
-            Problem::TooLarge { limit, .. } => {
+            Error::TooLarge { limit, .. } => {
                 let path = self.path.strip_prefix(KV).unwrap_or_default();
                 let key = KeyPath::parse(path).ok();
                 let key = key.as_ref().map_or("", KeyPath::as_str);
@@ -151,9 +160,7 @@ impl ConsulRequest {
                 let text = format!("Value for key {key:?} is too large ({length} > {limit} bytes)");
                 (problem.status(), text)
             }
-            // Not 404, which would mean that a key does not exist.
-            Problem::NoRoute => (StatusCode::NOT_IMPLEMENTED, self.not_offered().to_owned()),
-            Problem::SwitchedOff { .. } => (StatusCode::NOT_IMPLEMENTED, problem.to_string()),
+            Error::SwitchedOff { .. } => (StatusCode::NOT_IMPLEMENTED, problem.to_string()),
             _ => (problem.status(), problem.to_string()),
         }
     }
@@ -207,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_value_that_is_too_large_is_named_with_its_size() {
-        let problem = Problem::TooLarge { what: "value", limit: 10 };
+        let problem = Problem::from(Error::TooLarge { what: "value", limit: 10 });
         for (headers, size) in [(&[("content-length", "12")][..], 12), (&[], 11)] {
             let (_, request) = accepted("/v1/kv/a%20b", headers);
             let (status, text) = request.unwrap().describe(&problem);

@@ -17,9 +17,9 @@ use super::answer::{Answer, Selection};
 use crate::cluster::Cluster;
 use crate::database::admin::Departure;
 use crate::http::handler::query::Query;
-use crate::http::request::auth;
 use crate::http::{Call, Problem};
 use crate::node::Node;
+use crate::operations::{Error, scopes};
 
 /// By default, and at most.
 const DEFAULT_WAIT: Duration = Duration::from_mins(5);
@@ -112,9 +112,9 @@ impl Blocking {
                 Ok(()) = accounts.changed(), if has_rights => {}
             }
             if node.database().admin().has_left() {
-                return Err(Problem::Departing(Departure::Left));
+                return Err(Error::Departing(Departure::Left).into());
             }
-            auth::update_rights(&node, &mut call.caller)?;
+            scopes::update_rights(&node, &mut call.context.caller)?;
             super::check_read(call, selection)?;
         }
     }

@@ -11,25 +11,26 @@ use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
-use crate::http::handler::acks::{AckParameters, Acks};
 use crate::http::handler::query::Query;
-use crate::http::handler::{response, value};
-use crate::http::write::{Change, Intent, commit, prepare, submit};
+use crate::http::handler::{acks, response};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
+use crate::operations::Error;
+use crate::operations::acks::{AckParameters, Acks};
+use crate::operations::values::{self, offload_if_large};
+use crate::operations::write::{Change, Intent, commit, prepare, submit};
 use crate::storage::records::Revision;
-use crate::storage::writer::WriteError;
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
                              clients could both succeed; `consul_cas_in_cluster` allows it nevertheless";
 
 pub(crate) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
-    check_parameters(&call.node, &mut call.query)?;
+    check_parameters(&call.context.node, &mut call.query)?;
     if call.query.take("acquire").is_some() || call.query.take("release").is_some() {
         return Err(LOCKS.into());
     }
     let flags = call.query.take_number("flags")?.unwrap_or_default();
-    let cas = take_cas(&call.node, &mut call.query)?;
+    let cas = take_cas(&call.context.node, &mut call.query)?;
     let key = match path.key() {
         // A folder, which exists as soon as there is a key in it.
         Err(KeyError::TrailingSlash) if call.body.is_empty() => return response::json(&true),
@@ -55,15 +56,15 @@ pub(crate) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
     // node, which would win over the value that the client has written last.
     match commit(&call, &intent).await {
         Ok(_) => acknowledge(&call, acks).await,
-        Err(Problem::Precondition(_)) => response::json(&false),
-        Err(problem) => Err(problem),
+        Err(Error::Precondition(_)) => response::json(&false),
+        Err(error) => Err(error.into()),
     }
 }
 
 pub(crate) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
-    check_parameters(&call.node, &mut call.query)?;
+    check_parameters(&call.context.node, &mut call.query)?;
     let is_recursive = call.query.take("recurse").is_some();
-    let cas = take_cas(&call.node, &mut call.query)?;
+    let cas = take_cas(&call.context.node, &mut call.query)?;
     if is_recursive {
         if cas.is_some() {
             return Err(ConsulError::Conflicting("cas, recurse").into());
@@ -122,7 +123,7 @@ async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Resu
 
 /// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
 async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
-    let limit = call.node.database().settings().limits.scan_keys;
+    let limit = call.database().settings().limits.scan_keys;
     let found = call.view(move |view| {
         let mut keys = Vec::new();
         view.visit_prefix(&path.rows_of_prefix(), |key, head, _row| {
@@ -143,19 +144,14 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
         writes.push(prepare(call, &intent).await?);
     }
     let acks = Acks::check(call, AckParameters::default(), keys.iter()).await?;
-    let group = call.node.database().settings().limits.batch_items;
+    let group = call.database().settings().limits.batch_items;
     let mut writes = writes.into_iter();
     for keys in keys.chunks(group) {
         let group = writes.by_ref().take(group).collect();
-        let results = submit(call, &call.node.database().attempts(), group).await?;
-        for (key, result) in keys.iter().zip(results) {
-            match result {
-                Ok(_) => {}
-                // Its owner has changed meanwhile.
-                Err(WriteError::Rejected(_)) => {
-                    delete_key(call, key, Condition::Always).await?;
-                }
-                Err(error) => return Err(error.into()),
+        for (key, is_written) in keys.iter().zip(submit(call, group).await?) {
+            // Otherwise its owner has changed meanwhile.
+            if !is_written {
+                delete_key(call, key, Condition::Always).await?;
             }
         }
     }
@@ -166,15 +162,15 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
 async fn delete_key(call: &Call, key: &Key, condition: Condition) -> Result<bool, Problem> {
     match commit(call, &Intent::new(key.clone(), Change::Tombstone, condition)).await {
         // To this caller, the key does not exist.
-        Ok(_) | Err(Problem::Absent(_)) => Ok(true),
-        Err(Problem::Precondition(current)) => Ok(current.is_none()),
-        Err(problem) => Err(problem),
+        Ok(_) | Err(Error::Absent(_)) => Ok(true),
+        Err(Error::Precondition(current)) => Ok(current.is_none()),
+        Err(error) => Err(error.into()),
     }
 }
 
 /// Waits for other nodes if the metadata of the key asks for that.
 async fn acknowledge(call: &Call, acks: Acks) -> HandlerResult {
-    let response = acks.wait(call, response::json(&true)?).await;
+    let response = acks::wait(call, acks, response::json(&true)?).await;
     // Clients take every status but 200 for an error, and so it is: the write may be lost with this node.
     if response.status() == StatusCode::ACCEPTED {
         Err(ConsulError::TooFewAcks.into())
@@ -185,18 +181,18 @@ async fn acknowledge(call: &Call, acks: Acks) -> HandlerResult {
 
 /// The condition that the version with this index is still the current one; `None` if it is not.
 async fn version_with(call: &Call, key: &Key, index: u64) -> Result<Option<Condition>, Problem> {
-    let Some(version) = call.node.database().newest(&call.caller, key).await? else {
+    let Some(version) = call.database().newest(&call.caller, key).await? else {
         return Ok(None);
     };
     let head = version.head();
     let is_current =
-        head.absence(call.node.database().now()).is_none() && modify_index(key, &head) == index;
+        head.absence(call.database().now()).is_none() && modify_index(key, &head) == index;
     Ok(is_current.then(|| Condition::Is(vec![head.uuid])))
 }
 
 async fn is_absent(call: &Call, key: &Key) -> Result<bool, Problem> {
-    let version = call.node.database().newest(&call.caller, key).await?;
-    Ok(version.is_none_or(|version| version.absence(call.node.database().now()).is_some()))
+    let version = call.database().newest(&call.caller, key).await?;
+    Ok(version.is_none_or(|version| version.absence(call.database().now()).is_some()))
 }
 
 /// Takes the parameter `cas`, which only one node can check for all.
@@ -216,9 +212,9 @@ async fn value_of(call: &Call) -> Result<Value, Problem> {
     let building = move || {
         let settings = node.database().settings();
         let content_type = content_type(&body, settings.limits.json_depth);
-        value::compressed(settings, content_type, body)
+        values::compressed(settings, content_type, body)
     };
-    value::offload_if_large(call.body.len(), building).await
+    Ok(offload_if_large(call.body.len(), building).await?)
 }
 
 fn content_type(body: &Bytes, json_depth: usize) -> ContentType {

@@ -25,7 +25,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let after = call.query.take("after");
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
     call.query.finish()?;
-    let answer_size = call.node.database().settings().limits.answer_size.as_len();
+    let answer_size = call.database().settings().limits.answer_size.as_len();
     let node = call.node.clone();
     let body = call.view(move |view| {
         let mut body = ListBody::new(answer_size);

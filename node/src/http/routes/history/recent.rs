@@ -9,13 +9,13 @@ use utoipa::openapi::path::OperationBuilder;
 use super::{RevisionCursor, past};
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Describe as _, count, text, text_like};
-use crate::http::request::auth;
 use crate::http::routes::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
 use crate::http::{Call, HandlerResult};
+use crate::operations::scopes;
 use crate::storage::records::{Cursor as _, Recent, RecordPosition};
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
-    auth::check_reads_within(&call.caller, &prefix)?;
+    scopes::check_reads_within(&call.caller, &prefix)?;
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
@@ -23,7 +23,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     call.query.finish()?;
     let before = after
         .map_or((until, VersionId::from_bytes([0; 16])), |after| (after.timestamp, after.uuid));
-    let oldest = call.node.database().oldest_revision();
+    let oldest = call.database().oldest_revision();
     // One more shows whether there is another page.
     let mut recent = Recent { before, oldest, limit: limit + 1, found: BTreeMap::new() };
     let mut next = Some(RecordPosition::first(Kind::Meta));
@@ -41,7 +41,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
 }
 
 fn item(call: &Call, record: &RecordId, head: &Head) -> RecentVersion {
-    let database = call.node.database();
+    let database = call.database();
     let author = head.lineage.and_then(|lineage| lineage.author);
     let may_name = author == call.caller.user() || call.caller.permits(Right::ReadUsers);
     let name = |id| {

@@ -6,18 +6,17 @@ use kvs_core::retention::RetentionRule;
 use kvs_core::rules::RuleKind;
 use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::handler::acks::{self, Acks};
 use crate::http::handler::response::{json, no_content};
-use crate::http::handler::{json_body, ttl};
+use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Describe as _, response_with};
-use crate::http::routes::history;
-use crate::http::{Call, HandlerResult, Problem, rules};
+use crate::http::{Call, HandlerResult};
+use crate::operations::{Error, history, rules};
 use crate::storage::local;
 
 pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
     call.query.finish()?;
     let retentions = call.view(|view| local::retentions(view.read)).await?;
-    let purge_horizon = call.node.database().purge_horizon().millis();
+    let purge_horizon = call.database().purge_horizon().millis();
     let listed = retentions.iter().filter(|(prefix, retention)| {
         !retention.period.is_zero() && rules::is_listed(&call, prefix, &asked)
     });
@@ -38,19 +37,17 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn set(mut call: Call, prefix: Prefix) -> HandlerResult {
     rules::check_change(&call, &prefix)?;
     if prefix.as_str().contains('*') {
-        return Err(Problem::Content(
-            "a retention period is for a prefix, not for a pattern with *".to_owned(),
-        ));
+        let reason = "a retention period is for a prefix, not for a pattern with *";
+        return Err(Error::Content(reason.to_owned()).into());
     }
     history::check_enabled(&call)?;
-    let acks = Acks::of_parameter(&mut call).await?;
-    json_body::expect_json(&call, &[], "application/json")?;
+    let acks = acks::of_parameter(&mut call).await?;
     let RetentionRequest { period } = json_body::read(&call)?;
     let period =
-        ttl::parse(&period).map_err(|reason| Problem::Content(format!("period: {reason}")))?;
+        ttl::parse(&period).map_err(|reason| Error::Content(format!("period: {reason}")))?;
     let rule = RetentionRule { prefix: prefix.as_str().to_owned(), period };
     rules::set(&call, RuleKind::Retention, prefix.as_str(), &rule).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
@@ -63,9 +60,9 @@ pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
 
 pub(crate) async fn delete(mut call: Call, prefix: Prefix) -> HandlerResult {
     rules::check_change(&call, &prefix)?;
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     rules::delete(&call, RuleKind::Retention, prefix.as_str()).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {

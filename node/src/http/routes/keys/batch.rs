@@ -6,32 +6,36 @@ mod parse;
 mod results;
 
 use kvs_client::{BatchRequest, BatchResponse};
-use kvs_core::{Key, Right};
+use kvs_core::Key;
 use kvs_edge::is_within;
 use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::handler::acks::{self, AckParameters, Acks};
-use crate::http::handler::{json_body, value};
+use self::parse::Operation;
+use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Describe as _, switch};
-use crate::http::request::{auth, rate_limit};
-use crate::http::write::{self, Change, Intent};
+use crate::http::request::rate_limit;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::Error;
+use crate::operations::acks::{AckParameters, Acks};
+use crate::operations::values::offload_if_large;
+use crate::operations::write::{self, Change, Intent};
 use crate::storage::writer::Receipt;
-use parse::Operation;
 
 /// `POST /kv/_batch`.
 pub(crate) async fn execute(mut call: Call) -> HandlerResult {
-    let acks = AckParameters::take(&mut call)?;
+    let acks = acks::take(&mut call)?;
     let is_dry_run = call.query.take_switch("dry_run")?;
     call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
     let parse = move || parse::operations(&text, node.database().settings());
-    let operations = value::offload_if_large(call.body.len(), parse).await?;
+    let operations = offload_if_large(call.body.len(), parse).await?;
     // A malformed batch counts against the rate limit as well.
-    let operations = operations.or_else(|problem| rate_limit::take_one(&call).and(Err(problem)))?;
-    let (others, intents) = split(&call, operations);
-    let rate_limit = rate_limit::take_batch(&call, others.len() - intents.len(), intents.len())?;
+    if operations.is_err() {
+        call.count_request()?;
+    }
+    let (others, intents) = split(&call, operations?);
+    let rate_limit = call.count_items(others.len() - intents.len(), intents.len())?;
     let written = if is_dry_run { &[] } else { &intents[..] };
     let acks = if written.is_empty() { AckParameters::default() } else { acks };
     let acks = Acks::check(&call, acks, written.iter().map(key_of)).await?;
@@ -43,7 +47,7 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
     if let Some(status) = rate_limit {
         rate_limit::set_headers(&status, response.headers_mut());
     }
-    Ok(acks.wait(&call, response).await)
+    Ok(acks::wait(&call, acks, response).await)
 }
 
 /// An item after all writes. Reads are executed while the response is written.
@@ -62,7 +66,10 @@ fn split(
 ) -> (Vec<Option<Finished>>, Vec<Intent>) {
     let mut intents = Vec::new();
     let others = operations.into_iter().map(|operation| match operation {
-        Err(problem) => Some(Finished::Refused(call.record_denial(problem, None))),
+        Err(Problem::Operation(error)) => {
+            Some(Finished::Refused(call.record_denial(error, None).into()))
+        }
+        Err(problem) => Some(Finished::Refused(problem)),
         Ok(Operation::Get(key)) => {
             match call.node.check_copied(|prefix| is_within(key.as_str(), prefix)) {
                 Ok(()) => Some(Finished::Get(key)),
@@ -84,25 +91,17 @@ const fn key_of(intent: &Intent) -> &Key {
 async fn commit(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {
     let outcomes = write::commit_all(call, intents).await?.into_iter().zip(intents);
     let finished = outcomes.map(|(outcome, intent)| match (outcome, &intent.change) {
-        (Err(problem), _) => Finished::Refused(problem),
+        (Err(error), _) => Finished::Refused(error.into()),
         (Ok(_), Change::Delete) => Finished::NoContent,
         (Ok(receipt), _) => Finished::Put(receipt),
     });
     Ok(finished.collect())
 }
 
-/// A caller that may write nowhere is refused as a whole, so that it can tell that from the refusal of a change.
 async fn check(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {
-    call.session.write_nothing();
-    auth::check_rights(&call.caller, &[Right::Write])?;
-    let mut finished = Vec::with_capacity(intents.len());
-    for intent in intents {
-        finished.push(match write::prepare(call, intent).await {
-            Ok(_) => Finished::NoContent,
-            Err(problem) => Finished::Refused(call.record_denial(problem, Some(&intent.key))),
-        });
-    }
-    Ok(finished)
+    let refusals = write::dry_run(call, intents).await?.into_iter();
+    let refused = |error: Error| Finished::Refused(error.into());
+    Ok(refusals.map(|refusal| refusal.map_or(Finished::NoContent, refused)).collect())
 }
 
 pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {

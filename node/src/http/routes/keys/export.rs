@@ -17,6 +17,7 @@ use crate::http::openapi::describe::{
 };
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::Error;
 use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
 use crate::storage::store::StoreError;
 
@@ -56,7 +57,7 @@ pub(crate) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
     };
     let time = ListTime::take(&mut call)?;
     call.query.finish()?;
-    let limit = call.node.database().settings().limits.answer_size.as_len();
+    let limit = call.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: PAGE, depth: MAX_DEPTH, own: true, bytes: limit };
     let mut after = None;
     loop {
@@ -67,14 +68,14 @@ pub(crate) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         });
         (export, after) = read.await?;
         if export.length > limit {
-            return Err(Problem::TooLarge { what: "export", limit });
+            return Err(Error::TooLarge { what: "export", limit }.into());
         }
         if after.is_none() {
             break;
         }
     }
     let (left_out, reasons) = (export.left_out, export.reasons);
-    let file = export.output.finish().map_err(|error| Problem::Internal(error.to_string()))?;
+    let file = export.output.finish().map_err(|error| Error::Internal(error.to_string()))?;
     let mut response = with_type(content_type, file);
     response.headers_mut().insert(LEFT_OUT, left_out.into());
     if let Ok(reasons) = HeaderValue::try_from(reasons.join(", ")) {

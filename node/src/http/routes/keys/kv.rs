@@ -5,7 +5,8 @@
 //! 1. `node/cli/src/put.rs` reads the arguments, and `put_with` of the client crate sends `PUT /kv/KEY`.
 //! 2. `server/connection.rs` receives the request. `http/request.rs` finds its route, authenticates the caller, and
 //!    applies rate limits.
-//! 3. [`write`] reads the value and the conditions, and `write/prepare.rs` checks the caller's permissions and the schemas.
+//! 3. [`write`] reads the value and the conditions, and `operations/write/prepare.rs` checks the caller's
+//!    permissions and the schemas.
 //! 4. The write is queued for the writer's thread (`writer/worker.rs`), which commits all queued ones as one batch. For
 //!    each, `node/core/src/decide.rs` decides what it does to the key, and `writer/apply/staging.rs` adds the rows.
 //! 5. Once the batch is on disk, the client gets its response; with `?acks=`, once other nodes have the write too.
@@ -14,25 +15,24 @@
 use http::StatusCode;
 use http::header::CONTENT_RANGE;
 use kvs_client::{Stored, Written};
-use kvs_core::{Absence, Body, Expiry, Key, Version, VersionId, json as json_text};
+use kvs_core::{Body, Expiry, Key, Version, VersionId, json as json_text};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::response::ResponseBuilder;
 use utoipa::openapi::schema::{AnyOfBuilder, Schema};
 
-use crate::http::handler::acks::{self, Acks};
+use crate::http::handler::json_body::{self, MERGE_PATCH};
 use crate::http::handler::value::{self, Shape};
-use crate::http::handler::{condition, json_body, response, ttl};
+use crate::http::handler::{acks, condition, response, ttl};
 use crate::http::openapi::describe::{
     Describe as _, JSON, anything, bytes, reference, response_with, switch, text, text_like,
     with_header,
 };
 use crate::http::routes::consul::describe::NUMBER;
-use crate::http::routes::history::{self, past};
-use crate::http::write::{Change, Intent, commit};
-use crate::http::{Call, HandlerResult, Problem, denial};
-
-const MERGE_PATCH: &str = "application/merge-patch+json";
+use crate::http::routes::history::past;
+use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::write::{Change, Intent, commit};
+use crate::operations::{history, values};
 
 pub(crate) async fn read(mut call: Call, key: Key) -> HandlerResult {
     let shape = if call.query.take_switch("raw")? { Shape::Raw } else { Shape::Envelope };
@@ -41,8 +41,8 @@ pub(crate) async fn read(mut call: Call, key: Key) -> HandlerResult {
     call.query.finish()?;
     // Boxed: the rare cases would otherwise enlarge the future of every read.
     let version = match (revision, moment) {
-        (None, None) => current(&call, &key).await?,
-        (None, Some(moment)) => Box::pin(past::value(&call, key, moment)).await?,
+        (None, None) => values::current(&call, &key).await?,
+        (None, Some(moment)) => Box::pin(history::value_at(&call, key, moment)).await?,
         (Some(text), _) => Box::pin(read_revision(&call, key, &text)).await?,
     };
     value::response(&call, &version, shape)
@@ -53,7 +53,7 @@ async fn read_revision(call: &Call, key: Key, text: &str) -> Result<Version, Pro
         Problem::query("revision", "must be the UUID of a version, as `_history` lists them")
     })?;
     let version = history::revision(call, key, uuid).await?;
-    check_present(call, version)
+    Ok(values::check_present(call, version)?)
 }
 
 pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
@@ -92,7 +92,7 @@ pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
 
 pub(crate) async fn write(mut call: Call, key: Key) -> HandlerResult {
     let ttl = ttl::of_request(&mut call)?;
-    let acks = Acks::of_request(&mut call, &key).await?;
+    let acks = acks::of_request(&mut call, &key).await?;
     let flags = call.query.take_number("flags")?.unwrap_or_default();
     call.query.finish()?;
     if call.headers.contains_key(CONTENT_RANGE) {
@@ -104,7 +104,7 @@ pub(crate) async fn write(mut call: Call, key: Key) -> HandlerResult {
     let intent = Intent::new(key, Change::Put(body, ttl.map(Expiry::After)), condition);
     let receipt = commit(&call, &intent.with_flags(flags)).await?;
     let status = if receipt.created { StatusCode::CREATED } else { StatusCode::OK };
-    Ok(acks.wait(&call, value::written(&receipt, status)).await)
+    Ok(acks::wait(&call, acks, value::written(&receipt, status)).await)
 }
 
 pub(crate) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
@@ -124,15 +124,15 @@ pub(crate) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
 
 /// Applies a merge patch (RFC 7396).
 pub(crate) async fn patch(mut call: Call, key: Key) -> HandlerResult {
-    let acks = Acks::of_request(&mut call, &key).await?;
+    let acks = acks::of_request(&mut call, &key).await?;
     call.query.finish()?;
     let condition = condition::of_request(&call)?;
     let allowed = "application/merge-patch+json or application/json";
     json_body::expect_json(&call, &[MERGE_PATCH], allowed)?;
-    json_text::check(&call.body, call.node.database().settings().limits.json_depth)?;
+    json_text::check(&call.body, call.database().settings().limits.json_depth)?;
     let receipt =
         commit(&call, &Intent::new(key, Change::Patch(call.body.clone()), condition)).await?;
-    Ok(acks.wait(&call, value::written(&receipt, StatusCode::OK)).await)
+    Ok(acks::wait(&call, acks, value::written(&receipt, StatusCode::OK)).await)
 }
 
 pub(crate) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
@@ -146,11 +146,11 @@ pub(crate) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
 }
 
 pub(crate) async fn delete(mut call: Call, key: Key) -> HandlerResult {
-    let acks = Acks::of_request(&mut call, &key).await?;
+    let acks = acks::of_request(&mut call, &key).await?;
     call.query.finish()?;
     let condition = condition::of_request(&call)?;
     commit(&call, &Intent::new(key, Change::Delete, condition)).await?;
-    Ok(acks.wait(&call, response::no_content()).await)
+    Ok(acks::wait(&call, acks, response::no_content()).await)
 }
 
 pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
@@ -158,24 +158,6 @@ pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
         .summary(Some("Deletes a key"))
         .answers_with(204, response_with("The key was deleted.", &[]))
         .refuses(&[404, 412])
-}
-
-/// The current version of a value, if the caller may read it.
-pub(crate) async fn current(call: &Call, key: &Key) -> Result<Version, Problem> {
-    if let Some(version) = call.node.database().newest(&call.caller, key).await? {
-        call.session.show(&version);
-        return check_present(call, version);
-    }
-    denial::record_if_hidden(call, key).await;
-    Err(Problem::Absent(Absence::NeverWritten))
-}
-
-/// Refuses tombstones and expired versions.
-fn check_present(call: &Call, version: Version) -> Result<Version, Problem> {
-    match version.absence(call.node.database().now()) {
-        Some(absence) => Err(Problem::Absent(absence)),
-        None => Ok(version),
-    }
 }
 
 /// A time to live of at least one second.

@@ -8,11 +8,11 @@ use kvs_client::{ItemMetadata, JSON_CONTENT_TYPE, ListItem, Page as PageView};
 use kvs_core::{Key, Prefix};
 use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::cursor_cipher::CursorCipher;
 use crate::http::handler::response::{ListBody, with_type};
 use crate::http::openapi::describe::{Describe as _, count, switch, text};
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::cursor_cipher::CursorCipher;
 use crate::storage::records::{
     BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary,
 };
@@ -28,7 +28,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
     let metadata = call.query.take_switch("metadata")?;
     let part = call.query.take("match").unwrap_or_default();
-    let answer_size = call.node.database().settings().limits.answer_size.as_len();
+    let answer_size = call.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
     let time = ListTime::take(&mut call)?;
     let body = if call.query.take_switch("recurse")? {

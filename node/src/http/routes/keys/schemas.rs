@@ -1,6 +1,4 @@
-//! JSON Schemas: their routes, and the check of every value that a client writes.
-//!
-//! Versions of other nodes are never checked. A node that refused one would differ from the others for good.
+//! The routes for JSON Schemas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,15 +13,15 @@ use utoipa::openapi::path::OperationBuilder;
 use super::listing::tree::MAX_DEPTH;
 use super::listing::{MAX_ITEMS, take_after};
 use crate::database::schemas::{SchemaRule, StoredSchema};
-use crate::http::cursor_cipher::CursorCipher;
-use crate::http::handler::acks::{self, Acks};
 use crate::http::handler::response::{json, no_content};
-use crate::http::handler::{json_body, value};
+use crate::http::handler::{acks, json_body, value};
 use crate::http::openapi::describe::{
     Describe as _, JSON, anything, bytes, response_with, switch, text,
 };
-use crate::http::request::auth;
-use crate::http::{Call, HandlerResult, Problem, rules};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::acks::Acks;
+use crate::operations::cursor_cipher::CursorCipher;
+use crate::operations::{Error, rules, scopes};
 use crate::storage::records::{Entry, ListPosition, TreeBounds};
 
 /// A page of violations ends after this time, since each value can take a second.
@@ -31,25 +29,10 @@ const PAGE_TIME: Duration = Duration::from_secs(1);
 const AFTER: &str =
     "Continue after this cursor, the `next` of the previous page, which can be empty.";
 
-/// Refuses a value that violates a schema of its key. The caller's permission is checked before, since the error
-/// reveals a part of the schema.
-pub(crate) async fn enforce(call: &Call, key: &Key, body: &Body) -> Result<(), Problem> {
-    let schemas = call.node.database().schemas();
-    let rules = schemas.of(key);
-    match body {
-        Body::Value(value) if !rules.is_empty() => {
-            // Boxed: it would otherwise enlarge the future of every write.
-            let violation = Box::pin(schemas.check(&rules, key, value)).await?;
-            violation.map_or(Ok(()), |violation| Err(Problem::SchemaViolated(Box::new(violation))))
-        }
-        _ => Ok(()),
-    }
-}
-
 /// `POST /kv/{key}/_validate`.
 pub(crate) async fn validate(call: Call, key: Key) -> HandlerResult {
     call.query.finish()?;
-    let schemas = call.node.database().schemas();
+    let schemas = call.database().schemas();
     let rules = schemas.of(&key);
     let violation = schemas.check(&rules, &key, &value::from_request(&call).await?).await?;
     json(&Validation {
@@ -81,7 +64,7 @@ pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
 }
 
 fn listed(call: &Call, asked: &Prefix) -> impl Iterator<Item = Arc<SchemaRule>> {
-    let all = call.node.database().schemas().all();
+    let all = call.database().schemas().all();
     all.into_iter().filter(|rule| rules::is_listed(call, &rule.pattern.prefix(), asked))
 }
 
@@ -95,7 +78,7 @@ pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn read(call: Call, path: Prefix) -> HandlerResult {
     call.query.finish()?;
     let pattern = pattern_of(path)?;
-    auth::check_reads_within(&call.caller, &pattern.prefix())?;
+    scopes::check_reads_within(&call.caller, &pattern.prefix())?;
     let rule = listed(&call, &Prefix::Root).find(|rule| rule.pattern == pattern);
     json(&rule.ok_or(rules::absent(RuleKind::Schema))?.text)
 }
@@ -120,7 +103,7 @@ pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     let prefix = pattern.prefix();
     rules::check_change(&call, &prefix)?;
     let (is_dry_run, after) = (call.query.take_switch("dry_run")?, take_after(&mut call, &prefix)?);
-    let acks = acks::AckParameters::take(&mut call)?;
+    let acks = acks::take(&mut call)?;
     call.query.finish()?;
     let acks = Acks::check(&call, acks, std::iter::empty()).await?;
     let rule = compile(&call, pattern).await?;
@@ -131,21 +114,21 @@ pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     }
     let rules_of = |key: &Key| Vec::from_iter(rule.pattern.matches(key).then(|| rule.clone()));
     let response = find_violations(&call, prefix, after, rules_of).await?;
-    Ok(if is_dry_run { response } else { acks.wait(&call, response).await })
+    Ok(if is_dry_run { response } else { acks::wait(&call, acks, response).await })
 }
 
 async fn compile(call: &Call, pattern: KeyPattern) -> Result<Arc<SchemaRule>, Problem> {
     json_body::expect_json(call, &["application/schema+json"], "application/json")?;
-    let database = call.node.database();
+    let database = call.database();
     kvs_core::json::check(&call.body, database.settings().limits.json_depth)?;
     let text =
-        serde_json::from_slice(&call.body).map_err(|error| Problem::Content(error.to_string()))?;
+        serde_json::from_slice(&call.body).map_err(|error| Error::Content(error.to_string()))?;
     let rule = SchemaRule::new(pattern, text, database.now());
     let compiling = database.schemas().run_long(move || match rule.compile() {
         Ok(_) => Ok(Arc::new(rule)),
-        Err(error) => Err(Problem::Content(error.to_string())),
+        Err(error) => Err(Error::Content(error.to_string())),
     });
-    compiling.await?
+    Ok(compiling.await??)
 }
 
 pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
@@ -168,9 +151,9 @@ pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
 pub(crate) async fn delete(mut call: Call, path: Prefix) -> HandlerResult {
     let pattern = pattern_of(path)?;
     rules::check_change(&call, &pattern.prefix())?;
-    let acks = Acks::of_parameter(&mut call).await?;
+    let acks = acks::of_parameter(&mut call).await?;
     rules::delete(&call, RuleKind::Schema, pattern.0.as_str()).await?;
-    Ok(acks.wait(&call, no_content()).await)
+    Ok(acks::wait(&call, acks, no_content()).await)
 }
 
 pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
@@ -182,10 +165,10 @@ pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
 
 /// `GET /kv/{prefix}/_violations`.
 pub(crate) async fn violations(mut call: Call, prefix: Prefix) -> HandlerResult {
-    auth::check_reads_within(&call.caller, &prefix)?;
+    scopes::check_reads_within(&call.caller, &prefix)?;
     let after = take_after(&mut call, &prefix)?;
     call.query.finish()?;
-    find_violations(&call, prefix, after, |key| call.node.database().schemas().of(key)).await
+    find_violations(&call, prefix, after, |key| call.database().schemas().of(key)).await
 }
 
 pub(crate) fn describe_violations(operation: OperationBuilder) -> OperationBuilder {
@@ -201,7 +184,7 @@ async fn find_violations(
     after: Option<ListPosition>,
     rules_of: impl Fn(&Key) -> Vec<Arc<SchemaRule>>,
 ) -> HandlerResult {
-    let database = call.node.database();
+    let database = call.database();
     let bytes = database.settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: MAX_ITEMS, depth: MAX_DEPTH, own: true, bytes };
     let mut page = call.view(move |view| view.tree(&prefix, after.as_ref(), bounds)).await?;

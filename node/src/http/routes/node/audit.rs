@@ -12,6 +12,7 @@ use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Describe as _, count, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
+use crate::operations::Error;
 use crate::storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
 use crate::storage::local;
 use crate::storage::store::{Read, StoreError};
@@ -50,7 +51,7 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     let (head, key) = signed(&call.node)?;
     let node = call.node.clone();
     let size = head.head.size;
-    let found = call.node.database().view(&call.caller, move |view| {
+    let found = call.database().view(&call.caller, move |view| {
         let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
         entries(view.read, &log, &wanted, (size, view.scan_keys))
     });
@@ -80,7 +81,7 @@ pub(crate) async fn head(mut call: Call) -> HandlerResult {
         return Err(Problem::query("since", reason));
     }
     let node = call.node.clone();
-    let proof = call.node.database().view(&call.caller, move |view| {
+    let proof = call.database().view(&call.caller, move |view| {
         let log = LogReader::open(view.read, &node.database().settings().data_dir)?;
         match since.map(|since| log.consistency(since, size)).transpose() {
             Ok(proof) => Ok(Ok(proof.flatten())),
@@ -89,8 +90,8 @@ pub(crate) async fn head(mut call: Call) -> HandlerResult {
         }
     });
     let proof = proof.await??.map(|proof| hashes(&proof));
-    let peers = call.node.database().audit().peers();
-    let silent = call.node.database().audit().silent();
+    let peers = call.database().audit().peers();
+    let silent = call.database().audit().silent();
     let view =
         |(node, seen): (&NodeId, &ObservedLog)| view_peer(*node, seen, silent.get(node).copied());
     let peers = peers.iter().map(view).collect();
@@ -111,9 +112,9 @@ pub(crate) fn describe_head(operation: OperationBuilder) -> OperationBuilder {
 
 fn signed(node: &Node) -> Result<(SignedTreeHead, PublicKey), Problem> {
     if !node.database().audit().is_on() {
-        return Err(Problem::SwitchedOff { switch: "tamper_logging_enabled" });
+        return Err(Error::SwitchedOff { switch: "tamper_logging_enabled" }.into());
     }
-    node.database().audit().head().ok_or(Problem::NotReady("the log has no signed head yet"))
+    node.database().audit().head().ok_or(Error::NotReady("the log has no signed head yet").into())
 }
 
 /// The entries that match, and where the next page starts. Reads at most `scan` entries.

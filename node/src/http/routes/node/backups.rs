@@ -12,6 +12,7 @@ use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::openapi::describe::{Describe as _, response_with};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
+use crate::operations::Error;
 
 /// `GET /api/backups`.
 pub(crate) async fn list(call: Call) -> HandlerResult {
@@ -48,13 +49,13 @@ pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
 /// `DELETE /api/backups/{name}`.
 pub(crate) async fn delete(call: Call, name: String) -> HandlerResult {
     call.query.finish()?;
-    let unknown = || Problem::NoBackup(name.clone());
+    let unknown = || Error::NoBackup(name.clone());
     let backup = BackupName::parse(&name).ok_or_else(unknown)?;
     if call.node.backups().is_making(&backup) {
         return Err(BeginError::Busy(backup).into());
     }
     if !run_blocking(&call.node, move |backups| backups.delete(&backup)).await? {
-        return Err(unknown());
+        return Err(unknown().into());
     }
     Ok(no_content())
 }
@@ -85,5 +86,5 @@ async fn run_blocking<T: Send + 'static>(
 ) -> Result<T, Problem> {
     let node = node.clone();
     let result = tokio::task::spawn_blocking(move || operation(node.backups())).await;
-    result.map_err(|error| Problem::Internal(error.to_string()))?.map_err(Problem::from)
+    result.map_err(|error| Error::Internal(error.to_string()))?.map_err(Problem::from)
 }

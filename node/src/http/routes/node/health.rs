@@ -12,9 +12,11 @@ use crate::cluster::{self, Cluster};
 use crate::database::admin::Departure;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Describe as _;
-use crate::http::{Call, HandlerResult, Problem};
+use crate::http::{Call, HandlerResult};
 use crate::node::problems::Stops;
 use crate::node::{Node, Unwritable};
+use crate::operations::Error;
+use crate::operations::write::check_disk;
 
 /// How long to wait for the state of replication. Without it, the response leaves it out.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -43,42 +45,38 @@ pub(crate) async fn ready(call: Call) -> HandlerResult {
     json(&health(&call.node))
 }
 
-pub(crate) fn check_ready(node: &Node) -> Result<(), Problem> {
+pub(crate) fn check_ready(node: &Node) -> Result<(), Error> {
     if node.database().lifecycle().finishing_requests().is_cancelled() {
-        return Err(Problem::NotReady("it is stopping"));
+        return Err(Error::NotReady("it is stopping"));
     }
     if node.database().writer().has_ended() {
-        return Err(Problem::NotReady("its writer has ended"));
+        return Err(Error::NotReady("its writer has ended"));
     }
     check_disk(node)?;
     if node.database().store().has_failed() {
-        return Err(Problem::NotReady("its store failed and is being reopened"));
+        return Err(Error::NotReady("its store failed and is being reopened"));
     }
     if let Some(departure) = node.database().admin().departure() {
-        return Err(Problem::Departing(departure));
+        return Err(Error::Departing(departure));
     }
     if node.database().admin().is_draining() {
-        return Err(Problem::NotReady("it is draining"));
+        return Err(Error::NotReady("it is draining"));
     }
     if !node.is_synced() && node.database().is_disk_full() {
-        return Err(Problem::NotReady(
+        return Err(Error::NotReady(
             "its disk has less free space than `disk_reserve`, so it cannot copy its cluster's data",
         ));
     }
     if !node.is_synced() {
-        return Err(Problem::Syncing);
+        return Err(Error::Syncing);
     }
     if node.database().settings().auth_enabled && !node.database().authenticator().is_ready() {
-        return Err(Problem::AccountsNotLoaded);
+        return Err(Error::AccountsNotLoaded);
     }
     if node.cluster().is_some_and(Cluster::should_yield_to_others) {
-        return Err(Problem::Unwritable(Unwritable::DuplicateNode));
+        return Err(Error::Unwritable(Unwritable::DuplicateNode));
     }
     Ok(())
-}
-
-pub(crate) fn check_disk(node: &Node) -> Result<(), Problem> {
-    node.disabling_fault().map_or(Ok(()), |fault| Err(Problem::NotReady(fault.reason())))
 }
 
 pub(crate) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {

@@ -9,7 +9,6 @@ mod requests;
 mod scrape;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -22,12 +21,12 @@ use self::problems::ProblemCounts;
 use self::requests::RequestMetrics;
 use self::scrape::Scrape;
 use crate::database::ReadError;
-use crate::http::denial::DenialKind;
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{Describe as _, response_with, text};
 use crate::http::routes::cluster::status_of;
 use crate::http::{Call, HandlerResult, Problem, ROUTES, Route};
 use crate::node::problems::Problems;
+use crate::operations::Error;
 
 /// After this time, the response has only the problems, which explain the delay. Prometheus waits for 10 seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,8 +40,6 @@ pub struct Metrics {
     operations: Box<[RequestMetrics]>,
     /// Requests without a route.
     unrouted: RequestMetrics,
-    /// Denials for credentials, and for permissions.
-    denials: [AtomicU64; 2],
     /// Held while metrics are collected, so that a disk that hangs does not block another thread with each request.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -50,12 +47,7 @@ pub struct Metrics {
 impl Default for Metrics {
     fn default() -> Self {
         let operations = ROUTES.iter().map(|_route| RequestMetrics::default()).collect();
-        Self {
-            operations,
-            unrouted: RequestMetrics::default(),
-            denials: Default::default(),
-            turn: Arc::default(),
-        }
+        Self { operations, unrouted: RequestMetrics::default(), turn: Arc::default() }
     }
 }
 
@@ -65,22 +57,6 @@ impl Metrics {
         let at = route.and_then(|route| ROUTES.iter().position(|row| std::ptr::eq(row, route)));
         let operation = at.and_then(|at| self.operations.get(at)).unwrap_or(&self.unrouted);
         operation.record(status, took);
-    }
-
-    /// Counts a denial, which is for credentials or for permissions.
-    pub(crate) fn record_denial(&self, kind: &DenialKind) {
-        let [credentials, permission] = &self.denials;
-        let counter = match kind {
-            DenialKind::Unauthorized(_) => credentials,
-            DenialKind::Forbidden(_) => permission,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Denials by label.
-    fn denials(&self) -> [(&'static str, u64); 2] {
-        let count = |at: usize| self.denials[at].load(Ordering::Relaxed);
-        [("credentials", count(0)), ("permission", count(1))]
     }
 
     /// The operations that were called, by name.
@@ -102,13 +78,13 @@ pub(crate) async fn serve(call: Call) -> HandlerResult {
 
 async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
     let turn = call.shared.metrics.turn.clone().lock_owned().await;
-    let database = call.node.database().clone();
+    let database = call.database().clone();
     // A task of its own, which keeps the turn after its request has given up.
     let collecting = database.lifecycle().spawn(async move {
         let _turn = turn;
         let cluster = status_of(&call.node).await.ok();
         let edge = call.node.edge_status().await;
-        let scrape = Scrape { node: call.node, shared: call.shared, cluster, edge };
+        let scrape = Scrape { node: call.context.node, shared: call.shared, cluster, edge };
         // On a blocking thread, since the store takes locks to compute its sizes.
         let writing = move || write([Box::new(ProblemCounts(problems)), Box::new(scrape)]);
         tokio::task::spawn_blocking(writing).await
@@ -130,6 +106,6 @@ fn write<const N: usize>(collectors: [Box<dyn Collector>; N]) -> Result<String, 
         registry.register_collector(collector);
     }
     let mut text = String::new();
-    encode(&mut text, &registry).map_err(|error| Problem::Internal(error.to_string()))?;
+    encode(&mut text, &registry).map_err(|error| Error::Internal(error.to_string()))?;
     Ok(text)
 }

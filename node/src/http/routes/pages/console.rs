@@ -18,6 +18,7 @@ use utoipa::openapi::path::OperationBuilder;
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{Describe as _, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::Error;
 
 /// Nothing is loaded from elsewhere, and nothing within a stored value can run. Images are shown from memory. The editor
 /// copies elements with style attributes, which browsers take for inline ones.
@@ -88,13 +89,13 @@ pub(crate) fn describe_file(operation: OperationBuilder) -> OperationBuilder {
 }
 
 fn check_enabled(call: &Call) -> Result<(), Problem> {
-    if call.node.database().settings().console_enabled { Ok(()) } else { Err(Problem::NoRoute) }
+    if call.database().settings().console_enabled { Ok(()) } else { Err(Problem::NoRoute) }
 }
 
 fn serve(call: &Call, name: &str) -> HandlerResult {
     check_enabled(call)?;
     let at = FILES.iter().position(|(known, _, _)| *known == name).ok_or(Problem::NoRoute)?;
-    let compressed = COMPRESSED.as_ref().map_err(|error| Problem::Internal(error.to_string()))?;
+    let compressed = COMPRESSED.as_ref().map_err(|error| Error::Internal(error.to_string()))?;
     let (_, content_type, bytes) = FILES[at];
     let (gzip, tag) = &compressed[at];
     let is_known = call.headers.get_all(IF_NONE_MATCH).iter().any(|known| known == tag);

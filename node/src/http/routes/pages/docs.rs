@@ -10,7 +10,8 @@ use utoipa_swagger_ui::Config;
 
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{Describe as _, response_with, text};
-use crate::http::{Call, HandlerResult, Problem};
+use crate::http::{Call, HandlerResult};
+use crate::operations::Error;
 
 /// Links are relative, since a proxy may serve the API under a path.
 const PAGE: &str = r#"<!DOCTYPE html>
@@ -90,8 +91,8 @@ fn vendored(name: &str) -> Option<Bytes> {
     Some(file.bytes.into_owned().into())
 }
 
-fn existing(file: Option<&Bytes>) -> Result<Bytes, Problem> {
-    file.cloned().ok_or_else(|| Problem::Internal("a file of Swagger UI is missing".to_owned()))
+fn existing(file: Option<&Bytes>) -> Result<Bytes, Error> {
+    file.cloned().ok_or_else(|| Error::Internal("a file of Swagger UI is missing".to_owned()))
 }
 
 fn file(call: &Call, content_type: &'static str, text: Bytes) -> HandlerResult {

@@ -15,6 +15,7 @@ use super::chunk::Chunk;
 use super::signals::Contact;
 use crate::http::Problem;
 use crate::http::routes::changes::{Batch, Bounds, Watcher};
+use crate::operations::Error;
 use crate::storage::records::{Change, ChangesCursor, Cursor as _};
 
 /// How often an idle stream sends its cursor. Clients and proxies often time out after a minute.
@@ -59,7 +60,7 @@ impl Feed {
             match feed.next().await {
                 Ok(chunk) => Ok(chunk.map(|chunk| (chunk.into_parts(), feed))),
                 // The client learns the reason when it connects again.
-                Err(Problem::Denied(_)) => Ok(None),
+                Err(Problem::Operation(Error::Denied(_))) => Ok(None),
                 Err(error) => {
                     tracing::error!(%error, "a stream of changes failed");
                     // The client only sees that the connection is closed.

@@ -8,18 +8,19 @@ use kvs_core::{
 };
 use tempfile::TempDir;
 
-use super::*;
 use crate::http::handler::query::Query;
-use crate::http::handler::value::new_version_id;
-use crate::http::request::client_address::ClientAddress;
-use crate::http::request::session::RequestSession;
 use crate::http::routes::changes::{Batch, Bounds, ValueFormat, Watcher, sse};
 use crate::http::{App, Call};
 use crate::node::running::Running;
+use crate::operations::session::SessionState;
+use crate::operations::values::new_version_id;
+use crate::operations::{ClientAddress, Context};
 use crate::storage::caller::Caller;
 use crate::storage::records::ChangesCursor;
 use crate::storage::store::MemoryStore;
 use crate::storage::writer::Write;
+
+use super::*;
 
 const BOUNDS: Bounds = Bounds { items: 100, bytes: 1 << 20 };
 
@@ -54,16 +55,14 @@ impl Fixture {
     }
 
     fn call(&self) -> Call {
-        Call {
+        let context = Context {
             node: self.node().clone(),
             caller: Caller::local_admin(),
-            query: Query::default(),
-            headers: HeaderMap::new(),
-            body: Bytes::new(),
             client: ClientAddress::default(),
-            shared: self.app.shared.clone(),
-            session: RequestSession::default(),
-        }
+            session: SessionState::default(),
+        };
+        let (query, headers, body) = (Query::default(), HeaderMap::new(), Bytes::new());
+        Call { context, query, headers, body, shared: self.app.shared.clone() }
     }
 
     /// A watcher that has caught up.

@@ -17,8 +17,9 @@ use serde_json::value::RawValue;
 
 use crate::http::Problem;
 use crate::http::handler::json_body::Object;
-use crate::http::handler::{condition, ttl, value};
-use crate::http::write::{Change, Intent};
+use crate::http::handler::{condition, ttl};
+use crate::operations::write::{Change, Intent};
+use crate::operations::{Error, values};
 
 /// A valid item of a batch.
 pub(super) enum Operation {
@@ -141,12 +142,12 @@ pub(super) fn operations(
     Ok(items.into_iter().map(|Object(item)| operation(item, body, settings)).collect())
 }
 
-fn malformed(error: &serde_json::Error) -> Problem {
+fn malformed(error: &serde_json::Error) -> Error {
     match error.classify() {
         Category::Syntax | Category::Eof | Category::Io => {
-            Problem::Json(json::JsonError::Syntax(error.to_string()))
+            Error::Json(json::JsonError::Syntax(error.to_string()))
         }
-        Category::Data => Problem::Content(format!("the body is not a batch: {error}")),
+        Category::Data => Error::Content(format!("the body is not a batch: {error}")),
     }
 }
 
@@ -169,7 +170,7 @@ fn operation(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Operat
 const PUT_FIELDS: &[&str] = &["value", "content_type", "data_base64", "ttl", "if_none_match"];
 
 /// Refuses fields that an operation does not support.
-fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Problem> {
+fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Error> {
     let given = |field: &str| match field {
         "value" => item.value.is_some(),
         "content_type" => item.content_type.is_some(),
@@ -179,7 +180,7 @@ fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Pr
         _ => item.if_match.is_some(),
     };
     match fields.iter().copied().flatten().find(|field| given(field)) {
-        Some(field) => Err(Problem::Content(format!("`{field}` is not allowed for `{op}`"))),
+        Some(field) => Err(Error::Content(format!("`{field}` is not allowed for `{op}`"))),
         None => Ok(()),
     }
 }
@@ -187,35 +188,35 @@ fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Pr
 fn put(key: Key, item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Intent, Problem> {
     let condition = condition::parse(item.if_match.as_deref(), item.if_none_match.as_deref())?;
     let ttl = item.ttl.as_deref().map(ttl::parse).transpose();
-    let ttl = ttl.map_err(|reason| Problem::Content(format!("ttl: {reason}")))?;
+    let ttl = ttl.map_err(|reason| Error::Content(format!("ttl: {reason}")))?;
     let value = match (item.value, item.content_type, item.data_base64) {
         (Some(text), None, None) => json_value(text, body, settings)?,
         (None, Some(kind), Some(base64)) => binary_value(&kind, &base64, settings)?,
-        (None, None, None) => return Err(wrong("a value is missing: give `value`, or")),
-        _ => return Err(wrong("give either `value`, or")),
+        (None, None, None) => return Err(wrong("a value is missing: give `value`, or").into()),
+        _ => return Err(wrong("give either `value`, or").into()),
     };
     Ok(Intent::new(key, Change::Put(Body::Value(value), ttl.map(Expiry::After)), condition))
 }
 
-fn wrong(what: &str) -> Problem {
-    Problem::Content(format!("{what} `content_type` together with `data_base64`"))
+fn wrong(what: &str) -> Error {
+    Error::Content(format!("{what} `content_type` together with `data_base64`"))
 }
 
-fn json_value(text: &RawValue, body: &Bytes, settings: &Settings) -> Result<Value, Problem> {
+fn json_value(text: &RawValue, body: &Bytes, settings: &Settings) -> Result<Value, Error> {
     let bytes = text.get().as_bytes();
-    value::check_size(settings, bytes.len())?;
+    values::check_size(settings, bytes.len())?;
     // The syntax was checked when the batch was parsed. Only the depth is left, and each level has two bytes.
     let depth = settings.limits.json_depth;
     if bytes.len() > 2 * depth {
         json::check(bytes, depth)?;
     }
-    Ok(value::compressed(settings, ContentType::JSON, body.slice_ref(bytes)))
+    Ok(values::compressed(settings, ContentType::JSON, body.slice_ref(bytes)))
 }
 
-fn binary_value(kind: &str, base64: &str, settings: &Settings) -> Result<Value, Problem> {
+fn binary_value(kind: &str, base64: &str, settings: &Settings) -> Result<Value, Error> {
     let bytes = STANDARD.decode(base64).map_err(|error| {
         let what = "data_base64 is not base64 of the standard alphabet with padding";
-        Problem::Content(format!("{what}: {error}"))
+        Error::Content(format!("{what}: {error}"))
     })?;
-    value::build(settings, ContentType::parse(kind)?, bytes.into())
+    values::build(settings, ContentType::parse(kind)?, bytes.into())
 }

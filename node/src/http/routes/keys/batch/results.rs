@@ -9,7 +9,8 @@ use kvs_core::{Body, Key, Right};
 use super::Finished;
 use crate::http::handler::response::with_type;
 use crate::http::handler::value;
-use crate::http::{Call, HandlerResult, Problem, denial};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::{Error, denial};
 use crate::storage::records::View;
 use crate::storage::writer::Receipt;
 
@@ -18,7 +19,7 @@ const TYPICAL_SIZE: usize = 112;
 
 /// The response to a batch after all writes.
 pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
-    let limit = call.node.database().settings().limits.answer_size.as_len();
+    let limit = call.database().settings().limits.answer_size.as_len();
     let text = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
         let write = move |view: &View<'_>| {
             let mut hidden = Vec::new();
@@ -67,7 +68,7 @@ fn add(
     let is_get = matches!(item, Finished::Get(_));
     let mut result = write(out, view, item, limit, hidden);
     if is_get && out.len() > limit {
-        result = Err(Problem::TooLarge { what: "answer", limit });
+        result = Err(Error::TooLarge { what: "answer", limit }.into());
     }
     if let Err(problem) = result {
         out.truncate(start);
@@ -85,7 +86,9 @@ fn write(
     match item {
         Finished::Refused(problem) => Err(problem),
         // Nothing more fits, so it need not be read.
-        Finished::Get(_) if out.len() >= limit => Err(Problem::TooLarge { what: "answer", limit }),
+        Finished::Get(_) if out.len() >= limit => {
+            Err(Error::TooLarge { what: "answer", limit }.into())
+        }
         Finished::Get(key) => read(out, view, key, hidden),
         Finished::NoContent => {
             write_status(out, StatusCode::NO_CONTENT);
@@ -105,18 +108,18 @@ fn read(
     key: Key,
     hidden: &mut Vec<Key>,
 ) -> Result<(), Problem> {
-    let view = view.ok_or_else(|| Problem::Internal("a batch has no view to read".to_owned()))?;
+    let view = view.ok_or_else(|| Error::Internal("a batch has no view to read".to_owned()))?;
     let version = match view.current(&key)? {
         Ok(version) => version,
         Err(absence) => {
             if view.hides(&key) {
                 hidden.push(key);
             }
-            return Err(Problem::Absent(absence));
+            return Err(Error::Absent(absence).into());
         }
     };
     let Body::Value(value) = &version.body else {
-        return Err(Problem::Internal(format!("version {} is no value", version.uuid)));
+        return Err(Error::Internal(format!("version {} is no value", version.uuid)).into());
     };
     write_status(out, StatusCode::OK);
     out.push(b',');
@@ -139,7 +142,7 @@ fn write_status(out: &mut Vec<u8>, status: StatusCode) {
 }
 
 fn write_problem(out: &mut Vec<u8>, problem: &Problem) {
-    if let Problem::Damaged(error) | Problem::Internal(error) = problem {
+    if let Problem::Operation(Error::Damaged(error) | Error::Internal(error)) = problem {
         tracing::error!(error, "an item of a batch failed");
     }
     write_status(out, problem.status());

@@ -9,7 +9,6 @@ use utoipa::openapi::schema::{OneOfBuilder, Schema};
 use super::nested::TreeWriter;
 use super::rendered::{RenderedValue, write_item};
 use super::{AFTER, take_after};
-use crate::http::cursor_cipher::CursorCipher;
 use crate::http::handler::query::Query;
 use crate::http::handler::response::{LIST_END, ListBody, with_type};
 use crate::http::openapi::describe::{
@@ -17,6 +16,7 @@ use crate::http::openapi::describe::{
 };
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::cursor_cipher::CursorCipher;
 use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
 use crate::storage::store::StoreError;
 
@@ -47,7 +47,7 @@ pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     let format = take_format(&mut call.query, lines)?;
     let time = ListTime::take(&mut call)?;
     call.query.finish()?;
-    let bytes = call.node.database().settings().limits.answer_size.as_len();
+    let bytes = call.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
     let body = time.view(&call, prefix, move |view, prefix| {

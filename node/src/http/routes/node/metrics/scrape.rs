@@ -1,11 +1,10 @@
 //! Collects all metrics for a request to `/metrics`.
 
-use std::fmt;
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use std::{fmt, fs};
 
 use kvs_client::full::ClusterStatus;
 use kvs_core::{NodeId, Superseded};
@@ -17,7 +16,7 @@ use super::cluster::is_member;
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use crate::audit::PeerLogMetrics;
 use crate::http::app::SharedState;
-use crate::node::{HealthMode, Node};
+use crate::node::{DenialCounts, HealthMode, Node};
 
 #[derive(Debug)]
 pub(super) struct Scrape {
@@ -69,7 +68,9 @@ impl Scrape {
         });
         encoder.counters("requests", "Requests by status class", None, counts)?;
         encoder.latencies(metrics)?;
-        let denials = metrics.denials().map(|(of, count)| ([("of", of)], count));
+        let DenialCounts { credentials, permission } = &self.node.denials;
+        let denials = [("credentials", credentials), ("permission", permission)]
+            .map(|(of, count)| ([("of", of)], count.load(Ordering::Relaxed)));
         encoder.counters(
             "denials",
             "Requests denied for invalid credentials or missing permissions",

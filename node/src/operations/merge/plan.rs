@@ -9,7 +9,7 @@ use kvs_core::store_merge::{
 use kvs_core::wire::VersionError;
 use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
 
-use crate::http::handler::value::new_version_id;
+use crate::operations::values::new_version_id;
 use crate::storage::records::View;
 use crate::storage::store::{Column, StoreError, rows};
 

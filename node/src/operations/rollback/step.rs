@@ -1,39 +1,33 @@
 //! What a rollback does with one record.
 
 use kvs_client::{RollbackAction as Action, RollbackItem};
-use kvs_core::{Command, Condition, Expiry, Key, Kind, UnixMillis, UserId, Version, consul};
+use kvs_core::{Condition, Expiry, Key, Kind, UnixMillis, UserId, Version, consul};
 
-use crate::http::routes::keys::metadata;
-use crate::http::write::{Change, Checked, Intent, Purpose, prepare};
-use crate::http::{Call, Problem};
+use crate::operations::write::{Change, Checked, Intent, Purpose, prepare};
+use crate::operations::{Context, Error, metadata};
 use crate::storage::records::Comparison;
 
 pub(super) struct Step {
     pub(super) item: RollbackItem,
     /// The write if one is needed, or why it is refused.
-    pub(super) command: Option<Result<Planned, Problem>>,
-}
-
-pub(super) enum Planned {
-    Value(Checked),
-    Metadata(Command),
+    pub(super) write: Option<Result<Checked, Error>>,
 }
 
 impl Step {
     pub(super) async fn plan(
-        call: &Call,
+        context: &Context,
         found: Comparison,
         until: UnixMillis,
         may_open: bool,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, Error> {
         let Comparison { record, current, past } = found;
-        let step = |action, reason, command| {
+        let step = |action, reason, write| {
             let (key, metadata) = (record.key.to_string(), record.kind == Kind::Meta);
-            Ok(Self { item: RollbackItem { key, metadata, action, reason }, command })
+            Ok(Self { item: RollbackItem { key, metadata, action, reason }, write })
         };
         let Ok(mut target) = past else { return step(Action::Unknown, None, None) };
         let is_changed = current.as_ref().is_some_and(|current| current.timestamp.millis() > until);
-        let now = call.node.database().now();
+        let now = context.database().now();
         let expired = target.take_if(|target| target.absence(now).is_some());
         let current = current.filter(|current| current.absence(now).is_none());
         let action = match (&current, &target) {
@@ -46,24 +40,22 @@ impl Step {
         let owner = current.as_ref().or(target.as_ref()).and_then(|version| version.owner);
         let unchanged =
             current.map_or(Condition::Absent, |current| Condition::Is(vec![current.uuid]));
-        let command = match record.kind {
-            Kind::Value => prepare(call, &intent(record.key.clone(), owner, target, unchanged))
-                .await
-                .map(Planned::Value),
+        let write = match record.kind {
+            Kind::Value => {
+                prepare(context, &intent(record.key.clone(), owner, target, unchanged)).await
+            }
             Kind::Meta => {
-                metadata::command_to_restore(call, &record.key, target, unchanged, may_open)
-                    .await
-                    .map(Planned::Metadata)
+                metadata::prepare_restore(context, &record.key, target, unchanged, may_open).await
             }
         };
-        match command {
+        match write {
             Ok(_) => step(
                 action,
                 expired.map(|_| "its value of that time has expired".to_owned()),
-                Some(command),
+                Some(write),
             ),
-            Err(problem) if problem.status().is_server_error() => Err(problem),
-            Err(problem) => step(Action::Refused, Some(problem.to_string()), Some(Err(problem))),
+            Err(error) if error.is_of_node() => Err(error),
+            Err(error) => step(Action::Refused, Some(error.to_string()), Some(Err(error))),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Denials: why a caller may not do something. Each one is recorded in the audit log by [`record`], or by
 //! [`record_hidden`] if the caller only learns that the key does not exist.
 
-use http::HeaderValue;
+use std::sync::atomic::Ordering;
+
 use kvs_core::access::Reason;
 use kvs_core::account::MissingScope;
 use kvs_core::audit::{Event, Subject};
@@ -10,9 +11,7 @@ use kvs_core::token::TokenError;
 use kvs_core::{Key, KeyError, RecordId, Right};
 use thiserror::Error;
 
-use super::app::SharedState;
-use super::request::client_address::ClientAddress;
-use super::{Call, Problem};
+use super::{ClientAddress, Context, Error};
 use crate::node::Node;
 use crate::storage::audit_log::AuditEvent;
 
@@ -46,32 +45,31 @@ pub enum Denial {
     HiddenKey,
 }
 
-/// The status of a denial, with the last part of its problem type.
+/// What a denied caller lacks, with the code that identifies the reason to clients.
 pub(crate) enum DenialKind {
-    /// 401: other credentials might help.
-    Unauthorized(&'static str),
-    /// 403.
-    Forbidden(&'static str),
+    /// Other credentials might help.
+    Credentials(&'static str),
+    Permission(&'static str),
 }
 
 impl Denial {
     pub(crate) const fn kind(&self) -> DenialKind {
-        use DenialKind::{Forbidden, Unauthorized};
+        use DenialKind::{Credentials, Permission};
         match self {
-            Self::MissingCredentials => Unauthorized("credentials-missing"),
-            Self::MalformedCredentials => Unauthorized("credentials-malformed"),
-            Self::UnmappedCertificate => Unauthorized("certificate-unmapped"),
-            Self::Token(error) => Unauthorized(token_problem(error)),
-            Self::Scope(_) | Self::ScopeOn(..) => Forbidden("scope-missing"),
-            Self::ScopeNotHeld(_) => Forbidden("scope-not-held"),
-            Self::HiddenKey => Forbidden("mode-denies"),
+            Self::MissingCredentials => Credentials("credentials-missing"),
+            Self::MalformedCredentials => Credentials("credentials-malformed"),
+            Self::UnmappedCertificate => Credentials("certificate-unmapped"),
+            Self::Token(error) => Credentials(token_code(error)),
+            Self::Scope(_) | Self::ScopeOn(..) => Permission("scope-missing"),
+            Self::ScopeNotHeld(_) => Permission("scope-not-held"),
+            Self::HiddenKey => Permission("mode-denies"),
             Self::Rule(reason) => match reason {
-                Reason::Expired(_) => Unauthorized("token-expired"),
+                Reason::Expired(_) => Credentials("token-expired"),
                 Reason::NeverAnonymous(_) | Reason::AnonymousOff(_) => {
-                    Unauthorized("credentials-missing")
+                    Credentials("credentials-missing")
                 }
-                Reason::LacksScope(_) => Forbidden("scope-missing"),
-                _ => Forbidden("mode-denies"),
+                Reason::LacksScope(_) => Permission("scope-missing"),
+                _ => Permission("mode-denies"),
             },
         }
     }
@@ -94,15 +92,6 @@ impl Denial {
             | Self::ScopeNotHeld(_) => None,
         }
     }
-
-    /// The value of `WWW-Authenticate` (RFC 6750, section 3).
-    pub(crate) const fn challenge(&self) -> HeaderValue {
-        HeaderValue::from_static(match self {
-            Self::Token(_) => "Bearer realm=\"kvs\", error=\"invalid_token\"",
-            Self::MalformedCredentials => "Bearer realm=\"kvs\", error=\"invalid_request\"",
-            _ => "Bearer realm=\"kvs\"",
-        })
-    }
 }
 
 fn describe_rule(reason: &Reason) -> String {
@@ -114,7 +103,7 @@ fn describe_rule(reason: &Reason) -> String {
     reason.to_string()
 }
 
-const fn token_problem(error: &TokenError) -> &'static str {
+const fn token_code(error: &TokenError) -> &'static str {
     match error {
         TokenError::Malformed(_) | TokenError::SignInRefused(_) => "token-malformed",
         TokenError::Algorithm { .. } => "token-algorithm",
@@ -141,62 +130,49 @@ pub(crate) struct DeniedRequest<'a> {
     pub(crate) right: Right,
 }
 
-/// Records a problem if it is a denial. Returns whether it is one.
-pub(crate) fn record(
-    node: &Node,
-    shared: &SharedState,
-    denied: DeniedRequest<'_>,
-    problem: &Problem,
-) -> bool {
-    match problem {
-        Problem::Denied(denial) => record_denial(node, shared, denied, denial),
-        Problem::Key(KeyError::System) => record_event(node, denied),
-        // An unreachable issuer counts as invalid credentials: a caller could cause such requests on purpose.
-        Problem::NotLocal
-        | Problem::CrossOrigin
-        | Problem::IssuerUnreachable(_)
-        | Problem::SignInFailed(_) => {
-            node.database().audit().login_failed(denied.client.ip());
-        }
+/// Records an error if it is a denial. Returns whether it is one.
+pub(crate) fn record(node: &Node, denied: DeniedRequest<'_>, error: &Error) -> bool {
+    match error {
+        Error::Denied(denial) => record_denial(node, denied, denial),
+        Error::Key(KeyError::System) => record_event(node, denied),
+        Error::NotLocal => node.database().audit().login_failed(denied.client.ip()),
         _ => return false,
     }
     true
 }
 
-fn record_denial(node: &Node, shared: &SharedState, denied: DeniedRequest<'_>, denial: &Denial) {
-    let status = denial.kind();
-    shared.metrics.record_denial(&status);
-    let (DenialKind::Unauthorized(kind) | DenialKind::Forbidden(kind)) = status;
+fn record_denial(node: &Node, denied: DeniedRequest<'_>, denial: &Denial) {
+    let (DenialKind::Credentials(kind) | DenialKind::Permission(kind)) = denial.kind();
     // Without the key and the caller, which only the audit log may have.
     tracing::debug!(kind, client = ?denied.client, "request denied");
-    if matches!(status, DenialKind::Unauthorized(_)) {
+    if let DenialKind::Credentials(_) = denial.kind() {
+        node.denials.credentials.fetch_add(1, Ordering::Relaxed);
         node.database().audit().login_failed(denied.client.ip());
     } else {
-        record_event(
-            node,
-            DeniedRequest { right: denial.right().unwrap_or(denied.right), ..denied },
-        );
+        node.denials.permission.fetch_add(1, Ordering::Relaxed);
+        let right = denial.right().unwrap_or(denied.right);
+        record_event(node, DeniedRequest { right, ..denied });
     }
 }
 
 /// Records that a caller was told that a key does not exist, since they may not read it.
-pub(crate) fn record_hidden(call: &Call, key: &Key, right: Right) {
-    let subject = call.caller.subject();
-    let client = call.client;
-    record_event(&call.node, DeniedRequest { subject, client, key: Some(key), right });
+pub(crate) fn record_hidden(context: &Context, key: &Key, right: Right) {
+    let subject = context.caller.subject();
+    let client = context.client;
+    record_event(&context.node, DeniedRequest { subject, client, key: Some(key), right });
 }
 
 /// Records the same if the key exists and the caller may not read it.
-pub(crate) async fn record_if_hidden(call: &Call, key: &Key) {
-    if call.caller.is_unrestricted() {
+pub(crate) async fn record_if_hidden(context: &Context, key: &Key) {
+    if context.caller.is_unrestricted() {
         return;
     }
     // Errors are reported to the next caller who may read the key.
-    let version = call.node.database().version(&RecordId::value(key.clone())).await;
+    let version = context.database().version(&RecordId::value(key.clone())).await;
     if matches!(version, Ok(Some(_)))
-        && matches!(call.node.database().newest(&call.caller, key).await, Ok(None))
+        && matches!(context.database().newest(&context.caller, key).await, Ok(None))
     {
-        record_hidden(call, key, Right::Read);
+        record_hidden(context, key, Right::Read);
     }
 }
 

@@ -6,33 +6,32 @@ use kvs_edge::invitation::Grant;
 use kvs_edge::message::Entry;
 use kvs_edge::{is_within, overlap};
 
-use crate::http::request::auth;
-use crate::http::routes::node::health;
-use crate::http::{Call, Problem, key_access};
+use crate::operations::write::check_disk;
+use crate::operations::{Context, Error, key_access, scopes};
 use crate::storage::caller::Caller;
 use crate::storage::records::mirrored;
 
-/// A request of an invited edge.
-pub(super) struct EdgeCall {
-    pub(super) call: Call,
+/// A caller that is an edge of this store.
+pub(crate) struct InvitedCaller<'a> {
+    pub(super) context: &'a Context,
     pub(super) user: UserId,
     pub(super) grant: Grant,
 }
 
-impl EdgeCall {
+impl<'a> InvitedCaller<'a> {
     /// Takes the rights and the grant that the caller has now.
-    pub(super) fn new(mut call: Call) -> Result<Self, Problem> {
-        // Status 503 makes an edge change to another node.
-        health::check_disk(&call.node)?;
-        auth::update_rights(&call.node, &mut call.caller)?;
+    pub(crate) fn new(context: &'a mut Context) -> Result<Self, Error> {
+        // This error makes an edge change to another node.
+        check_disk(&context.node)?;
+        scopes::update_rights(&context.node, &mut context.caller)?;
         let granted =
-            |user| Some((user, call.node.database().edges().read()?.grants.get(&user)?.clone()));
-        let (user, grant) = call.caller.user().and_then(granted).ok_or_else(|| {
-            Problem::NotGranted(
+            |user| Some((user, context.database().edges().read()?.grants.get(&user)?.clone()));
+        let (user, grant) = context.caller.user().and_then(granted).ok_or_else(|| {
+            Error::NotGranted(
                 "the caller is no edge of this store; invite it with `kvs edge invite`".to_owned(),
             )
         })?;
-        Ok(Self { call, user, grant })
+        Ok(Self { context, user, grant })
     }
 
     pub(super) fn pushes(&self, key: &Key) -> bool {
@@ -40,24 +39,24 @@ impl EdgeCall {
     }
 
     /// Checks that the edge may mirror the whole prefix of a key. It would take what a refusal hides for deleted.
-    pub(super) async fn check(&self, key: &str) -> Result<Key, Problem> {
-        let Call { node, caller, .. } = &self.call;
+    pub(super) async fn check(&self, key: &str) -> Result<Key, Error> {
+        let Context { node, caller, .. } = self.context;
         let Some(prefix) = self.grant.prefixes().find(|prefix| is_within(key, prefix)) else {
-            return Err(Problem::NotGranted(format!(
+            return Err(Error::NotGranted(format!(
                 "the last invitation of this edge does not have {key}"
             )));
         };
         node.check_copied(|pulled| overlap(prefix, pulled))?;
         let prefix = Key::client(prefix)?;
-        auth::check_rights_on(caller, &[Right::Read], &prefix)?;
+        scopes::check_rights_on(caller, &[Right::Read], &prefix)?;
         if self.pushes(&prefix) {
-            auth::check_rights_on(caller, &[Right::Write, Right::Delete], &prefix)?;
+            scopes::check_rights_on(caller, &[Right::Write, Right::Delete], &prefix)?;
         } else {
-            let acl = key_access::context(&self.call, &prefix).await?;
+            let acl = key_access::acl(self.context, &prefix).await?;
             if let AccessDecision::Denied(_) =
                 caller.decide(Action::Read, &acl.to_read(&prefix), node.database().now())
             {
-                return Err(Problem::NotGranted(format!(
+                return Err(Error::NotGranted(format!(
                     "the mode of {prefix} does not let this edge read it"
                 )));
             }
@@ -67,15 +66,15 @@ impl EdgeCall {
 
     /// Modes hide pulled keys, but not those that the edge owns.
     pub(super) fn reader(&self, key: &Key) -> Caller {
-        if self.pushes(key) { Caller::local_admin() } else { self.call.caller.clone() }
+        if self.pushes(key) { Caller::local_admin() } else { self.context.caller.clone() }
     }
 
     /// Reads a key. The answer counts only if [`Self::check`] passes afterwards.
-    pub(super) async fn entry(&self, key: &Key) -> Result<Entry, Problem> {
-        let database = self.call.node.database();
+    pub(super) async fn entry(&self, key: &Key) -> Result<Entry, Error> {
+        let database = self.context.database();
         let newest = database.newest(&self.reader(key), key).await?;
         if let Some(version) = &newest {
-            self.call.session.show(version);
+            self.context.session.show(version);
         }
         Ok(mirrored::entry(key, newest.as_ref(), database.safe_time())?)
     }

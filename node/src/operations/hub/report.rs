@@ -4,18 +4,18 @@ use kvs_edge::message::{Contact, Report, Welcome};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::MAX_EVENTS;
 
-use super::access::EdgeCall;
+use super::InvitedCaller;
 use crate::database::edges::EdgeRecord;
-use crate::http::Problem;
 use crate::node::accounts::AccountAdmin;
+use crate::operations::Error;
 
 /// An edge may be stolen, and every node keeps the reports in memory.
 const MAX_TEXT: usize = 400;
 const MAX_MACHINES: usize = 10_000;
 
-pub(super) async fn accept(edge: &EdgeCall, mut report: Report) -> Result<Welcome, Problem> {
+pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Result<Welcome, Error> {
     shorten(&mut report);
-    let (node, database) = (&edge.call.node, edge.call.node.database());
+    let (node, database) = (&edge.context.node, edge.context.database());
     let machine = edge.grant.shared.then(|| report.machine.clone());
     let earlier = report.contact;
     let joined = earlier.map_or(database.times().timestamp, |earlier| earlier.joined);
@@ -25,7 +25,7 @@ pub(super) async fn accept(edge: &EdgeCall, mut report: Report) -> Result<Welcom
         let known = database.edges().read();
         let known = known
             .filter(|known| earlier.is_none_or(|earlier| known.grants.contains_key(&earlier.user)));
-        let known = known.ok_or_else(|| Problem::NotGranted(Fault::OtherStore.to_string()))?;
+        let known = known.ok_or_else(|| Error::NotGranted(Fault::OtherStore.to_string()))?;
         let reports = known.reports.get(&edge.user);
         let last = reports.and_then(|reports| reports.get(&machine)).map(|last| &last.report);
         let others =
@@ -49,9 +49,9 @@ pub(super) async fn accept(edge: &EdgeCall, mut report: Report) -> Result<Welcom
     // Edges can still pull from a node whose writes others would refuse.
     if node.check_writable().is_ok() {
         if has_room && !is_replaced {
-            super::save(&edge.call, &EdgeRecord::Report(edge.user, machine, report)).await?;
+            super::save(edge.context, &EdgeRecord::Report(edge.user, machine, report)).await?;
         }
-        if let Some(user) = edge.call.caller.authenticated() {
+        if let Some(user) = edge.context.caller.authenticated() {
             welcome.token = AccountAdmin::renew_edge_token(node, user).await?;
         }
     }

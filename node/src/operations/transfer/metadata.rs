@@ -15,12 +15,10 @@ use kvs_core::fields::{self, Edited, Field};
 use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, Version};
 
 use super::{Pass, Transfer, is_at_or_below, renamed};
-use crate::database::Attempts;
-use crate::http::handler::value;
-use crate::http::write::submit_rule;
-use crate::http::{Problem, key_access};
+use crate::operations::values::new_version_id;
+use crate::operations::write::{Checked, repeat};
+use crate::operations::{Error, key_access};
 use crate::storage::records::{AclContext, Page};
-use crate::storage::writer::Write;
 
 /// An old key and its new name, with what governs them.
 struct Pair<'a> {
@@ -38,7 +36,7 @@ impl Transfer<'_> {
         &mut self,
         after: Option<Key>,
         pass: Pass,
-    ) -> Result<Option<Key>, Problem> {
+    ) -> Result<Option<Key>, Error> {
         let reading = self.read_page(Kind::Meta, after, |view, keys| {
             let mut items = Vec::new();
             for key in keys.items {
@@ -64,20 +62,17 @@ impl Transfer<'_> {
 
     /// Checks or sets the metadata that the copy of a key without a value needs. Returns whether the caller is to learn
     /// that the metadata was left out, since it would change other keys.
-    async fn protect_folder(&self, key: &Key, target: &Key, pass: Pass) -> Result<bool, Problem> {
-        let mut attempts = self.call.node.database().attempts();
-        loop {
+    async fn protect_folder(&self, key: &Key, target: &Key, pass: Pass) -> Result<bool, Error> {
+        let plan = || async {
             let pair = self.pair(key, target).await?;
-            let Some(meta) = self.wanted(&pair, None).await? else { return Ok(false) };
-            let has_value = pair.new.to_write(target, self.call.node.database().now()).has_value;
+            let Some(meta) = self.wanted(&pair, None).await? else { return Ok((None, false)) };
+            let has_value = pair.new.to_write(target, self.context.database().now()).has_value;
             if has_value || self.has_values_below(target).await? {
-                return Ok(pass == Pass::Write && pair.old.own.is_some());
+                return Ok((None, pass == Pass::Write && pair.old.own.is_some()));
             }
-            if self.set(&attempts, &pair, meta, pass).await? {
-                return Ok(false);
-            }
-            attempts.retry(vec![RecordId::meta(target.clone())]).await?;
-        }
+            Ok((self.prepare_metadata(&pair, meta, pass).await?, false))
+        };
+        Ok(repeat(self.context, target, plan).await?.1)
     }
 
     /// Checks or sets the metadata that the copy of a value needs. Returns the first writer of the copy.
@@ -87,46 +82,45 @@ impl Transfer<'_> {
         target: &Key,
         value: &Head,
         pass: Pass,
-    ) -> Result<Option<UserId>, Problem> {
-        let mut attempts = self.call.node.database().attempts();
-        let mut pair = self.pair(key, target).await?;
-        while let Some(meta) = self.wanted(&pair, Some(value)).await? {
+    ) -> Result<Option<UserId>, Error> {
+        let plan = || async {
+            let pair = self.pair(key, target).await?;
+            let author = self.first_writer(&pair, value.owner);
+            let Some(meta) = self.wanted(&pair, Some(value)).await? else {
+                return Ok((None, author));
+            };
             if self.has_values_below(target).await? {
-                return Err(Problem::Content(format!(
+                return Err(Error::Content(format!(
                     "{target} needs the permissions and defaults of {key}, which would also apply to the keys that are \
                      below it already; set them there first, or choose another key"
                 )));
             }
-            if self.set(&attempts, &pair, meta, pass).await? {
-                break;
-            }
-            attempts.retry(vec![RecordId::meta(target.clone())]).await?;
-            pair = self.pair(key, target).await?;
-        }
-        Ok(self.first_writer(&pair, value.owner))
+            Ok((self.prepare_metadata(&pair, meta, pass).await?, author))
+        };
+        Ok(repeat(self.context, target, plan).await?.1)
     }
 
-    async fn pair<'k>(&self, key: &'k Key, target: &'k Key) -> Result<Pair<'k>, Problem> {
-        let call = self.call;
-        let now = self.call.node.database().now();
-        let old = key_access::context(call, key).await?;
-        let new = key_access::context(call, target).await?;
-        let decision = call.caller.decide(Action::ChangeOwner, &new.to_write(target, now), now);
+    async fn pair<'k>(&self, key: &'k Key, target: &'k Key) -> Result<Pair<'k>, Error> {
+        let context = self.context;
+        let now = self.context.database().now();
+        let old = key_access::acl(context, key).await?;
+        let new = key_access::acl(context, target).await?;
+        let decision = context.caller.decide(Action::ChangeOwner, &new.to_write(target, now), now);
         Ok(Pair { key, target, old, new, may_chown: decision.is_allowed() })
     }
 
     /// A moved key keeps its owner, as does a copy that is made without a user.
     fn keeps_owner(&self, pair: &Pair<'_>) -> bool {
-        self.is_move() || pair.may_chown && self.call.caller.user().is_none()
+        self.is_move() || pair.may_chown && self.context.caller.user().is_none()
     }
 
     /// The first writer of a new record, by that of the old one.
     fn first_writer(&self, pair: &Pair<'_>, old: Option<UserId>) -> Option<UserId> {
-        if self.keeps_owner(pair) && pair.may_chown { old } else { self.call.caller.user() }
+        if self.keeps_owner(pair) && pair.may_chown { old } else { self.context.caller.user() }
     }
 
     /// The metadata that the new key needs; `None` if what governs it will do. `value` is the value that it gets.
-    async fn wanted(&self, pair: &Pair<'_>, value: Option<&Head>) -> Result<Option<Meta>, Problem> {
+    async fn wanted(&self, pair: &Pair<'_>, value: Option<&Head>) -> Result<Option<Meta>, Error> {
         let (source, current) = (governing(&pair.old), governing(&pair.new));
         if source.is_none() && value.is_none() {
             return Ok(None);
@@ -177,11 +171,11 @@ impl Transfer<'_> {
     ) -> Option<UserId> {
         let first_writer = value.and_then(|value| value.owner);
         let owner = was.owner.or(first_writer).filter(|_| self.keeps_owner(pair))?;
-        let is_callers = Some(owner) == self.call.caller.user();
+        let is_callers = Some(owner) == self.context.caller.user();
         if was.owner.is_some() {
             return (!is_callers || pair.may_chown).then_some(owner);
         }
-        let replaced = pair.new.to_write(pair.target, self.call.node.database().now());
+        let replaced = pair.new.to_write(pair.target, self.context.database().now());
         let next = if replaced.has_value {
             replaced.first_writer
         } else {
@@ -195,7 +189,7 @@ impl Transfer<'_> {
     ///
     /// A key with metadata of its own did not inherit from the old folders above it. So it does not inherit the fields that
     /// their copies have from them either.
-    async fn place(&self, pair: &Pair<'_>) -> Result<Meta, Problem> {
+    async fn place(&self, pair: &Pair<'_>) -> Result<Meta, Error> {
         // From the nearest upwards, each with the metadata that it may be a copy of.
         let mut chain: Vec<(Meta, Option<Meta>)> = Vec::new();
         let mut next = governing(&pair.new).cloned();
@@ -203,9 +197,9 @@ impl Transfer<'_> {
             let mut original = None;
             if pair.old.own.is_some() && key != *pair.target && is_at_or_below(&key, &self.to) {
                 let old =
-                    key_access::context(self.call, &renamed(&key, &self.to, &self.from)?).await?;
+                    key_access::acl(self.context, &renamed(&key, &self.to, &self.from)?).await?;
                 original = governing(&old).map(|original| original.meta.clone());
-                next = key_access::context(self.call, &key).await?.above;
+                next = key_access::acl(self.context, &key).await?.above;
             }
             chain.push((meta, original));
         }
@@ -220,56 +214,46 @@ impl Transfer<'_> {
     }
 
     fn may_assign(&self, pair: &Pair<'_>, group: GroupId) -> bool {
-        let now = self.call.node.database().now();
+        let now = self.context.database().now();
         let action = Action::ChangeMetadata { group: Some(group), above_others: false };
-        let decision = self.call.caller.decide(action, &pair.new.to_write(pair.target, now), now);
+        let decision =
+            self.context.caller.decide(action, &pair.new.to_write(pair.target, now), now);
         !matches!(decision.reason(), Reason::ForeignGroup(_))
     }
 
-    async fn has_values_below(&self, key: &Key) -> Result<bool, Problem> {
+    async fn has_values_below(&self, key: &Key) -> Result<bool, Error> {
         let key = key.clone();
-        Ok(self.call.view(move |view| view.has_values_below(&key)).await?)
+        Ok(self.context.view(move |view| view.has_values_below(&key)).await?)
     }
 
-    /// Checks that the caller may set the metadata of the new key, and in [`Pass::Write`] does so. Returns false if
-    /// it has changed since `pair` was read.
-    async fn set(
+    /// Checks that the caller may set the metadata of the new key. In [`Pass::Write`], returns the write that does so
+    /// unless the metadata has changed since `pair` was read.
+    async fn prepare_metadata(
         &self,
-        attempts: &Attempts<'_>,
         pair: &Pair<'_>,
         meta: Meta,
         pass: Pass,
-    ) -> Result<bool, Problem> {
-        let (call, Pair { key, target, .. }) = (self.call, pair);
+    ) -> Result<Option<Checked>, Error> {
+        let (context, Pair { key, target, .. }) = (self.context, pair);
         let own = meta_of(pair.new.own.as_ref());
-        if !call.caller.is_unrestricted() {
-            let above = (*target).clone();
-            let user = call.caller.user();
-            let reading = call
-                .node
-                .database()
-                .view(&call.caller, move |view| view.is_above_others(&above, user));
-            let group = meta.group.filter(|group| Some(*group) != own.group);
-            let change = Action::ChangeMetadata { group, above_others: reading.await? };
-            let mut actions = vec![Action::Read, change];
-            actions.extend((meta.owner != own.owner).then_some(Action::ChangeOwner));
-            key_access::check(call, target, &pair.new, &actions)?;
+        if !context.caller.is_unrestricted() {
+            key_access::check_metadata(context, target, &pair.new, &own, &meta).await?;
         }
         if !self.replaces && own.ttl.is_some() && own.ttl != meta.ttl {
-            return Err(Problem::TargetExists(format!(
+            return Err(Error::TargetExists(format!(
                 "{target} has another default ttl than {key}"
             )));
         }
         if pass == Pass::Check {
-            return Ok(true);
+            return Ok(None);
         }
         let record = RecordId::meta((*target).clone());
-        let current = call.node.database().version(&record).await?;
+        let current = context.database().version(&record).await?;
         let before = Body::Meta(own);
         let body = Body::Meta(meta);
         // The stored mode may grant more than the one that applies, if it is inherited.
         let is_unchanged = |version: &Version| {
-            version.absence(call.node.database().now()).is_none()
+            version.absence(context.database().now()).is_none()
                 && (version.body == before || fields::is_inherited(version, Field::Mode))
         };
         let (condition, stored) =
@@ -278,11 +262,10 @@ impl Transfer<'_> {
             });
         let edited = Edited::between(&record, &stored, &body);
         let author = self.first_writer(pair, governing(&pair.old).and_then(|old| old.first_writer));
-        let uuid = value::new_version_id();
+        let uuid = new_version_id();
         let command = Command::Put { body, expiry: Expiry::Never, condition, uuid, author };
-        call.session.note_rules();
-        let write = Write { record, command: command.editing(edited) };
-        Ok(submit_rule(call, attempts, write).await?.is_ok())
+        context.session.note_rules();
+        Ok(Some(Checked::rule(record, command.editing(edited))))
     }
 }
 

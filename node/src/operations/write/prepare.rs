@@ -1,35 +1,44 @@
 //! Turns what a caller wants into a write that is allowed.
 
 use kvs_core::access::Action;
-use kvs_core::{Body, Command, Condition, Expiry, PermissionGuard, RecordId};
+use kvs_core::{Body, Command, Condition, Expiry, Kind, PermissionGuard, RecordId};
 
 use super::patch::patched;
 use super::{Change, Intent, Purpose};
-use crate::http::key_access::{self, RestoredRevision, WriteNeeds};
-use crate::http::routes::keys::{kv, schemas};
-use crate::http::{Call, Problem};
+use crate::operations::key_access::{self, RestoredRevision, WriteNeeds};
+use crate::operations::{Context, Error, schemas, values};
 use crate::storage::writer::Write;
 
 /// A write that its caller may make, and whose value meets the schemas of its key.
-pub(crate) struct Checked(Write);
+pub(crate) struct Checked {
+    write: Write,
+    /// Whether the condition is the state that was read for this write, and not one that the client has set.
+    is_condition_derived: bool,
+}
 
 impl Checked {
-    pub(super) fn into_write(self) -> Write {
-        self.0
+    /// A write of metadata, a schema or a retention period, which have checks of their own.
+    pub(in crate::operations) fn rule(record: RecordId, command: Command) -> Self {
+        debug_assert!(record.kind == Kind::Meta || record.key.is_system());
+        Self { write: Write { record, command }, is_condition_derived: true }
+    }
+
+    pub(super) fn into_parts(self) -> (Write, bool) {
+        (self.write, self.is_condition_derived)
     }
 }
 
 /// Writes nothing. The condition is left to the writer.
-pub(crate) async fn prepare(call: &Call, intent: &Intent) -> Result<Checked, Problem> {
+pub(crate) async fn prepare(context: &Context, intent: &Intent) -> Result<Checked, Error> {
     let Intent { key, change, condition, id, purpose } = intent;
-    let expiry = expiry(call, intent).await?;
+    let expiry = expiry(context, intent).await?;
     let author = match *purpose {
-        Purpose::Plain | Purpose::Restore(_) => call.caller.user(),
+        Purpose::Plain | Purpose::Restore(_) => context.caller.user(),
         Purpose::Copy(owner) | Purpose::Rollback { earlier: owner, .. } => owner,
         Purpose::Push(edge) => Some(edge),
     };
     let put = |body, condition| Command::Put { body, expiry, condition, uuid: *id, author };
-    let authorized = || authorize(call, intent, expiry);
+    let authorized = || authorize(context, intent, expiry);
     let (guard, command) = match change {
         Change::Put(body, _) => (authorized().await?, put(body.clone(), condition.clone())),
         Change::Tombstone => (authorized().await?, put(Body::Tombstone, condition.clone())),
@@ -38,24 +47,29 @@ pub(crate) async fn prepare(call: &Call, intent: &Intent) -> Result<Checked, Pro
         }
         Change::Patch(patch) => {
             // Boxed: these would otherwise enlarge the future of every write.
-            let current = Box::new(Box::pin(kv::current(call, key)).await?);
+            let current = Box::new(Box::pin(values::current(context, key)).await?);
             let guard = authorized().await?;
             let unchanged = Condition::Is(vec![current.uuid]);
-            (guard, put(Box::pin(patched(call, *current, patch, condition)).await?, unchanged))
+            (guard, put(Box::pin(patched(context, *current, patch, condition)).await?, unchanged))
         }
     };
     if let Command::Put { body, .. } = &command {
-        schemas::enforce(call, key, body).await?;
+        schemas::enforce(context, key, body).await?;
     }
     let mut command = command.guarded(guard);
     if let Purpose::Rollback { earlier, .. } = *purpose {
         command = Command::Rollback(earlier, Box::new(command));
     }
-    Ok(Checked(Write { record: RecordId::value(key.clone()), command }))
+    let is_condition_derived =
+        matches!((change, purpose), (Change::Patch(_), _) | (_, Purpose::Copy(_)));
+    Ok(Checked {
+        write: Write { record: RecordId::value(key.clone()), command },
+        is_condition_derived,
+    })
 }
 
-async fn expiry(call: &Call, intent: &Intent) -> Result<Expiry, Problem> {
-    let default = || call.node.database().default_ttl(&intent.key);
+async fn expiry(context: &Context, intent: &Intent) -> Result<Expiry, Error> {
+    let default = || context.database().default_ttl(&intent.key);
     Ok(match intent.change {
         Change::Put(_, None) => default().await?.map_or(Expiry::Never, Expiry::After),
         Change::Put(_, Some(Expiry::Keep(None))) => Expiry::Keep(default().await?),
@@ -67,10 +81,10 @@ async fn expiry(call: &Call, intent: &Intent) -> Result<Expiry, Problem> {
 
 /// Returns the state of the key for which the permission holds.
 async fn authorize(
-    call: &Call,
+    context: &Context,
     intent: &Intent,
     expiry: Expiry,
-) -> Result<Option<PermissionGuard>, Problem> {
+) -> Result<Option<PermissionGuard>, Error> {
     let Intent { key, change, condition, purpose, .. } = intent;
     let restored = match *purpose {
         Purpose::Push(_) => return Ok(None),
@@ -82,19 +96,19 @@ async fn authorize(
     // A default shortens the life of a value as well, which requires the same permission.
     let ttl = match expiry {
         Expiry::After(ttl) => Some(ttl),
-        Expiry::At(end) => Some(end.since(call.node.database().now())),
+        Expiry::At(end) => Some(end.since(context.database().now())),
         Expiry::Never | Expiry::Keep(_) => None,
     };
     let read = *condition != Condition::Always || matches!(change, Change::Patch(_));
     let needs = WriteNeeds { read, ttl, restored };
     if matches!(change, Change::Delete | Change::Tombstone) {
-        return key_access::check_delete(call, key, needs).await;
+        return key_access::check_delete(context, key, needs).await;
     }
-    let guard = key_access::check_put(call, key, needs).await?;
+    let guard = key_access::check_put(context, key, needs).await?;
     if matches!(purpose, Purpose::Rollback { present, earlier } if present != earlier) {
         // The present owner loses the key, as if it was deleted and created again.
-        let acl = key_access::context(call, key).await?;
-        key_access::check(call, key, &acl, &[Action::Delete, Action::Create])?;
+        let acl = key_access::acl(context, key).await?;
+        key_access::check(context, key, &acl, &[Action::Delete, Action::Create])?;
     }
     Ok(guard)
 }

@@ -7,7 +7,7 @@
 use kvs_core::Format;
 use kvs_core::cursor_key::CursorKey;
 
-use super::Call;
+use super::Context;
 use crate::storage::records::{BadCursor, Cursor};
 
 /// Writes and reads the cursors of one caller.
@@ -18,10 +18,10 @@ pub(crate) struct CursorCipher {
 }
 
 impl CursorCipher {
-    pub(crate) fn of(call: &Call) -> Self {
-        let is_encrypted = !call.caller.is_unrestricted()
-            && call.node.database().writer().format() >= Format::Three;
-        Self { key: call.node.cursor_key(), is_encrypted }
+    pub(crate) fn of(context: &Context) -> Self {
+        let is_encrypted = !context.caller.is_unrestricted()
+            && context.database().writer().format() >= Format::Three;
+        Self { key: context.node.cursor_key(), is_encrypted }
     }
 
     pub(crate) fn write(&self, cursor: &impl Cursor) -> String {

@@ -1,0 +1,98 @@
+//! What clients can do with keys, independent of the protocol. Each operation takes a [`Context`] and a typed request, and
+//! returns a typed result or an [`Error`]. A test in `layers.rs` checks that nothing here uses a type of HTTP.
+//!
+//! | modules | what they do |
+//! | --- | --- |
+//! | `write` | the one path by which values change: permissions, schemas, the session's context, retries |
+//! | `scopes`, `key_access`, `denial` | decide what a caller may do, and record refusals in the audit log |
+//! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
+//! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
+//! | `transfer`, `rollback`, `import`, `merge` | work on many keys: copies and moves, rollbacks, files, other stores |
+//! | `hub` | answers the edges of this store |
+
+pub(crate) mod acks;
+mod client_address;
+pub(crate) mod cursor_cipher;
+pub(crate) mod denial;
+mod error;
+pub(crate) mod history;
+pub(crate) mod hub;
+pub(crate) mod import;
+pub(crate) mod key_access;
+pub(crate) mod merge;
+pub(crate) mod metadata;
+pub(crate) mod rate_limit;
+pub(crate) mod rollback;
+pub(crate) mod rules;
+mod schemas;
+pub(crate) mod scopes;
+pub(crate) mod session;
+pub(crate) mod transfer;
+pub(crate) mod values;
+pub(crate) mod write;
+
+use std::sync::Arc;
+
+use kvs_core::{Key, Right};
+
+pub use self::client_address::ClientAddress;
+pub use self::denial::Denial;
+use self::denial::DeniedRequest;
+pub use self::error::Error;
+pub use self::rate_limit::TooManyRequests;
+use self::session::SessionState;
+use crate::database::{Database, ReadError};
+use crate::node::Node;
+use crate::storage::caller::Caller;
+use crate::storage::records::View;
+use crate::storage::store::StoreError;
+
+/// On whose behalf an operation runs, and on which node.
+#[derive(Debug)]
+pub struct Context {
+    pub node: Arc<Node>,
+    pub caller: Caller,
+    pub client: ClientAddress,
+    pub(crate) session: SessionState,
+}
+
+impl Context {
+    pub fn database(&self) -> &Arc<Database> {
+        self.node.database()
+    }
+
+    /// Runs longer reads on one snapshot, in a thread that may block. What they show becomes part of the
+    /// client's session.
+    pub async fn view<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        self.view_as(&self.caller, read).await
+    }
+
+    /// The same with the permissions of another caller.
+    async fn view_as<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let (found, shown) = self.database().view_and_note(caller, read).await?;
+        self.session.merge(&shown);
+        Ok(found)
+    }
+
+    /// Records an error in the audit log if it is a denial. It is for the errors of single items, which do not make their
+    /// request fail.
+    pub fn record_denial(&self, error: Error, key: Option<&Key>) -> Error {
+        let (subject, client) = (self.caller.subject(), self.client);
+        denial::record(
+            &self.node,
+            DeniedRequest { subject, client, key, right: Right::Write },
+            &error,
+        );
+        error
+    }
+}
+
+#[cfg(test)]
+mod tests;

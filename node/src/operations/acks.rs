@@ -1,0 +1,70 @@
+//! On how many nodes, and at how many sites, a write is on disk when it is acknowledged.
+
+use std::num::NonZeroU8;
+
+use kvs_core::{Key, RequiredAcks};
+
+use super::{Context, Error};
+use crate::cluster::replication::Copies;
+use crate::node::Node;
+
+/// What a request asks for. It takes precedence over the metadata of its keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct AckParameters {
+    pub(crate) acks: Option<RequiredAcks>,
+    pub(crate) sites: Option<NonZeroU8>,
+}
+
+impl AckParameters {
+    /// What they ask for, at a site with so many members.
+    fn copies(self, members: usize) -> Copies {
+        let nodes = self.acks.map_or(0, |acks| acks.of(members));
+        let is_local = matches!(self.acks, Some(RequiredAcks::Majority | RequiredAcks::All));
+        let sites = self.sites.map_or(0, |sites| sites.get().into());
+        Copies { nodes, local: if is_local { nodes } else { 0 }, sites }
+    }
+}
+
+/// The copies that a write waits for; nothing if neither the request nor the metadata asks for any.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Acks(pub(crate) Option<Copies>);
+
+impl Acks {
+    /// What writes of `keys` need: what the request asks for, else the most that their metadata does. If fewer nodes
+    /// or sites can be reached, nothing is written.
+    pub(crate) async fn check(
+        context: &Context,
+        asked: AckParameters,
+        keys: impl Iterator<Item = &Key>,
+    ) -> Result<Self, Error> {
+        let (members, reachable) = members(&context.node);
+        let mut needed = asked.copies(members);
+        for key in keys {
+            if let Some(meta) = context.database().defaults_for(key).await? {
+                let (acks, sites) = (asked.acks.or(meta.acks), asked.sites.or(meta.sites));
+                needed = needed.and(AckParameters { acks, sites }.copies(members));
+            }
+        }
+        if reachable.sites < needed.sites {
+            return Err(Error::TooFewSites { needed: needed.sites, reachable: reachable.sites });
+        }
+        for (needed, reachable) in
+            [(needed.local, reachable.local), (needed.nodes, reachable.nodes)]
+        {
+            if reachable < needed {
+                return Err(Error::TooFewNodes { needed, reachable });
+            }
+        }
+        Ok(Self((needed != Copies::NONE).then_some(needed)))
+    }
+}
+
+/// The members of this site that have data, and the copies that can be confirmed now. Both count this node.
+fn members(node: &Node) -> (usize, Copies) {
+    let Some(cluster) = node.cluster() else { return (1, Copies::on(1, 0)) };
+    let coverage = &cluster.engine.latest().coverage;
+    (
+        1 + coverage.site_members.len(),
+        Copies::on(1 + coverage.confirming.len(), coverage.links.len()),
+    )
+}

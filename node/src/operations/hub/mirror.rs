@@ -1,0 +1,155 @@
+//! Answers the [requests of edges](kvs_edge::message).
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use kvs_core::{Command, Condition, ContentType, Key};
+use kvs_edge::digest::{Digest, ScanLimit};
+use kvs_edge::is_within;
+use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Range};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::InvitedCaller;
+use crate::operations::write::{self, Change, Checked, Intent, Purpose, check_writable};
+use crate::operations::{Error, values};
+use crate::storage::records::Operation;
+use crate::storage::records::mirrored::{self, RowRange};
+
+/// An answer ends with the value that makes its values reach this size.
+pub(crate) const ANSWER_BYTES: usize = 256 << 10;
+
+/// How long a comparison waits for its turn.
+const LONGEST_QUEUE: Duration = Duration::from_secs(20);
+
+/// When all edges return at once, the clients of the hub keep half of its processors.
+async fn turn(turns: &Semaphore) -> Result<SemaphorePermit<'_>, Error> {
+    let turn = tokio::time::timeout(LONGEST_QUEUE, turns.acquire()).await;
+    turn.ok().and_then(Result::ok).ok_or(Error::HubBusy)
+}
+
+pub(crate) async fn compare(
+    edge: &InvitedCaller<'_>,
+    range: &Range,
+    digest: Digest,
+    turns: &Semaphore,
+) -> Result<Differences, Error> {
+    let (reader, rows) =
+        (edge.reader(&edge.check(&range.prefix).await?), RowRange::try_from(range)?);
+    let _turn = turn(turns).await?;
+    let now = edge.context.database().safe_time();
+    let comparing = edge.context.database().view_and_note(&reader, move |view| {
+        Ok(view.fingerprints(&rows, ScanLimit::HUB, now)?.differences(&digest))
+    });
+    let (differences, shown) = comparing.await?;
+    edge.check(&range.prefix).await?;
+    edge.context.session.merge(&shown);
+    Ok(differences)
+}
+
+pub(crate) async fn read(edge: &InvitedCaller<'_>, keys: &[String]) -> Result<Vec<Entry>, Error> {
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    for key in keys.iter().take(MAX_KEYS) {
+        tokio::task::consume_budget().await;
+        let entry = edge.entry(&Key::client(key)?).await?;
+        edge.check(key).await?;
+        bytes += entry.size();
+        entries.push(entry);
+        if bytes >= ANSWER_BYTES {
+            break;
+        }
+    }
+    Ok(entries)
+}
+
+pub(crate) async fn write(
+    edge: &InvitedCaller<'_>,
+    entries: Vec<Entry>,
+) -> Result<Vec<Outcome>, Error> {
+    let context = edge.context;
+    check_writable(&context.node)?;
+    if entries.len() > MAX_KEYS {
+        return Err(Error::Content(format!("at most {MAX_KEYS} keys can be written at once")));
+    }
+    context.count_items(0, entries.len())?;
+    let (mut outcomes, mut writes) = (Vec::new(), Vec::new());
+    for entry in entries {
+        let key = edge.check(&entry.key).await?;
+        if !edge.pushes(&key) {
+            return Err(Error::NotGranted(format!(
+                "the last invitation of this edge does not let it push {key}"
+            )));
+        }
+        context.node.check_not_pulled(|prefix| is_within(key.as_str(), prefix))?;
+        outcomes.push(match prepare(edge, &key, entry).await {
+            Ok(None) => Outcome::Unchanged,
+            Ok(Some(write)) => {
+                writes.push(write);
+                Outcome::Written
+            }
+            Err(error) if error.is_of_node() => return Err(error),
+            Err(error) => Outcome::Refused(error.to_string()),
+        });
+    }
+    // Only the delete of a key that is gone already is rejected.
+    write::submit(context, writes).await?;
+    Ok(outcomes)
+}
+
+async fn prepare(
+    edge: &InvitedCaller<'_>,
+    key: &Key,
+    wanted: Entry,
+) -> Result<Option<Checked>, Error> {
+    let (database, current) = (edge.context.database(), edge.entry(key).await?);
+    let build =
+        |kind: &str, bytes| values::build(database.settings(), ContentType::parse(kind)?, bytes);
+    let intent = |change| Intent::new(key.clone(), change, Condition::Always);
+    let intent = match mirrored::command(&current, wanted.content, database.safe_time(), build)? {
+        None => return Ok(None),
+        Some(Command::Put { body, expiry, uuid, .. }) => {
+            Intent { id: uuid, ..intent(Change::Put(body, Some(expiry))) }
+        }
+        Some(_delete) => intent(Change::Delete),
+    };
+    write::prepare(edge.context, &intent.with_purpose(Purpose::Push(edge.user))).await.map(Some)
+}
+
+/// What the edge may know of the `logged` changes. The caller adds the position in the log.
+pub(crate) async fn changes(
+    edge: &InvitedCaller<'_>,
+    prefixes: &[String],
+    logged: &[(&Key, Operation)],
+) -> Result<Changes, Error> {
+    let is_cut_off = edge.context.node.cut_off_for().is_some();
+    let mut changes = Changes { is_cut_off, ..Changes::default() };
+    let (mut bytes, mut listed) = (0, HashSet::new());
+    for prefix in prefixes {
+        if let Err(refusal) = edge.check(prefix).await {
+            changes.refused.push((prefix.clone(), format!("the hub answers: {refusal}")));
+            continue;
+        }
+        for &(key, operation) in logged {
+            if !is_within(key.as_str(), prefix) || operation == Operation::Conflict {
+                continue;
+            }
+            if operation == Operation::Metadata {
+                changes.metadata.push(prefix.clone());
+                continue;
+            }
+            let entry = edge.entry(key).await?;
+            match entry.written {
+                // It is hidden.
+                None => {}
+                Some(_) if !listed.insert(key) => {}
+                Some(_) if edge.pushes(key) => changes.echoes.push((key.to_string(), entry.hash())),
+                Some(_) if bytes >= ANSWER_BYTES => changes.keys.push(entry.key),
+                Some(_) => {
+                    bytes += entry.size();
+                    changes.entries.push(entry);
+                }
+            }
+        }
+    }
+    changes.metadata.dedup();
+    Ok(changes)
+}

@@ -1,0 +1,62 @@
+//! What retention periods and schemas share: who sees their [rules](kvs_core::rules), and how they are
+//! written.
+
+use kvs_core::rules::RuleKind;
+use kvs_core::{Body, Command, ContentType, Format, Prefix, Right, Value};
+use serde::Serialize;
+
+use super::values::new_version_id;
+use super::write::{Checked, submit};
+use super::{Context, Error, scopes};
+
+/// Whether a rule for `prefix` is listed for `asked`: it must concern keys there that the caller's scopes let it read.
+pub(crate) fn is_listed(context: &Context, prefix: &Prefix, asked: &Prefix) -> bool {
+    prefix.overlaps(asked.as_str()) && scopes::check_reads_within(&context.caller, prefix).is_ok()
+}
+
+/// Checks that the caller administers all keys of the prefix, and that all nodes follow rules.
+pub(crate) fn check_change(context: &Context, prefix: &Prefix) -> Result<(), Error> {
+    let (caller, right) = (&context.caller, Right::UpdateResources);
+    match prefix {
+        Prefix::Under(key) => scopes::check_rights_on(caller, &[right], key)?,
+        Prefix::Root if caller.is_unrestricted() => {}
+        Prefix::Root => scopes::check_admin_right(caller, right)?,
+    }
+    if context.database().writer().format() < Format::Four {
+        return Err(Error::NeedsUpgrade("schemas and retention periods"));
+    }
+    Ok(())
+}
+
+pub(crate) async fn set(
+    context: &Context,
+    kind: RuleKind,
+    path: &str,
+    rule: &impl Serialize,
+) -> Result<(), Error> {
+    let json = serde_json::to_vec(rule).map_err(|error| Error::Internal(error.to_string()))?;
+    let body = Body::Value(Value::plain(ContentType::JSON, json.into()));
+    write(context, kind, path, Command::put(body, new_version_id())).await
+}
+
+pub(crate) async fn delete(context: &Context, kind: RuleKind, path: &str) -> Result<(), Error> {
+    write(context, kind, path, Command::delete(new_version_id())).await
+}
+
+async fn write(
+    context: &Context,
+    kind: RuleKind,
+    path: &str,
+    command: Command,
+) -> Result<(), Error> {
+    context.session.note_rules();
+    let written = submit(context, vec![Checked::rule(kind.record(path)?, command)]).await?;
+    if written == [true] { Ok(()) } else { Err(absent(kind)) }
+}
+
+pub(crate) const fn absent(kind: RuleKind) -> Error {
+    Error::NoRule(match kind {
+        RuleKind::Retention => "retention period",
+        RuleKind::Schema => "schema",
+    })
+}

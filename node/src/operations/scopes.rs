@@ -1,0 +1,53 @@
+//! Checks of the scopes of a caller. `key_access.rs` adds the modes of single keys.
+
+use kvs_core::{Key, Prefix, Right};
+
+use super::Denial;
+use crate::node::Node;
+use crate::storage::caller::Caller;
+
+pub(crate) fn check_admin_right(caller: &Caller, right: Right) -> Result<(), Denial> {
+    if caller.permits(right) {
+        Ok(())
+    } else if caller.is_anonymous() {
+        Err(Denial::MissingCredentials)
+    } else {
+        Err(Denial::Scope(right))
+    }
+}
+
+/// Checks whether the caller has the scopes for all of these rights on `key`.
+pub(crate) fn check_rights_on(caller: &Caller, rights: &[Right], key: &Key) -> Result<(), Denial> {
+    check_rights(caller, rights)?;
+    let Some(user) = caller.authenticated() else { return Ok(()) };
+    match rights.iter().find(|right| !user.rights.scopes.permits_on(**right, key)) {
+        Some(right) => Err(Denial::ScopeOn(*right, key.clone())),
+        None => Ok(()),
+    }
+}
+
+/// Checks whether the caller's scopes let it read any key at or below a prefix.
+pub(crate) fn check_reads_within(caller: &Caller, prefix: &Prefix) -> Result<(), Denial> {
+    if let Prefix::Under(key) = prefix
+        && let Some(mut readable) = caller.prefixes_without(key)
+        && !readable.any(|path| prefix.overlaps(path))
+    {
+        return Err(Denial::ScopeOn(Right::Read, key.clone()));
+    }
+    Ok(())
+}
+
+/// Checks whether the caller has all of these rights on any key.
+pub(crate) fn check_rights(caller: &Caller, rights: &[Right]) -> Result<(), Denial> {
+    let denied = rights.iter().find_map(|right| caller.denied_everywhere(*right));
+    denied.map_or(Ok(()), |reason| Err(Denial::Rule(reason)))
+}
+
+/// Updates the rights of a caller whose request has been open for a while.
+pub(crate) fn update_rights(node: &Node, caller: &mut Caller) -> Result<(), Denial> {
+    let Some(user) = caller.authenticated() else { return Ok(()) };
+    let database = node.database();
+    let current = database.authenticator().with_current_rights(user, database.now());
+    *caller = caller.with_user(current.map_err(Denial::Token)?);
+    Ok(())
+}
