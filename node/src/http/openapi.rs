@@ -7,7 +7,6 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use http::Method;
 use kvs_client as api;
-use utoipa::ToSchema;
 use utoipa::openapi::path::{
     HttpMethod, Operation, OperationBuilder, ParameterBuilder, ParameterIn, PathItem, Paths,
 };
@@ -18,11 +17,13 @@ use utoipa::openapi::{
     Response as Described,
 };
 
+use self::describe::{
+    Description, JSON, Schemas, add_schema, anything, response_with, text, text_like,
+};
 use super::handler::response::with_type;
 use super::request::session;
 use super::routes::consul;
 use super::{Access, BodyRule, Call, Endpoint, HandlerResult, ROUTES, Route};
-use describe::{Describe as _, JSON, anything, response_with, text, text_like};
 
 const ABOUT: &str = "A key-value store for JSON under path-like keys. Keys are paths of 1 to 64 \
     segments and at most 1024 bytes, `home/room/socks`. This description shows keys of one segment, \
@@ -57,7 +58,9 @@ pub fn document() -> OpenApi {
         .version(env!("CARGO_PKG_VERSION"))
         .description(Some(ABOUT))
         .license(Some(license));
-    OpenApiBuilder::new().info(info).paths(paths()).components(Some(components())).build()
+    let mut schemas = Schemas::new();
+    let paths = paths(&mut schemas);
+    OpenApiBuilder::new().info(info).paths(paths).components(Some(components(schemas))).build()
 }
 
 /// `GET /openapi.json`.
@@ -70,21 +73,21 @@ pub(crate) async fn serve(call: Call) -> HandlerResult {
     Ok(with_type(JSON, TEXT.clone()))
 }
 
-pub(crate) fn describe_document(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_document(operation: Description) -> Description {
     operation
-        .summary(Some("Returns this OpenAPI document"))
+        .summary("Returns this OpenAPI document")
         .answers_with(200, response_with("The OpenAPI document.", &[(JSON, anything())]))
 }
 
-fn paths() -> Paths {
+fn paths(schemas: &mut Schemas) -> Paths {
     let mut paths = Paths::new();
     for route in ROUTES {
-        let operation = operation(route, route.operation.to_owned());
+        let operation = operation(route, route.operation.to_owned(), schemas);
         add(&mut paths, route.path, method(&route.method), operation.clone());
         match route.endpoint {
             Endpoint::Prefix(_) => {
                 let id = format!("{}_of_root", route.operation);
-                let of_root = without_prefix(self::operation(route, id));
+                let of_root = without_prefix(self::operation(route, id, schemas));
                 let path = route.path.replace("/{prefix}", "");
                 add(&mut paths, &path, method(&route.method), of_root);
             }
@@ -102,7 +105,7 @@ fn add(paths: &mut Paths, path: &str, method: HttpMethod, operation: Operation) 
     item.merge_operations(PathItem::new(method, operation));
 }
 
-fn operation(route: &Route, id: String) -> Operation {
+fn operation(route: &Route, id: String, schemas: &mut Schemas) -> Operation {
     let tag = match route.path {
         path if path.starts_with("/kv/") => "keys",
         path if path.starts_with(consul::ROOT) => "consul",
@@ -110,7 +113,7 @@ fn operation(route: &Route, id: String) -> Operation {
         path if path.starts_with("/api/") => "accounts",
         _ => "node",
     };
-    let base = OperationBuilder::new().operation_id(Some(id)).tag(tag).refuses(statuses(route));
+    let base = OperationBuilder::new().operation_id(Some(id)).tag(tag);
     let with_path = match route.endpoint {
         Endpoint::Plain(_) => base,
         Endpoint::ConsulKey(_) if route.method == Method::DELETE => {
@@ -121,13 +124,17 @@ fn operation(route: &Route, id: String) -> Operation {
         Endpoint::Name(_) | Endpoint::TwoNames(_) => names(route.path)
             .fold(base, |operation, name| operation.parameter(in_path(name, "Which one."))),
     };
-    let with_body = match route.body {
-        BodyRule::Ignored => with_path,
-        BodyRule::Value | BodyRule::Batch | BodyRule::File => with_path.refuses(&[408, 413, 415]),
-    };
-    let operation = (route.describe)(with_body);
-    let operation =
-        if session::has_session(route) { session::describe(operation) } else { operation };
+    let mut described =
+        Description { operation: with_path, schemas: Vec::new() }.refuses(statuses(route));
+    if route.body != BodyRule::Ignored {
+        described = described.refuses(&[408, 413, 415]);
+    }
+    described = (route.describe)(described);
+    if session::has_session(route) {
+        described = session::describe(described);
+    }
+    schemas.extend(described.schemas);
+    let operation = described.operation;
     let mut operation = match route.access {
         Access::Public => operation.build(),
         // The token is optional, since settings can permit anonymous callers.
@@ -214,80 +221,21 @@ fn method(method: &Method) -> HttpMethod {
     }
 }
 
-fn components() -> Components {
-    let mut schemas = Vec::new();
-    schema::<api::Stored>(&mut schemas);
-    schema::<api::Written>(&mut schemas);
-    schema::<api::RestoreRequest>(&mut schemas);
-    schema::<api::BatchRequest>(&mut schemas);
-    schema::<api::BatchResponse>(&mut schemas);
-    schema::<api::TransferRequest>(&mut schemas);
-    schema::<api::Transferred>(&mut schemas);
-    schema::<api::FullMetadata>(&mut schemas);
-    schema::<api::FullMetadataPatch>(&mut schemas);
-    schema::<api::Page<api::Revision>>(&mut schemas);
-    schema::<api::Page<api::ListItem>>(&mut schemas);
-    schema::<api::Page<api::TreeItem>>(&mut schemas);
-    schema::<api::Page<api::Change>>(&mut schemas);
-    schema::<api::Page<api::Conflict>>(&mut schemas);
-    schema::<api::Page<api::RecentVersion>>(&mut schemas);
-    schema::<api::RollbackPage>(&mut schemas);
-    schema::<api::Page<api::Retention>>(&mut schemas);
-    schema::<api::RetentionRequest>(&mut schemas);
-    schema::<api::Page<kvs_edge::status::Edge>>(&mut schemas);
-    schema::<kvs_edge::status::EdgeStatus>(&mut schemas);
-    schema::<kvs_edge::status::InvitedEdge>(&mut schemas);
-    schema::<kvs_edge::invitation::Grant>(&mut schemas);
-    schema::<api::Page<api::SchemaItem>>(&mut schemas);
-    schema::<api::Page<api::Violation>>(&mut schemas);
-    schema::<api::Validation>(&mut schemas);
-    schema::<api::NestedTree>(&mut schemas);
-    schema::<api::More>(&mut schemas);
-    schema::<api::Reset>(&mut schemas);
-    schema::<api::full::Health>(&mut schemas);
-    schema::<api::Members>(&mut schemas);
-    schema::<api::full::ClusterStatus>(&mut schemas);
-    schema::<api::Backups>(&mut schemas);
-    schema::<api::BackupStarted>(&mut schemas);
-    schema::<api::BackupStatus>(&mut schemas);
-    schema::<api::AuditPage>(&mut schemas);
-    schema::<api::AuditHead>(&mut schemas);
-    schema::<api::ModeRequest>(&mut schemas);
-    schema::<api::ForgetRequest>(&mut schemas);
-    schema::<api::full::ForgetSiteRequest>(&mut schemas);
-    schema::<api::full::SiteDeparture>(&mut schemas);
-    schema::<api::Merged>(&mut schemas);
-    schema::<api::Drained>(&mut schemas);
-    schema::<api::Page<api::User>>(&mut schemas);
-    schema::<api::NewAccount>(&mut schemas);
-    schema::<api::UserPatch>(&mut schemas);
-    schema::<api::Page<api::Group>>(&mut schemas);
-    schema::<api::GroupPatch>(&mut schemas);
-    schema::<api::Page<api::GroupMember>>(&mut schemas);
-    schema::<api::NewToken>(&mut schemas);
-    schema::<api::CreatedToken>(&mut schemas);
-    schema::<api::SignIns>(&mut schemas);
-    schema::<api::ParsedFile>(&mut schemas);
-    schema::<api::SignInCode>(&mut schemas);
-    schema::<api::SignedIn>(&mut schemas);
-    schema::<api::Page<api::Token>>(&mut schemas);
-    schema::<api::Page<api::TokenKey>>(&mut schemas);
-    schema::<api::RotateKeys>(&mut schemas);
-    schema::<api::RotatedKeys>(&mut schemas);
-    schema::<api::WhoAmI>(&mut schemas);
-    schema::<api::Explanation>(&mut schemas);
-    schema::<api::Problem>(&mut schemas);
+/// Adds the types that operations only refer to, or that streams of changes have.
+fn components(mut schemas: Schemas) -> Components {
+    add_schema::<api::Stored>(&mut schemas);
+    add_schema::<api::Written>(&mut schemas);
+    add_schema::<api::FullMetadata>(&mut schemas);
+    add_schema::<api::FullMetadataPatch>(&mut schemas);
+    add_schema::<api::Page<api::TreeItem>>(&mut schemas);
+    add_schema::<api::NestedTree>(&mut schemas);
+    add_schema::<api::More>(&mut schemas);
+    add_schema::<api::Page<api::Change>>(&mut schemas);
+    add_schema::<api::Reset>(&mut schemas);
+    add_schema::<api::Problem>(&mut schemas);
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT");
     ComponentsBuilder::new()
         .schemas_from_iter(schemas)
         .security_scheme(TOKEN, SecurityScheme::Http(token.build()))
         .build()
-}
-
-type Schemas = Vec<(String, RefOr<utoipa::openapi::Schema>)>;
-
-/// Adds a type and the types within it.
-fn schema<T: ToSchema>(schemas: &mut Schemas) {
-    schemas.push((T::name().into_owned(), T::schema()));
-    T::schemas(schemas);
 }

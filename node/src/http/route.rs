@@ -6,9 +6,9 @@ use kvs_core::consul::KeyPath;
 use kvs_core::{Key, KeyError, Prefix, Right};
 use kvs_edge::is_within;
 use percent_encoding::percent_decode_str;
-use utoipa::openapi::path::OperationBuilder;
 
 use super::handler::Handler;
+use super::openapi::describe::Description;
 use super::routes::consul;
 use super::{Call, HandlerResult, Problem, ROUTES};
 
@@ -26,7 +26,7 @@ pub struct Route {
     pub access: Access,
     pub body: BodyRule,
     /// Adds the summary, parameters, bodies and responses to the OpenAPI document.
-    pub describe: fn(OperationBuilder) -> OperationBuilder,
+    pub(crate) describe: fn(Description) -> Description,
 }
 
 /// The handler of a route, by the parameters of its path.
@@ -160,10 +160,7 @@ impl Route {
         self
     }
 
-    pub(crate) const fn describe(
-        mut self,
-        describe: fn(OperationBuilder) -> OperationBuilder,
-    ) -> Self {
+    pub(crate) const fn describe(mut self, describe: fn(Description) -> Description) -> Self {
         self.describe = describe;
         self
     }

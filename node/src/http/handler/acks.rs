@@ -7,9 +7,8 @@ use axum::body::Body;
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use kvs_core::acks::RequiredAcksError;
 use kvs_core::{Key, RequiredAcks};
-use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::openapi::describe::{Describe as _, response_with, text_like};
+use crate::http::openapi::describe::{Description, response_with, text_like};
 use crate::http::request::session;
 use crate::http::{Call, Problem};
 use crate::operations::acks::{AckParameters, Acks};
@@ -67,16 +66,16 @@ pub(crate) async fn wait(call: &Call, acks: Acks, mut response: Response<Body>) 
 }
 
 /// Describes the parameters and the responses of a write.
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     describe_with(operation, "as in the key's metadata, else only the node that receives it")
 }
 
 /// The same for a write to which the metadata of its key does not apply.
-pub(crate) fn describe_without_default(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_without_default(operation: Description) -> Description {
     describe_with(operation, "only the node that receives it")
 }
 
-fn describe_with(operation: OperationBuilder, default: &str) -> OperationBuilder {
+fn describe_with(operation: Description, default: &str) -> Description {
     let accepted = "The write is on this node, but in the time of `session_wait` on fewer others than `acks` or \
                     `sites` asks for. `Kvs-Acks` and `Kvs-Sites` have their numbers, with this node and its site.";
     describe_parameters(operation, default)
@@ -84,7 +83,7 @@ fn describe_with(operation: OperationBuilder, default: &str) -> OperationBuilder
         .refuses(&[409])
 }
 
-pub(crate) fn describe_parameters(operation: OperationBuilder, default: &str) -> OperationBuilder {
+pub(crate) fn describe_parameters(operation: Description, default: &str) -> Description {
     let acks = &format!(
         "Respond once so many nodes have the write on disk: a number, or the `majority` or `all` of this \
          node's site. With too few reachable nodes, nothing is written (503). Default: {default}."

@@ -8,6 +8,10 @@ use percent_encoding::percent_decode_str;
 
 use crate::http::Problem;
 
+/// Items on a page of most lists: by default, and at most.
+const DEFAULT_ITEMS: usize = 100;
+pub(crate) const MAX_ITEMS: usize = 1_000;
+
 /// The only parameter that may be given several times.
 const REPEATABLE: &str = "prefix";
 
@@ -74,6 +78,11 @@ impl Query {
             Ok(count) if (1..=greatest).contains(&count) => Ok(Some(count)),
             _ => Err(Problem::query(name, format!("must be a whole number from 1 to {greatest}"))),
         }
+    }
+
+    /// Takes the number of items on a page.
+    pub fn take_limit(&mut self) -> Result<usize, Problem> {
+        Ok(self.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS))
     }
 
     /// Takes a number of 64 bits.

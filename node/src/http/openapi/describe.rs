@@ -1,7 +1,6 @@
 //! Builders for the descriptions of operations in the OpenAPI document.
 
 use http::StatusCode;
-pub(crate) use kvs_client::JSON_CONTENT_TYPE as JSON;
 use kvs_client::{PROBLEM_CONTENT_TYPE, Problem};
 use utoipa::ToSchema;
 use utoipa::openapi::header::HeaderBuilder;
@@ -11,62 +10,97 @@ use utoipa::openapi::response::ResponseBuilder;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::openapi::{Content, Ref, RefOr, Required};
 
-/// Shorthands to describe an operation.
-pub(crate) trait Describe: Sized {
-    /// An optional query parameter.
-    fn query(self, name: &str, schema: impl Into<RefOr<Schema>>, description: &str) -> Self;
+use crate::http::handler::query::MAX_ITEMS;
+pub(crate) use kvs_client::JSON_CONTENT_TYPE as JSON;
 
-    /// An optional request header.
-    fn header(self, name: &str, schema: impl Into<RefOr<Schema>>, description: &str) -> Self;
+/// The description of the parameter `after`.
+pub(crate) const AFTER: &str = "Continue after this cursor, the `next` of the previous page.";
 
-    /// A request body, by media type.
-    fn takes(self, bodies: &[(&str, RefOr<Schema>)], description: &str) -> Self;
+pub(super) type Schemas = Vec<(String, RefOr<Schema>)>;
 
-    /// A JSON request body.
-    fn takes_json<T: ToSchema>(self) -> Self {
-        self.takes(&[(JSON, reference::<T>())], "")
-    }
-
-    /// A response.
-    fn answers_with(self, status: u16, response: ResponseBuilder) -> Self;
-
-    /// A response with a JSON body.
-    fn answers<T: ToSchema>(self, status: u16, description: &str) -> Self {
-        self.answers_with(status, response_with(description, &[(JSON, reference::<T>())]))
-    }
-
-    /// Responses with a problem document.
-    fn refuses(self, statuses: &[u16]) -> Self;
+/// The description of an operation, with the schemas of its JSON bodies.
+pub(crate) struct Description {
+    pub(super) operation: OperationBuilder,
+    pub(super) schemas: Schemas,
 }
 
-impl Describe for OperationBuilder {
-    fn query(self, name: &str, schema: impl Into<RefOr<Schema>>, description: &str) -> Self {
-        self.parameter(optional(ParameterIn::Query, name, schema.into(), description))
+impl Description {
+    pub(crate) fn summary(self, text: &str) -> Self {
+        Self { operation: self.operation.summary(Some(text)), ..self }
     }
 
-    fn header(self, name: &str, schema: impl Into<RefOr<Schema>>, description: &str) -> Self {
-        self.parameter(optional(ParameterIn::Header, name, schema.into(), description))
+    pub(crate) fn details(self, text: &str) -> Self {
+        Self { operation: self.operation.description(Some(text)), ..self }
     }
 
-    fn takes(self, bodies: &[(&str, RefOr<Schema>)], description: &str) -> Self {
+    /// An optional query parameter.
+    pub(crate) fn query(self, name: &str, schema: Schema, description: &str) -> Self {
+        self.optional(ParameterIn::Query, name, schema, description)
+    }
+
+    /// An optional request header.
+    pub(crate) fn header(self, name: &str, schema: Schema, description: &str) -> Self {
+        self.optional(ParameterIn::Header, name, schema, description)
+    }
+
+    fn optional(self, place: ParameterIn, name: &str, schema: Schema, description: &str) -> Self {
+        let parameter = ParameterBuilder::new()
+            .name(name)
+            .parameter_in(place)
+            .required(Required::False)
+            .schema(Some(schema))
+            .description(Some(description));
+        Self { operation: self.operation.parameter(parameter), ..self }
+    }
+
+    /// The parameters `limit` and `after` of most lists.
+    pub(crate) fn paged(self) -> Self {
+        self.query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
+            .query("after", text(), AFTER)
+    }
+
+    pub(crate) fn request_body(self, body: RequestBodyBuilder) -> Self {
+        Self { operation: self.operation.request_body(Some(body.build())), ..self }
+    }
+
+    /// A request body that is required, by media type.
+    pub(crate) fn takes(self, bodies: &[(&str, RefOr<Schema>)], description: &str) -> Self {
         let described = (!description.is_empty()).then_some(description);
         let body = RequestBodyBuilder::new().required(Some(Required::True)).description(described);
         let add = |body: RequestBodyBuilder, (kind, schema): &(&str, RefOr<Schema>)| {
             body.content(*kind, Content::new(Some(schema.clone())))
         };
-        self.request_body(Some(bodies.iter().fold(body, add).build()))
+        self.request_body(bodies.iter().fold(body, add))
     }
 
-    fn answers_with(self, status: u16, response: ResponseBuilder) -> Self {
-        self.response(status.to_string(), response)
+    pub(crate) fn takes_json<T: ToSchema>(mut self) -> Self {
+        add_schema::<T>(&mut self.schemas);
+        self.takes(&[(JSON, reference::<T>())], "")
     }
 
-    fn refuses(self, statuses: &[u16]) -> Self {
+    pub(crate) fn answers_with(self, status: u16, response: ResponseBuilder) -> Self {
+        Self { operation: self.operation.response(status.to_string(), response), ..self }
+    }
+
+    /// A response with a JSON body.
+    pub(crate) fn answers<T: ToSchema>(mut self, status: u16, description: &str) -> Self {
+        add_schema::<T>(&mut self.schemas);
+        self.answers_with(status, response_with(description, &[(JSON, reference::<T>())]))
+    }
+
+    /// Responses with a problem document.
+    pub(crate) fn refuses(self, statuses: &[u16]) -> Self {
         statuses.iter().fold(self, |operation, status| {
             let problem = [(PROBLEM_CONTENT_TYPE, reference::<Problem>())];
             operation.answers_with(*status, response_with(meaning(*status), &problem))
         })
     }
+}
+
+/// Adds a type and the types within it.
+pub(super) fn add_schema<T: ToSchema>(schemas: &mut Schemas) {
+    schemas.push((T::name().into_owned(), T::schema()));
+    T::schemas(schemas);
 }
 
 /// A response with these bodies, by media type.
@@ -90,7 +124,7 @@ pub(crate) fn with_header(
     response.header(name, header.build())
 }
 
-/// A reference to the schema of `T`.
+/// A reference to the schema of `T`. Outside of [`Description`], `T` must be listed in `components` in `openapi.rs`.
 pub(crate) fn reference<T: ToSchema>() -> RefOr<Schema> {
     Ref::from_schema_name(T::name()).into()
 }
@@ -136,20 +170,6 @@ pub(crate) fn bytes() -> Schema {
         .schema_type(Type::String)
         .content_media_type("application/octet-stream")
         .into()
-}
-
-fn optional(
-    place: ParameterIn,
-    name: &str,
-    schema: RefOr<Schema>,
-    description: &str,
-) -> ParameterBuilder {
-    ParameterBuilder::new()
-        .name(name)
-        .parameter_in(place)
-        .required(Required::False)
-        .schema(Some(schema))
-        .description(Some(description))
 }
 
 /// What an error status means.

@@ -8,11 +8,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use kvs_core::session::{ClientSession, Needed};
 use kvs_core::{Key, NodeId, Right};
 use utoipa::openapi::header::HeaderBuilder;
-use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::{Header, RefOr};
 
 use crate::http::handler::condition;
-use crate::http::openapi::describe::{Describe as _, text, text_like};
+use crate::http::openapi::describe::{Description, text, text_like};
 use crate::http::{Access, Endpoint, Problem, Route};
 use crate::node::Node;
 use crate::operations::Error;
@@ -136,7 +135,7 @@ pub(crate) fn is_of_node(route: &Route) -> bool {
     }
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let session = "`Kvs-Session` of an earlier response, from any node; several can be sent. The node \
                    answers once it has everything that the client wrote or read before, or with 503 \
                    after `session_wait`.";

@@ -9,18 +9,12 @@ pub(crate) mod users;
 use kvs_client::Page;
 use kvs_core::ScopeSet;
 use kvs_core::account::Name;
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::query::Query;
-use crate::http::openapi::describe::{Describe as _, count, text};
 use crate::http::{Call, Problem};
 use crate::node::accounts::{AccountAdmin, AccountError};
 use crate::operations::Error;
-use crate::storage::records::{BadCursor, Cursor};
-
-/// Items on a page: by default, and at most.
-const DEFAULT_ITEMS: usize = 100;
-const MAX_ITEMS: usize = 1_000;
+use crate::storage::records::Cursor;
 
 /// The name or ID of the last item on a page.
 struct NameCursor(String);
@@ -46,9 +40,8 @@ pub(crate) struct PageQuery {
 
 impl PageQuery {
     pub(crate) fn take(query: &mut Query) -> Result<Self, Problem> {
-        let limit = query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
-        let after = query.take("after").map(|text| NameCursor::from_text(&text)).transpose();
-        let after = after.map_err(|bad: BadCursor| Problem::from(bad))?;
+        let limit = query.take_limit()?;
+        let after = query.take("after").map(|text| NameCursor::from_text(&text)).transpose()?;
         Ok(Self { limit, after: after.map(|NameCursor(name)| name) })
     }
 
@@ -62,12 +55,6 @@ impl PageQuery {
         let last = found.last().filter(|_| has_more);
         let next = last.map(|(name, _)| NameCursor(name.clone()).to_text());
         Page { items: found.into_iter().map(|(_, item)| item).collect(), next }
-    }
-
-    pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
-        operation
-            .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
-            .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
     }
 }
 

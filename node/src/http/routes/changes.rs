@@ -14,7 +14,6 @@ use std::time::Duration;
 use kvs_client::{Change as ChangeView, JSON_CONTENT_TYPE, Page as PageView};
 use kvs_core::{Prefix, UnixMillis};
 use utoipa::openapi::RefOr;
-use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::schema::{ArrayBuilder, Schema};
 
 pub(crate) use self::batch::{Batch, Bounds, Item};
@@ -22,10 +21,9 @@ pub(crate) use self::encoded::Encoded;
 use self::selection::MAX_PREFIXES;
 pub(crate) use self::selection::{After, Selection, ValueFormat};
 pub(crate) use self::watcher::Watcher;
-use super::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
-use crate::http::handler::query::Query;
+use crate::http::handler::query::{MAX_ITEMS, Query};
 use crate::http::openapi::describe::{
-    Describe as _, count, one_of, reference, response_with, switch, text, text_like,
+    Description, count, one_of, reference, response_with, switch, text, text_like,
 };
 use crate::http::{Call, HandlerResult, Problem};
 use crate::storage::records::TimeRange;
@@ -41,7 +39,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         refuse_list_parameters(&call.query)?;
         return sse::open(&call, selection, after.as_deref(), heartbeat);
     }
-    let items = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let items = call.query.take_limit()?;
     let range = take_range(&mut call.query)?;
     let wait = take_wait(&mut call.query)?;
     call.query.finish()?;
@@ -74,14 +72,14 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     block with only an `id` advances the cursor. An `EventSource` does not reconnect after a \
     status 429 or 503. So it gets the status 200 with `retry:`, and the end of the stream.";
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let bodies = [
         (JSON_CONTENT_TYPE, reference::<PageView<ChangeView>>()),
         (sse::CONTENT_TYPE, text().into()),
     ];
     let time = "Unix milliseconds or RFC 3339, for example 2026-01-31T12:00:00Z.";
     operation
-        .summary(Some("Lists or streams the changes below a prefix"))
+        .summary("Lists or streams the changes below a prefix")
         .query("since", text(), &format!("Return changes from this time on: {time}"))
         .query("until", text(), &format!("Return changes before this time: {time}"))
         .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")

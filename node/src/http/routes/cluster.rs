@@ -12,11 +12,10 @@ use kvs_client::{Member, Members};
 use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::cluster::Cluster;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
 use crate::operations::Error;
@@ -28,9 +27,9 @@ pub(crate) async fn status(call: Call) -> HandlerResult {
     json(&ClusterStatus { problems: Some(call.node.problems().await.to_api()), ..status })
 }
 
-pub(crate) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_status(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the replication status of this node and its peers"))
+        .summary("Returns the replication status of this node and its peers")
         .answers::<ClusterStatus>(200, "The replication status.")
         .refuses(&[404, 503])
 }
@@ -45,9 +44,9 @@ pub(crate) async fn sync(call: Call) -> HandlerResult {
     json(&ClusterStatus { now, ..status_of(&call.node).await? })
 }
 
-pub(crate) fn describe_sync(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_sync(operation: Description) -> Description {
     operation
-        .summary(Some("Starts a comparison with all peers, which repairs differences"))
+        .summary("Starts a comparison with all peers, which repairs differences")
         .answers::<ClusterStatus>(200, "The status at the start of the comparison.")
         .refuses(&[403, 404, 503])
 }
@@ -65,9 +64,9 @@ pub(crate) async fn members(call: Call) -> HandlerResult {
     json(&Members { members })
 }
 
-pub(crate) fn describe_members(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_members(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the nodes that this node knows"))
+        .summary("Lists the nodes that this node knows")
         .answers::<Members>(200, "The known nodes of this site, including this one.")
         .refuses(&[404])
 }

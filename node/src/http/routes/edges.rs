@@ -7,13 +7,12 @@ use kvs_client::Page;
 use kvs_core::account::Name;
 use kvs_edge::invitation::Grant;
 use kvs_edge::status::{Edge, EdgeStatus, InvitedEdge};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::accounts::{self, PageQuery};
 use crate::database::edges::EdgeRecord;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::{Error, hub};
 
@@ -25,9 +24,10 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     json(&page.select(call.node.edges().into_iter().map(|edge| (position(&edge), edge))))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists the edges of this hub"))
+pub(crate) fn describe_list(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists the edges of this hub")
         .answers::<Page<Edge>>(200, "The edges, each with its last report.")
 }
 
@@ -40,12 +40,12 @@ pub(crate) async fn invite(call: Call, name: String) -> HandlerResult {
     json(&InvitedEdge { token, tls: call.database().settings().tls.cert_file.is_some() })
 }
 
-pub(crate) fn describe_invite(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_invite(operation: Description) -> Description {
     let about = "Creates a user of this name, or replaces the prefixes of an edge. The caller also needs the scopes for \
                  these prefixes, `admin:users:update`, `admin:tokens:create` and `admin:resources:update`.";
     operation
-        .summary(Some("Invites an edge"))
-        .description(Some(about))
+        .summary("Invites an edge")
+        .details(about)
         .takes_json::<Grant>()
         .answers::<InvitedEdge>(200, "The edge can join.")
         .refuses(&[409, 422])
@@ -59,9 +59,9 @@ pub(crate) async fn status(call: Call) -> HandlerResult {
     json(&call.node.edge_status().await.ok_or(Problem::NoEdge)?)
 }
 
-pub(crate) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_status(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the status of this edge"))
+        .summary("Returns the status of this edge")
         .answers::<EdgeStatus>(200, "The status.")
         .refuses(&[404, 503])
 }
@@ -76,11 +76,9 @@ pub(crate) async fn leave(call: Call) -> HandlerResult {
     json(&last)
 }
 
-pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_leave(operation: Description) -> Description {
     operation
-        .summary(Some(
-            "Makes the mirrored prefixes of an edge its own, once `edge_file` is removed",
-        ))
+        .summary("Makes the mirrored prefixes of an edge its own, once `edge_file` is removed")
         .answers::<EdgeStatus>(200, "The last status. All keys stay.")
         .refuses(&[404, 409])
 }

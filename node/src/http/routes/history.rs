@@ -9,23 +9,19 @@ pub(crate) mod rollback;
 use http::StatusCode;
 use kvs_client::{self as api, Page, RestoreRequest, RevisionOp};
 use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, Version, VersionId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::keys::kv;
+use crate::http::handler::query::MAX_ITEMS;
 use crate::http::handler::response::json;
 use crate::http::handler::{acks, condition, json_body, value};
-use crate::http::openapi::describe::{Describe as _, count, text};
+use crate::http::openapi::describe::{AFTER, Description, count, text};
 use crate::http::{Call, HandlerResult};
 use crate::operations::{Error, denial, history};
 use crate::storage::records::{Cursor, Revision};
 
-/// Revisions on a page: by default, and at most.
-const DEFAULT_LIMIT: usize = 100;
-const MAX_LIMIT: usize = 1000;
-
 /// `GET /kv/{key}/_history`.
 pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
-    let limit = call.query.take_count("limit", MAX_LIMIT)?.unwrap_or(DEFAULT_LIMIT);
+    let limit = call.query.take_limit()?;
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     call.query.finish()?;
@@ -54,11 +50,11 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
     json(&page)
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the retained versions of a key, newest first"))
-        .query("limit", count(1, MAX_LIMIT), "The maximum number of versions (default: 100).")
-        .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
+        .summary("Lists the retained versions of a key, newest first")
+        .query("limit", count(1, MAX_ITEMS), "The maximum number of versions (default: 100).")
+        .query("after", text(), AFTER)
         .answers::<Page<api::Revision>>(
             200,
             "The versions, newest first, including the current one.",
@@ -76,9 +72,9 @@ pub(crate) async fn restore(mut call: Call, key: Key) -> HandlerResult {
     Ok(acks::wait(&call, acks, value::written(&receipt, StatusCode::OK)).await)
 }
 
-pub(crate) fn describe_restore(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_restore(operation: Description) -> Description {
     acks::describe(kv::conditional(operation))
-        .summary(Some("Restores an older version of a key, as a new version"))
+        .summary("Restores an older version of a key, as a new version")
         .takes_json::<RestoreRequest>()
         .answers_with(200, kv::written("The value was restored as a new version."))
         .refuses(&[404, 412, 422])

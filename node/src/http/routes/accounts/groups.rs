@@ -4,12 +4,11 @@ use http::StatusCode;
 use kvs_client::{Group as GroupView, GroupMember, GroupPatch, NewAccount, Page};
 use kvs_core::account::Group;
 use kvs_core::{GroupId, UserId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
 
@@ -21,9 +20,10 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     json(&page.select(directory.groups().map(|group| (group.name.to_string(), view(group)))))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists all groups, by name"))
+pub(crate) fn describe_list(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists all groups, by name")
         .answers::<Page<GroupView>>(200, "The groups.")
 }
 
@@ -36,9 +36,9 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_create(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Creates a group"))
+        .summary("Creates a group")
         .takes_json::<NewAccount>()
         .answers::<GroupView>(201, "The created group.")
         .refuses(&[409, 422])
@@ -53,8 +53,8 @@ pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     json(&view(group.ok_or(AccountError::Unknown { what: "group", name: text })?))
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
-    operation.summary(Some("Reads a group")).answers::<GroupView>(200, "The group.")
+pub(crate) fn describe_read(operation: Description) -> Description {
+    operation.summary("Reads a group").answers::<GroupView>(200, "The group.")
 }
 
 /// `PATCH /api/groups/{name}`.
@@ -67,9 +67,9 @@ pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_update(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Changes a group"))
+        .summary("Changes a group")
         .takes_json::<GroupPatch>()
         .answers::<GroupView>(200, "The changed group.")
         .refuses(&[409, 422])
@@ -82,10 +82,10 @@ pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     let deleted = "The group and its memberships were deleted.";
     acks::describe_without_default(operation)
-        .summary(Some("Deletes a group"))
+        .summary("Deletes a group")
         .answers_with(204, response_with(deleted, &[]))
 }
 
@@ -115,9 +115,10 @@ pub(crate) async fn list_members(mut call: Call, text: String) -> HandlerResult 
     json(&page.select(members.into_iter()))
 }
 
-pub(crate) fn describe_list_members(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists the members of a group, by name"))
+pub(crate) fn describe_list_members(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists the members of a group, by name")
         .answers::<Page<GroupMember>>(200, "The members.")
 }
 
@@ -126,9 +127,9 @@ pub(crate) async fn add_member(call: Call, group: String, user: String) -> Handl
     change_membership(call, &group, &user, MembershipChange::Add).await
 }
 
-pub(crate) fn describe_add_member(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_add_member(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Adds a user to a group"))
+        .summary("Adds a user to a group")
         .answers_with(204, response_with("The user is a member of the group.", &[]))
 }
 
@@ -137,9 +138,9 @@ pub(crate) async fn remove_member(call: Call, group: String, user: String) -> Ha
     change_membership(call, &group, &user, MembershipChange::Remove).await
 }
 
-pub(crate) fn describe_remove_member(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_remove_member(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Removes a user from a group"))
+        .summary("Removes a user from a group")
         .answers_with(204, response_with("The user is not a member of the group.", &[]))
 }
 

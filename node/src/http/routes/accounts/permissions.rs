@@ -6,11 +6,10 @@ use kvs_client::{Explanation, WhoAmI};
 use kvs_core::access::Action;
 use kvs_core::account::{Name, Rights};
 use kvs_core::{Key, Right, TokenId, UserId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::existing_name;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, one_of, text};
+use crate::http::openapi::describe::{Description, one_of, text};
 use crate::http::request::auth;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::accounts::AccountError;
@@ -37,9 +36,9 @@ pub(crate) async fn whoami(call: Call) -> HandlerResult {
     })
 }
 
-pub(crate) fn describe_whoami(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_whoami(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the caller's user, groups and scopes"))
+        .summary("Returns the caller's user, groups and scopes")
         .answers::<WhoAmI>(200, "The caller.")
 }
 
@@ -85,10 +84,10 @@ pub(crate) async fn explain(mut call: Call) -> HandlerResult {
     })
 }
 
-pub(crate) fn describe_explain(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_explain(operation: Description) -> Description {
     let names = ACTIONS.map(|(name, _)| name);
     operation
-        .summary(Some("Explains whether a user may do something with a key"))
+        .summary("Explains whether a user may do something with a key")
         .query("key", text(), "The key or prefix.")
         .query("action", one_of(&names), "The action to check.")
         .query(

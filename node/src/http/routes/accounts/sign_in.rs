@@ -1,12 +1,11 @@
 //! `/api/sign-in`: how people sign in to the web console at an issuer of OpenID Connect.
 
 use kvs_client::{SignInCode, SignIns, SignedIn};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::auth::identities::ExternalAuthError;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::request::client_address::Transport;
 use crate::http::request::rate_limit;
 use crate::http::{Call, HandlerResult, Problem};
@@ -18,9 +17,9 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     json(&SignIns { issuers: call.node.identities().sign_ins().await })
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the issuers where people can sign in to the web console"))
+        .summary("Lists the issuers where people can sign in to the web console")
         .answers::<SignIns>(200, "The issuers that can be reached.")
 }
 
@@ -40,9 +39,9 @@ pub(crate) async fn exchange(call: Call) -> HandlerResult {
     json(&SignedIn { token: token.inspect_err(count)? })
 }
 
-pub(crate) fn describe_exchange(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_exchange(operation: Description) -> Description {
     operation
-        .summary(Some("Changes the code of an issuer into a token"))
+        .summary("Changes the code of an issuer into a token")
         .takes_json::<SignInCode>()
         .answers::<SignedIn>(200, "The token.")
         .refuses(&[401, 422, 503])

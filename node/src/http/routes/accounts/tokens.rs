@@ -7,12 +7,11 @@ use kvs_client::{
 };
 use kvs_core::account::{Directory, Name, Token};
 use kvs_core::{TokenId, UnixMillis, UserId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body, ttl};
-use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::accounts::{AccountError, NewToken};
 use crate::operations::Error;
@@ -29,9 +28,10 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists valid tokens, without the tokens themselves"))
+pub(crate) fn describe_list(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists valid tokens, without the tokens themselves")
         .query("user", text(), "Return only the tokens of this user.")
         .answers::<Page<TokenView>>(200, "The tokens.")
         .refuses(&[404])
@@ -55,9 +55,9 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_create(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Creates a token"))
+        .summary("Creates a token")
         .takes_json::<NewTokenBody>()
         .answers::<CreatedToken>(201, "The created token. It cannot be read again.")
         .refuses(&[404, 422])
@@ -73,9 +73,9 @@ pub(crate) async fn read(call: Call, id: String) -> HandlerResult {
     json(&view(&directory, token, now))
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_read(operation: Description) -> Description {
     operation
-        .summary(Some("Reads the user, scopes and lifetime of a token"))
+        .summary("Reads the user, scopes and lifetime of a token")
         .answers::<TokenView>(200, "The token.")
 }
 
@@ -86,12 +86,12 @@ pub(crate) async fn revoke(mut call: Call, id: String) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_revoke(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_revoke(operation: Description) -> Description {
     let revoked = "The token was revoked. This node refuses it at once, other nodes as soon as \
                    they receive the revocation. For a caller with all scopes, the node need not \
                    know the token.";
     acks::describe_without_default(operation)
-        .summary(Some("Revokes a token"))
+        .summary("Revokes a token")
         .answers_with(204, response_with(revoked, &[]))
 }
 
@@ -129,9 +129,10 @@ pub(crate) async fn list_keys(mut call: Call) -> HandlerResult {
     json(&page.select(keys))
 }
 
-pub(crate) fn describe_list_keys(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists the keys that sign tokens"))
+pub(crate) fn describe_list_keys(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists the keys that sign tokens")
         .answers::<Page<TokenKey>>(200, "The keys that are not revoked.")
 }
 
@@ -147,11 +148,11 @@ pub(crate) async fn rotate_keys(mut call: Call) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_rotate_keys(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_rotate_keys(operation: Description) -> Description {
     let rotated = "The created key, which signs tokens once every member has it. Existing tokens \
                    remain valid unless `revoke_old` is set.";
     acks::describe_without_default(operation)
-        .summary(Some("Creates a new key to sign tokens"))
+        .summary("Creates a new key to sign tokens")
         .takes_json::<RotateKeys>()
         .answers::<RotatedKeys>(201, rotated)
         .refuses(&[422])

@@ -4,12 +4,11 @@ use http::StatusCode;
 use kvs_client::{NewAccount, Page, User as UserView, UserPatch};
 use kvs_core::UserId;
 use kvs_core::account::{Directory, User};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::node::accounts::{AccountError, UserChange};
 
@@ -22,9 +21,10 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     json(&page.select(users.map(|user| (user.name.to_string(), view(&directory, user)))))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
-    PageQuery::describe(operation)
-        .summary(Some("Lists all users, by name"))
+pub(crate) fn describe_list(operation: Description) -> Description {
+    operation
+        .paged()
+        .summary("Lists all users, by name")
         .answers::<Page<UserView>>(200, "The users.")
 }
 
@@ -40,9 +40,9 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_create(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Creates a user"))
+        .summary("Creates a user")
         .takes_json::<NewAccount>()
         .answers::<UserView>(201, "The created user.")
         .refuses(&[409, 422])
@@ -58,8 +58,8 @@ pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     json(&view(&directory, user))
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
-    operation.summary(Some("Reads a user")).answers::<UserView>(200, "The user.")
+pub(crate) fn describe_read(operation: Description) -> Description {
+    operation.summary("Reads a user").answers::<UserView>(200, "The user.")
 }
 
 /// `PATCH /api/users/{name}`.
@@ -73,9 +73,9 @@ pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
     Ok(acks::wait(&call, acks, response).await)
 }
 
-pub(crate) fn describe_update(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_update(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Changes a user"))
+        .summary("Changes a user")
         .takes_json::<UserPatch>()
         .answers::<UserView>(200, "The changed user.")
         .refuses(&[409, 422])
@@ -88,11 +88,11 @@ pub(crate) async fn delete(mut call: Call, name: String) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     let deleted = "The user was deleted and their tokens revoked. A new user with the same name \
                    does not get their keys.";
     acks::describe_without_default(operation)
-        .summary(Some("Deletes a user permanently"))
+        .summary("Deletes a user permanently")
         .answers_with(204, response_with(deleted, &[]))
 }
 

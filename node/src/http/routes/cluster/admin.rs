@@ -8,14 +8,13 @@ use kvs_core::NodeId;
 use kvs_core::engine::{Phase, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_core::members::Member;
-use utoipa::openapi::path::OperationBuilder;
 use uuid::Uuid;
 
 use super::{cluster, status_of};
 use crate::cluster::Cluster;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, bytes, switch};
+use crate::http::openapi::describe::{Description, bytes, switch};
 use crate::http::problem::NotForgotten;
 use crate::http::routes::node::health;
 use crate::http::{Call, HandlerResult, Problem};
@@ -34,9 +33,9 @@ pub(crate) async fn mode(call: Call) -> HandlerResult {
     health::state(call).await
 }
 
-pub(crate) fn describe_mode(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_mode(operation: Description) -> Description {
     operation
-        .summary(Some("Switches between normal and read-only mode"))
+        .summary("Switches between normal and read-only mode")
         .takes_json::<ModeRequest>()
         .answers::<Health>(200, "The new state, which is kept across restarts.")
         .refuses(&[409, 422, 503])
@@ -53,11 +52,11 @@ pub(crate) async fn drain(call: Call) -> HandlerResult {
     json(&Drained { flushed: to.is_some(), to: to.map(NodeId::uuid) })
 }
 
-pub(crate) fn describe_drain(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_drain(operation: Description) -> Description {
     let drained = "The node still answers requests, but `/readyz` returns 503 until the node \
                    restarts or `/cluster/mode` sets it to `normal`.";
     operation
-        .summary(Some("Drains the node: it becomes unready and replicates its writes"))
+        .summary("Drains the node: it becomes unready and replicates its writes")
         .answers::<Drained>(200, drained)
 }
 
@@ -75,11 +74,11 @@ pub(crate) async fn restart(call: Call) -> HandlerResult {
     health::state(call).await
 }
 
-pub(crate) fn describe_restart(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_restart(operation: Description) -> Description {
     let restarting = "The node finishes its requests and starts again. If its configuration has \
                       become invalid, it keeps its settings.";
     operation
-        .summary(Some("Restarts the node with its present configuration"))
+        .summary("Restarts the node with its present configuration")
         .answers::<Health>(200, restarting)
 }
 
@@ -90,11 +89,11 @@ pub(crate) async fn leave(call: Call) -> HandlerResult {
     json(&status_of(&call.node).await?)
 }
 
-pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_leave(operation: Description) -> Description {
     let leaving = "The node refuses writes of clients. `departure` becomes `left` once all \
                    reachable members have all data of the node.";
     operation
-        .summary(Some("Removes the node from its cluster permanently"))
+        .summary("Removes the node from its cluster permanently")
         .answers::<ClusterStatus>(200, leaving)
         .refuses(&[404, 409, 503])
 }
@@ -128,13 +127,13 @@ pub(crate) async fn rejoin(call: Call) -> HandlerResult {
     json(&status)
 }
 
-pub(crate) fn describe_rejoin(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_rejoin(operation: Description) -> Description {
     let rejoining = "The status before. The node restarts with a new id once it reaches a member. It \
                      keeps its store as a backup, unless it left the cluster that it joins.";
     operation
-        .summary(Some(
+        .summary(
             "Joins as a new, empty node, after leaving or beside a store that was founded apart",
-        ))
+        )
         .answers::<ClusterStatus>(200, rejoining)
         .refuses(&[404, 409, 503])
 }
@@ -146,12 +145,12 @@ pub(crate) async fn merge(mut call: Call) -> HandlerResult {
     json(&merge::merge(&call, &call.body, is_dry_run).await?)
 }
 
-pub(crate) fn describe_merge(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_merge(operation: Description) -> Description {
     let body = "Versions in the encoding that nodes use, as `kvs cluster merge` sends them.";
     operation
-        .summary(Some(
+        .summary(
             "Merges records of another store, without replacing newer ones; requires all scopes",
-        ))
+        )
         .query("dry_run", switch(), "Only return what would change.")
         .takes(&[("application/octet-stream", bytes().into())], body)
         .answers::<Merged>(200, "What became of the records.")
@@ -168,10 +167,10 @@ pub(crate) async fn forget(call: Call) -> HandlerResult {
     json(&status_of(&call.node).await?)
 }
 
-pub(crate) fn describe_forget(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_forget(operation: Description) -> Description {
     let forgotten = "The member was removed. Writes that only it had are lost.";
     operation
-        .summary(Some("Removes a member that will not come back"))
+        .summary("Removes a member that will not come back")
         .takes_json::<ForgetRequest>()
         .answers::<ClusterStatus>(200, forgotten)
         .refuses(&[404, 409, 422, 503])

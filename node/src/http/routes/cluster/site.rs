@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{cluster, status_of};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};
 use crate::operations::Error;
 
@@ -26,11 +25,11 @@ pub(crate) async fn leave(call: Call) -> HandlerResult {
     json(&SiteDeparture { remaining })
 }
 
-pub(crate) fn describe_leave(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_leave(operation: Description) -> Description {
     let leaving = "The members leave one by one, and the last hands all data over to another site. \
                    Repeat the request on the same node until `remaining` is empty.";
     operation
-        .summary(Some("Removes the site of this node from its cluster permanently"))
+        .summary("Removes the site of this node from its cluster permanently")
         .answers::<SiteDeparture>(200, leaving)
         .refuses(&[404, 409, 503])
 }
@@ -45,10 +44,10 @@ pub(crate) async fn forget(call: Call) -> HandlerResult {
     json(&status_of(&call.node).await?)
 }
 
-pub(crate) fn describe_forget(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_forget(operation: Description) -> Description {
     let forgotten = "Its members were removed. Writes that only they had are lost.";
     operation
-        .summary(Some("Removes a site that will not come back"))
+        .summary("Removes a site that will not come back")
         .takes_json::<ForgetSiteRequest>()
         .answers::<ClusterStatus>(200, forgotten)
         .refuses(&[404, 409, 422, 503])

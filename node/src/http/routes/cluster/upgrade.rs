@@ -3,13 +3,12 @@
 use kvs_client::full::ClusterStatus;
 use kvs_core::engine::UpgradeError;
 use kvs_core::{Body, Command, ContentType, Format, Value};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{cluster, status_of};
 use crate::cluster::replication::stored_members;
 use crate::database::Database;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::values::new_version_id;
 use crate::storage::writer::Write;
@@ -50,11 +49,11 @@ async fn upgrade_standalone(database: &Database) -> Result<ClusterStatus, Proble
     })
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let upgraded = "`format` is the current format. Nothing changed if it was the newest already. A standalone \
                     node leaves the fields about a cluster empty.";
     operation
-        .summary(Some("Switches the cluster to the next data format, once all members support it"))
+        .summary("Switches the cluster to the next data format, once all members support it")
         .answers::<ClusterStatus>(200, upgraded)
         .refuses(&[404, 409, 503])
 }

@@ -1,12 +1,12 @@
 //! The routes in the OpenAPI document.
 
-use utoipa::openapi::path::{Operation, OperationBuilder};
+use utoipa::openapi::path::Operation;
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::response::ResponseBuilder;
 use utoipa::openapi::{Content, RefOr};
 
 use crate::http::openapi::describe::{
-    Describe as _, JSON, anything, bytes, one_of, response_with, text, text_like, with_header,
+    Description, JSON, anything, bytes, one_of, response_with, text, text_like, with_header,
 };
 
 /// As Go writes durations, for example `90s` or `1m30s`.
@@ -14,7 +14,7 @@ const DURATION: &str = "^([0-9]{1,6}(ms|s|m))+$";
 /// Of at most 64 bits.
 pub(crate) const NUMBER: &str = "^[0-9]{1,19}$";
 
-pub(crate) fn read(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn read(operation: Description) -> Description {
     let found = "The value in a list, its bytes in base64. With `recurse`, all values whose keys begin with the path; \
                  with `keys`, only these keys; with `raw`, the bytes of the value.";
     let bodies = [(JSON, anything()), ("text/plain", bytes().into())];
@@ -23,7 +23,7 @@ pub(crate) fn read(operation: OperationBuilder) -> OperationBuilder {
     let index =
         "Wait until the index differs from this one: `X-Consul-Index` of an earlier response.";
     common(operation)
-        .summary(Some("Reads keys like Consul, and waits for changes"))
+        .summary("Reads keys like Consul, and waits for changes")
         .query("recurse", text(), recurse)
         .query("keys", text(), "Return only the keys that begin with the path.")
         .query("separator", text(), "With `keys`, return keys only up to this text.")
@@ -35,57 +35,57 @@ pub(crate) fn read(operation: OperationBuilder) -> OperationBuilder {
         .answers_with(404, with_index(response_with("There is no such key.", &[])))
 }
 
-pub(crate) fn write(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn write(operation: Description) -> Description {
     let body = RequestBodyBuilder::new()
         .description(Some(
             "The value, empty without a body. Its content type is determined from its bytes.",
         ))
         .content("application/octet-stream", Content::new(Some(bytes())));
     common(operation)
-        .summary(Some("Writes a key like Consul"))
+        .summary("Writes a key like Consul")
         .query("flags", text_like(NUMBER), "A number of 64 bits to store with the value.")
         .query(
             "cas",
             text_like(NUMBER),
             "Write only if the `ModifyIndex` is this; 0: if the key is absent.",
         )
-        .request_body(Some(body.build()))
+        .request_body(body)
         .answers_with(200, response_with("Whether the value was written.", &[(JSON, anything())]))
         .answers_with(422, response_with("The value violates a schema.", &[]))
 }
 
-pub(crate) fn delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn delete(operation: Description) -> Description {
     common(operation)
-        .summary(Some("Deletes keys like Consul"))
+        .summary("Deletes keys like Consul")
         .query("recurse", text(), "Delete all keys that begin with the path.")
         .query("cas", text_like(NUMBER), "Delete only if the `ModifyIndex` is this.")
         .answers_with(200, response_with("Whether the key is absent now.", &[(JSON, anything())]))
 }
 
-pub(crate) fn agent(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn agent(operation: Description) -> Description {
     constant(operation, "Returns the names of this node and its datacenter like Consul")
 }
 
-pub(crate) fn leader(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn leader(operation: Description) -> Description {
     constant(operation, "Returns the address of this node, where Consul names its leader")
 }
 
-pub(crate) fn datacenters(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn datacenters(operation: Description) -> Description {
     constant(operation, "Returns the name of the datacenter like Consul")
 }
 
-pub(crate) fn services(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn services(operation: Description) -> Description {
     constant(operation, "Returns no services, for clients of Consul that check for them")
 }
 
-fn constant(operation: OperationBuilder, summary: &str) -> OperationBuilder {
-    common(operation).summary(Some(summary)).answers_with(
+fn constant(operation: Description, summary: &str) -> Description {
+    common(operation).summary(summary).answers_with(
         200,
         with_index(response_with("JSON like that of Consul.", &[(JSON, anything())])),
     )
 }
 
-fn common(operation: OperationBuilder) -> OperationBuilder {
+fn common(operation: Description) -> Description {
     let unsupported = "Not supported. The text has the reason.";
     operation
         .header("X-Consul-Token", text(), "The token, instead of `Authorization`.")

@@ -2,14 +2,12 @@
 
 use kvs_client::JSON_CONTENT_TYPE;
 use kvs_edge::message::{Request, Response};
-use utoipa::openapi::path::OperationBuilder;
-use utoipa::openapi::request_body::RequestBodyBuilder;
-use utoipa::openapi::{Content, Object, Required};
+use utoipa::openapi::Object;
 
 use super::changes;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::operations::hub::{InvitedCaller, mirror, report};
 
@@ -36,19 +34,12 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     })
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
-    let body = RequestBodyBuilder::new().required(Some(Required::True));
+pub(crate) fn describe(operation: Description) -> Description {
+    let bodies = [(JSON_CONTENT_TYPE, Object::new().into())];
     operation
-        .summary(Some("Answers an edge"))
-        .description(Some(
-            "Only the program `kvs` uses this route. Other clients follow `_changes`.",
-        ))
-        .request_body(Some(
-            body.content(JSON_CONTENT_TYPE, Content::new(Some(Object::new()))).build(),
-        ))
-        .answers_with(
-            200,
-            response_with("The answer.", &[(JSON_CONTENT_TYPE, Object::new().into())]),
-        )
+        .summary("Answers an edge")
+        .details("Only the program `kvs` uses this route. Other clients follow `_changes`.")
+        .takes(&bodies, "")
+        .answers_with(200, response_with("The answer.", &bodies))
         .refuses(&[409, 422])
 }

@@ -6,22 +6,21 @@ use kvs_client::{self as api, ConflictVersion, JSON_CONTENT_TYPE, Page as PageVi
 use kvs_core::account::{AccountPath, Directory};
 use kvs_core::conflict::{Conflict, FieldValues, Winner};
 use kvs_core::fields::Field;
-use kvs_core::{Body, Key, Prefix, UnixMillis, Version};
-use serde_json::value::{RawValue, to_raw_value};
+use kvs_core::{Key, Prefix, UnixMillis, Version};
+use serde_json::value::to_raw_value;
 use serde_json::{Value as Json, json};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::response::{ListBody, with_type};
 use crate::http::handler::ttl;
-use crate::http::openapi::describe::{Describe as _, count, text};
+use crate::http::openapi::describe::Description;
 use crate::http::routes::history;
-use crate::http::routes::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
+use crate::http::routes::keys::listing::rendered::api_value;
 use crate::http::{Call, HandlerResult};
 use crate::storage::records::{ConflictPosition, Cursor as _, View};
 use crate::storage::store::StoreError;
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
-    let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let limit = call.query.take_limit()?;
     let after = call.query.take("after");
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
     call.query.finish()?;
@@ -56,16 +55,13 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     Ok(with_type(JSON_CONTENT_TYPE, body.await?))
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     operation
-        .summary(Some("Lists conflicts at and below a prefix, the latest first"))
-        .description(Some(
-            "Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
+        .summary("Lists conflicts at and below a prefix, the latest first")
+        .details("Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
              conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users \
-             and groups are listed without a prefix, for callers who may read these.",
-        ))
-        .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
-        .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
+             and groups are listed without a prefix, for callers who may read these.")
+        .paged()
         .answers::<PageView<api::Conflict>>(200, "The conflicts, with both values.")
 }
 
@@ -132,16 +128,8 @@ fn with_field(shown: ConflictVersion, field: Field, value: &Json) -> ConflictVer
 
 /// Adds the value of a version, or that it is a delete.
 fn with_content(shown: ConflictVersion, version: &Version) -> Result<ConflictVersion, StoreError> {
-    let Body::Value(value) = &version.body else {
-        return Ok(ConflictVersion { op: Some(RevisionOp::Delete), ..shown });
-    };
-    let damaged = |error: String| StoreError::Damaged(format!("version {}: {error}", version.uuid));
-    let bytes = value.bytes().map_err(|error| damaged(error.to_string()))?;
-    let value = if value.content_type.is_json() {
-        let text = String::from_utf8(bytes.to_vec()).map_err(|error| damaged(error.to_string()))?;
-        api::Value::Json(RawValue::from_string(text).map_err(|error| damaged(error.to_string()))?)
-    } else {
-        api::Value::bytes(value.content_type.as_str(), bytes)
-    };
-    Ok(ConflictVersion { op: Some(RevisionOp::Put), ..shown }.with_value(value))
+    Ok(match api_value(version)? {
+        Some(value) => ConflictVersion { op: Some(RevisionOp::Put), ..shown }.with_value(value),
+        None => ConflictVersion { op: Some(RevisionOp::Delete), ..shown },
+    })
 }

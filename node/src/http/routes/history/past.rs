@@ -1,9 +1,8 @@
 //! `?at=`: reads of an earlier time.
 
 use kvs_core::Prefix;
-use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::openapi::describe::{Describe as _, switch, text_like};
+use crate::http::openapi::describe::{Description, switch, text_like};
 use crate::http::{Call, Problem};
 use crate::operations::{Error, history};
 use crate::storage::records::{Gaps, Moment, View};
@@ -58,7 +57,7 @@ impl ListTime {
     }
 }
 
-pub(crate) fn describe_value(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_value(operation: Description) -> Description {
     let about = "Read as of this time, in Unix milliseconds or RFC 3339. 409 names the keys that this node cannot know.";
     operation
         .query("at", text_like(TIME), about)
@@ -66,7 +65,7 @@ pub(crate) fn describe_value(operation: OperationBuilder) -> OperationBuilder {
         .refuses(&[404, 409])
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     let about = "With `at`, leave out the keys that this node cannot know. `GET _rollback` names all of them.";
     describe_value(operation).query("skip_unknown", switch(), about)
 }

@@ -4,19 +4,17 @@ use std::collections::BTreeMap;
 
 use kvs_client::{Page, RecentVersion, RevisionOp};
 use kvs_core::{BodyKind, Head, Kind, Prefix, RecordId, Right, Timestamp, UserId, VersionId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::{RevisionCursor, past};
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, count, text, text_like};
-use crate::http::routes::keys::listing::{DEFAULT_ITEMS, MAX_ITEMS};
+use crate::http::openapi::describe::{Description, text_like};
 use crate::http::{Call, HandlerResult};
 use crate::operations::scopes;
 use crate::storage::records::{Cursor as _, Recent, RecordPosition};
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     scopes::check_reads_within(&call.caller, &prefix)?;
-    let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let limit = call.query.take_limit()?;
     let after =
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     let until = call.query.take_time("until")?.map_or(Timestamp::MAX, Timestamp::at);
@@ -59,14 +57,11 @@ fn item(call: &Call, record: &RecordId, head: &Head) -> RecentVersion {
     }
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the versions that this node has at and below a prefix, newest first"))
-        .description(Some(
-            "Each page reads all keys of the prefix. To follow changes, use `_changes`.",
-        ))
-        .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
-        .query("after", text(), "Continue after this cursor, the `next` of the previous page.")
+        .summary("Lists the versions that this node has at and below a prefix, newest first")
+        .details("Each page reads all keys of the prefix. To follow changes, use `_changes`.")
+        .paged()
         .query(
             "until",
             text_like(past::TIME),

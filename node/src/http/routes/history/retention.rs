@@ -4,11 +4,10 @@ use kvs_client::{Page, Retention, RetentionRequest};
 use kvs_core::Prefix;
 use kvs_core::retention::RetentionRule;
 use kvs_core::rules::RuleKind;
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::response::{json, no_content};
 use crate::http::handler::{acks, json_body, ttl};
-use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::operations::{Error, history, rules};
 use crate::storage::local;
@@ -28,9 +27,9 @@ pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
     json(&Page { items: items.collect(), next: None })
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the retention periods above, at and below a prefix"))
+        .summary("Lists the retention periods above, at and below a prefix")
         .answers::<Page<Retention>>(200, "All of them, on one page.")
 }
 
@@ -50,9 +49,9 @@ pub(crate) async fn set(mut call: Call, prefix: Prefix) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_set(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Makes a key and all keys below it keep every version for a period"))
+        .summary("Makes a key and all keys below it keep every version for a period")
         .takes_json::<RetentionRequest>()
         .answers_with(204, response_with("The period was set.", &[]))
         .refuses(&[404, 422])
@@ -65,11 +64,11 @@ pub(crate) async fn delete(mut call: Call, prefix: Prefix) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some(
+        .summary(
             "Ends the retention period of a prefix, and deletes the versions that only it has kept",
-        ))
+        )
         .answers_with(204, response_with("The period was ended.", &[]))
         .refuses(&[404])
 }

@@ -2,12 +2,11 @@
 
 use kvs_client::RollbackPage;
 use kvs_core::{Kind, Prefix};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::past;
 use crate::http::handler::acks;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, switch, text, text_like};
+use crate::http::openapi::describe::{Description, switch, text, text_like};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
 use crate::operations::rollback::{self, RollbackRequest};
@@ -38,10 +37,10 @@ fn parse(call: &mut Call, prefix: Prefix) -> Result<RollbackRequest, Problem> {
     Ok(RollbackRequest { prefix, moment, backup, from, until, may_open })
 }
 
-pub(crate) fn describe_preview(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_preview(operation: Description) -> Description {
     let backup = "Return to this backup of the node's backup storage instead. It requires `admin:backups:read`.";
     operation
-        .summary(Some("Lists what a rollback of a prefix would do"))
+        .summary("Lists what a rollback of a prefix would do")
         .query("to", text_like(past::TIME), "The time to return to, in Unix milliseconds or RFC 3339.")
         .query("by_timestamp", switch(), past::BY_TIMESTAMP)
         .query("backup", text(), backup)
@@ -53,8 +52,8 @@ pub(crate) fn describe_preview(operation: OperationBuilder) -> OperationBuilder 
         .refuses(&[404, 409, 422])
 }
 
-pub(crate) fn describe_execute(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_execute(operation: Description) -> Description {
     acks::describe(describe_preview(operation))
-        .summary(Some("Rolls a key and all keys below it back to an earlier time, or to a backup"))
-        .description(Some("Writes new versions, with the caller's permissions on each key. The request can be repeated after any error."))
+        .summary("Rolls a key and all keys below it back to an earlier time, or to a backup")
+        .details("Writes new versions, with the caller's permissions on each key. The request can be repeated after any error.")
 }

@@ -8,11 +8,10 @@ mod results;
 use kvs_client::{BatchRequest, BatchResponse};
 use kvs_core::Key;
 use kvs_edge::is_within;
-use utoipa::openapi::path::OperationBuilder;
 
 use self::parse::Operation;
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Describe as _, switch};
+use crate::http::openapi::describe::{Description, switch};
 use crate::http::request::rate_limit;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
@@ -104,7 +103,7 @@ async fn check(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem
     Ok(refusals.map(|refusal| refusal.map_or(Finished::NoContent, refused)).collect())
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let about = "Each item is authorized and executed on its own, and has the status and body \
                  that a single request would get. All puts and deletes are executed first, in \
                  order and with one flush to disk, then all gets. So a get returns the writes of \
@@ -115,8 +114,8 @@ pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
     let dry_run = "Write nothing, and return 204 for each put and delete that permissions, limits and \
                    schemas allow. Conditions are not checked.";
     acks::describe(operation)
-        .summary(Some("Executes many reads, writes and deletes in one request"))
-        .description(Some(about))
+        .summary("Executes many reads, writes and deletes in one request")
+        .details(about)
         .query("dry_run", switch(), dry_run)
         .takes_json::<BatchRequest>()
         .answers::<BatchResponse>(200, "A result for each item, in the same order.")

@@ -3,17 +3,16 @@
 use std::io;
 
 use http::{HeaderName, HeaderValue};
-use kvs_client::{JSON_CONTENT_TYPE, TreeItem, Value};
-use kvs_core::{Body, Prefix};
+use kvs_client::{JSON_CONTENT_TYPE, TreeItem};
+use kvs_core::Prefix;
 use kvs_formats::export::{Archive, Dialect, Format, Writer};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::value::RawValue;
-use utoipa::openapi::path::OperationBuilder;
 
+use super::listing::rendered::api_value;
 use super::listing::tree::MAX_DEPTH;
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{
-    Describe as _, anything, bytes, one_of, response_with, text, with_header,
+    Description, anything, bytes, one_of, response_with, text, with_header,
 };
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
@@ -86,7 +85,7 @@ pub(crate) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
 
 const NAMES: [&str; 5] = ["json", "yaml", "env", "consul", "zip"];
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let formats = "The format: one JSON or YAML document with an object for each level, variables of a .env file, records \
                    for `consul kv import`, or a ZIP file with a file for each key (default: json).";
     let bodies = [
@@ -99,7 +98,7 @@ pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
     let file = with_header(file, "kvs-left-out", "The number of keys that the format cannot hold.");
     let reasons = "The first of them with the reasons, percent-encoded and separated by commas.";
     past::describe_list(operation)
-        .summary(Some("Returns a key and all keys below it as one file, as `kvs export` does"))
+        .summary("Returns a key and all keys below it as one file, as `kvs export` does")
         .query("as", one_of(&NAMES), formats)
         .query(
             "dialect",
@@ -203,18 +202,8 @@ fn length(item: &TreeItem) -> usize {
 }
 
 fn item(entry: &Entry) -> Result<TreeItem, StoreError> {
-    let damaged =
-        |reason: String| StoreError::Damaged(format!("the value of {:?}: {reason}", entry.key));
-    let Body::Value(value) = &entry.version.body else {
-        return Err(damaged("there is none".to_owned()));
-    };
-    let data = value.bytes().map_err(|error| damaged(error.to_string()))?;
-    let value = if value.content_type.is_json() {
-        let text = String::from_utf8(data.into()).map_err(|error| damaged(error.to_string()))?;
-        Value::Json(RawValue::from_string(text).map_err(|error| damaged(error.to_string()))?)
-    } else {
-        Value::bytes(value.content_type.as_str(), data)
-    };
+    let missing = || StoreError::Damaged(format!("{:?} has no value", entry.key));
+    let value = api_value(&entry.version)?.ok_or_else(missing)?;
     Ok(TreeItem {
         key: entry.key.as_str().to_owned(),
         uuid: entry.version.uuid.uuid(),

@@ -2,10 +2,9 @@
 
 use kvs_client::ParsedFile;
 use kvs_formats::import::{Format, Keys, Options, Rename};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, bytes, one_of, switch, text};
+use crate::http::openapi::describe::{Description, bytes, one_of, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::import;
 use crate::operations::values::offload_if_large;
@@ -42,10 +41,10 @@ pub(crate) async fn parse(mut call: Call) -> HandlerResult {
     json(&parsed.await??)
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let formats = Format::ALL.map(Format::name);
     operation
-        .summary(Some("Reads a file as `kvs import` does, and writes nothing"))
+        .summary("Reads a file as `kvs import` does, and writes nothing")
         .query("name", text(), "The name of the file, which helps to recognise its format.")
         .query("from", one_of(&formats), "The format, if it is not recognised.")
         .query("under", text(), "The key to write to, or below.")

@@ -17,7 +17,6 @@ use http::header::CONTENT_RANGE;
 use kvs_client::{Stored, Written};
 use kvs_core::{Body, Expiry, Key, Version, VersionId, json as json_text};
 use utoipa::openapi::RefOr;
-use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::response::ResponseBuilder;
 use utoipa::openapi::schema::{AnyOfBuilder, Schema};
 
@@ -25,7 +24,7 @@ use crate::http::handler::json_body::{self, MERGE_PATCH};
 use crate::http::handler::value::{self, Shape};
 use crate::http::handler::{acks, condition, response, ttl};
 use crate::http::openapi::describe::{
-    Describe as _, JSON, anything, bytes, reference, response_with, switch, text, text_like,
+    Description, JSON, anything, bytes, reference, response_with, switch, text, text_like,
     with_header,
 };
 use crate::http::routes::consul::describe::NUMBER;
@@ -56,7 +55,7 @@ async fn read_revision(call: &Call, key: Key, text: &str) -> Result<Version, Pro
     Ok(values::check_present(call, version)?)
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_read(operation: Description) -> Description {
     // A value has the type that it was written with, such as text by clients of Consul.
     let bodies = [
         (JSON, stored_or_raw()),
@@ -66,7 +65,7 @@ pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
     let found = "The value with its version. With `raw`, only the stored bytes, with their \
                  content type.";
     past::describe_value(operation)
-        .summary(Some("Reads a key"))
+        .summary("Reads a key")
         .query("raw", switch(), "Return only the stored bytes.")
         .query(
             "revision",
@@ -107,12 +106,12 @@ pub(crate) async fn write(mut call: Call, key: Key) -> HandlerResult {
     Ok(acks::wait(&call, acks, value::written(&receipt, status)).await)
 }
 
-pub(crate) fn describe_write(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_write(operation: Description) -> Description {
     let what = "JSON, stored byte for byte, or bytes of any other content type, stored with it. \
                 A body without a content type, or with that of an HTML form, must be JSON.";
     let flags = "The number that clients of Consul read beside the value (default: 0).";
     acks::describe(conditional(operation))
-        .summary(Some("Writes a key"))
+        .summary("Writes a key")
         .query("ttl", text_like(TTL), "Expire the value after this time, at least one second.")
         .header("Kvs-Ttl", text_like(TTL), "The same as the query parameter `ttl`.")
         .query("flags", text_like(NUMBER), flags)
@@ -135,11 +134,11 @@ pub(crate) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     Ok(acks::wait(&call, acks, value::written(&receipt, StatusCode::OK)).await)
 }
 
-pub(crate) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_patch(operation: Description) -> Description {
     let what = "A merge patch: members replace those of the value, `null` removes them. The \
                 value keeps its expiry. An absent key returns 404, a value that is not JSON 422.";
     acks::describe(conditional(operation))
-        .summary(Some("Applies a merge patch to a JSON value (RFC 7396), atomically on this node"))
+        .summary("Applies a merge patch to a JSON value (RFC 7396), atomically on this node")
         .takes(&[(MERGE_PATCH, anything()), (JSON, anything())], what)
         .answers_with(200, written("The value was changed."))
         .refuses(&[404, 409, 412, 422])
@@ -153,9 +152,9 @@ pub(crate) async fn delete(mut call: Call, key: Key) -> HandlerResult {
     Ok(acks::wait(&call, acks, response::no_content()).await)
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     acks::describe(conditional(operation))
-        .summary(Some("Deletes a key"))
+        .summary("Deletes a key")
         .answers_with(204, response_with("The key was deleted.", &[]))
         .refuses(&[404, 412])
 }
@@ -167,7 +166,7 @@ const TAGS: &str = "^(\\*|\"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\")$";
 const UUID: &str = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$";
 
 /// Adds the headers of conditional writes.
-pub(crate) fn conditional(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn conditional(operation: Description) -> Description {
     let if_match = "Write only if the current version on this node has one of these tags; with \
                     `*`, only if the key exists. Another node may accept a write at the same \
                     time.";

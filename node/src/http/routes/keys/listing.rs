@@ -6,10 +6,9 @@ pub(crate) mod tree;
 
 use kvs_client::{ItemMetadata, JSON_CONTENT_TYPE, ListItem, Page as PageView};
 use kvs_core::{Key, Prefix};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::response::{ListBody, with_type};
-use crate::http::openapi::describe::{Describe as _, count, switch, text};
+use crate::http::openapi::describe::{Description, switch, text};
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
@@ -17,15 +16,8 @@ use crate::storage::records::{
     BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary,
 };
 
-/// Items on a page of `_ls` and `_changes`: by default, and at most.
-pub(crate) const DEFAULT_ITEMS: usize = 100;
-pub(crate) const MAX_ITEMS: usize = 1_000;
-
-/// The description of the parameter `after`.
-const AFTER: &str = "Continue after this cursor, the `next` of the previous page.";
-
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
-    let limit = call.query.take_count("limit", MAX_ITEMS)?.unwrap_or(DEFAULT_ITEMS);
+    let limit = call.query.take_limit()?;
     let metadata = call.query.take_switch("metadata")?;
     let part = call.query.take("match").unwrap_or_default();
     let answer_size = call.database().settings().limits.answer_size.as_len();
@@ -51,11 +43,10 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     Ok(with_type(JSON_CONTENT_TYPE, body))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     past::describe_list(operation)
-        .summary(Some("Lists the direct children of a prefix, in order"))
-        .query("limit", count(1, MAX_ITEMS), "The maximum number of items (default: 100).")
-        .query("after", text(), AFTER)
+        .summary("Lists the direct children of a prefix, in order")
+        .paged()
         .query("metadata", switch(), "Include version, times, size and content type of values.")
         .query(
             "match",

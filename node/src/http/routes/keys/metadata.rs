@@ -8,12 +8,11 @@ use kvs_client::{
 };
 use kvs_core::fields::Field as MetaField;
 use kvs_core::{GroupId, Key, Meta, Mode, RequiredAcks, UserId};
-use utoipa::openapi::path::OperationBuilder;
 
 use super::kv;
 use crate::http::handler::response::json;
 use crate::http::handler::{acks, condition, json_body, ttl, value};
-use crate::http::openapi::describe::{Describe as _, JSON, reference, response_with, with_header};
+use crate::http::openapi::describe::{Description, JSON, reference, response_with, with_header};
 use crate::http::{Call, HandlerResult};
 use crate::operations::Error;
 use crate::operations::metadata::{self, KeyMetadata, MetadataChange};
@@ -24,9 +23,9 @@ pub(crate) async fn read(call: Call, key: Key) -> HandlerResult {
     response(&call, &metadata::read(&call, &key).await?)
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_read(operation: Description) -> Description {
     with_response(operation)
-        .summary(Some("Reads the metadata that governs a key or prefix"))
+        .summary("Reads the metadata that governs a key or prefix")
         .refuses(&[404])
 }
 
@@ -36,16 +35,14 @@ pub(crate) async fn patch(call: Call, key: Key) -> HandlerResult {
     set(call, key, change).await
 }
 
-pub(crate) fn describe_patch(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_patch(operation: Description) -> Description {
     let what = "Fields to set; `null` clears a field, except `mode`.";
     let bodies = ["application/json", "application/merge-patch+json"];
     let bodies = bodies.map(|content_type| (content_type, reference::<FullMetadataPatch>()));
     with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
-        .summary(Some("Sets or clears metadata fields of a key or prefix"))
-        .description(Some(
-            "If the key has no metadata of its own yet, omitted fields keep the values that it had from the prefix \
-             above. Owner and group do not if the patch sets a mode.",
-        ))
+        .summary("Sets or clears metadata fields of a key or prefix")
+        .details("If the key has no metadata of its own yet, omitted fields keep the values that it had from the prefix \
+             above. Owner and group do not if the patch sets a mode.")
         .refuses(&[409, 412, 422])
 }
 
@@ -55,15 +52,15 @@ pub(crate) async fn replace(call: Call, key: Key) -> HandlerResult {
     set(call, key, change).await
 }
 
-pub(crate) fn describe_replace(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_replace(operation: Description) -> Description {
     let what = "All fields to set. Without any, the key has no metadata of its own.";
     let bodies = [(JSON, reference::<FullMetadataPatch>())];
     with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
-        .summary(Some("Replaces the metadata of a key or prefix; omitted fields are cleared"))
+        .summary("Replaces the metadata of a key or prefix; omitted fields are cleared")
         .refuses(&[409, 412, 422])
 }
 
-fn with_response(operation: OperationBuilder) -> OperationBuilder {
+fn with_response(operation: Description) -> Description {
     let governs = "The metadata that applies to the key: its own, else that of the nearest \
                    prefix above with metadata, else the defaults.";
     let tag = "The version of the key's own metadata, for `If-Match`; absent if it has none.";

@@ -8,15 +8,15 @@ use kvs_core::rules::RuleKind;
 use kvs_core::{Body, Key, Prefix};
 use kvs_schema::KeyPattern;
 use kvs_system::time::monotonic;
-use utoipa::openapi::path::OperationBuilder;
 
+use super::listing::take_after;
 use super::listing::tree::MAX_DEPTH;
-use super::listing::{MAX_ITEMS, take_after};
 use crate::database::schemas::{SchemaRule, StoredSchema};
+use crate::http::handler::query::MAX_ITEMS;
 use crate::http::handler::response::{json, no_content};
 use crate::http::handler::{acks, json_body, value};
 use crate::http::openapi::describe::{
-    Describe as _, JSON, anything, bytes, response_with, switch, text,
+    Description, JSON, anything, bytes, response_with, switch, text,
 };
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::acks::Acks;
@@ -41,9 +41,9 @@ pub(crate) async fn validate(call: Call, key: Key) -> HandlerResult {
     })
 }
 
-pub(crate) fn describe_validate(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_validate(operation: Description) -> Description {
     operation
-        .summary(Some("Checks a value against the schemas of a key, and writes nothing"))
+        .summary("Checks a value against the schemas of a key, and writes nothing")
         .takes(
             &[(JSON, anything()), ("application/octet-stream", bytes().into())],
             "The value, as for a write.",
@@ -68,9 +68,9 @@ fn listed(call: &Call, asked: &Prefix) -> impl Iterator<Item = Arc<SchemaRule>> 
     all.into_iter().filter(|rule| rules::is_listed(call, &rule.pattern.prefix(), asked))
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the schemas that can apply at and below a prefix"))
+        .summary("Lists the schemas that can apply at and below a prefix")
         .answers::<Page<SchemaItem>>(200, "All of them, on one page.")
 }
 
@@ -90,9 +90,9 @@ fn pattern_of(path: Prefix) -> Result<KeyPattern, Problem> {
     }))
 }
 
-pub(crate) fn describe_read(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_read(operation: Description) -> Description {
     operation
-        .summary(Some("Reads the schema of a prefix or pattern"))
+        .summary("Reads the schema of a prefix or pattern")
         .answers_with(200, response_with("The JSON Schema.", &[(JSON, anything())]))
         .refuses(&[404])
 }
@@ -131,12 +131,12 @@ async fn compile(call: &Call, pattern: KeyPattern) -> Result<Arc<SchemaRule>, Pr
     Ok(compiling.await??)
 }
 
-pub(crate) fn describe_set(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_set(operation: Description) -> Description {
     let about = "A prefix stands for a key and all keys below it. In a pattern, `*` stands for any characters within a \
                  segment, and the segment `**` for any number of segments.";
     acks::describe_without_default(operation)
-        .summary(Some("Sets the JSON Schema of a prefix or pattern"))
-        .description(Some(about))
+        .summary("Sets the JSON Schema of a prefix or pattern")
+        .details(about)
         .query("dry_run", switch(), "Only list the keys that violate the schema.")
         .query("after", text(), AFTER)
         .takes(&[(JSON, anything())], "The JSON Schema.")
@@ -156,9 +156,9 @@ pub(crate) async fn delete(mut call: Call, path: Prefix) -> HandlerResult {
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     acks::describe_without_default(operation)
-        .summary(Some("Deletes the schema of a prefix or pattern"))
+        .summary("Deletes the schema of a prefix or pattern")
         .answers_with(204, response_with("The schema was deleted.", &[]))
         .refuses(&[404])
 }
@@ -171,9 +171,9 @@ pub(crate) async fn violations(mut call: Call, prefix: Prefix) -> HandlerResult 
     find_violations(&call, prefix, after, |key| call.database().schemas().of(key)).await
 }
 
-pub(crate) fn describe_violations(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_violations(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the keys at and below a prefix whose values violate a schema"))
+        .summary("Lists the keys at and below a prefix whose values violate a schema")
         .query("after", text(), AFTER)
         .answers::<Page<Violation>>(200, "The first violation of each key.")
 }

@@ -1,10 +1,9 @@
 //! `POST /kv/_copy` and `POST /kv/_move`, for `kvs cp`, `kvs mv` and the console.
 
 use kvs_client::{TransferRequest, Transferred};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::{acks, json_body, response};
-use crate::http::openapi::describe::{Describe as _, text};
+use crate::http::openapi::describe::{Description, text};
 use crate::http::request::{rate_limit, session};
 use crate::http::{Call, HandlerResult};
 use crate::operations::transfer::{Transfer, TransferKind};
@@ -19,21 +18,21 @@ pub(crate) async fn move_keys(call: Call) -> HandlerResult {
     respond(call, TransferKind::Move).await
 }
 
-pub(crate) fn describe_copy(operation: OperationBuilder) -> OperationBuilder {
-    describe(operation).summary(Some("Copies a key, or all keys at and below it"))
+pub(crate) fn describe_copy(operation: Description) -> Description {
+    describe(operation).summary("Copies a key, or all keys at and below it")
 }
 
-pub(crate) fn describe_move(operation: OperationBuilder) -> OperationBuilder {
-    describe(operation).summary(Some("Moves a key, or all keys at and below it"))
+pub(crate) fn describe_move(operation: Description) -> Description {
+    describe(operation).summary("Moves a key, or all keys at and below it")
 }
 
-fn describe(operation: OperationBuilder) -> OperationBuilder {
+fn describe(operation: Description) -> Description {
     let about = "Keeps bytes, content type, flags and expiry of each value, and gives nobody more \
                  permissions. Checks all keys before it changes one: 412 means that a new key has \
                  another value, 409 that only a part was done. The request can be repeated after \
                  any error.";
     acks::describe_parameters(operation, "the most that the metadata of the keys asks for")
-        .description(Some(about))
+        .details(about)
         .query("after", text(), "Continue at this cursor, the `next` of the previous response.")
         .takes_json::<TransferRequest>()
         .answers::<Transferred>(200, "The progress. The work is complete once `next` is null.")

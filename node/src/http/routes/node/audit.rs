@@ -5,21 +5,16 @@ use std::net::Ipv6Addr;
 use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer};
 use kvs_core::audit::{Entry, Event, Hash, KeyHash, KeyHasher, Outcome, SignedTreeHead, Subject};
 use kvs_core::{Key, NodeId, RecordId, UnixMillis};
-use utoipa::openapi::path::OperationBuilder;
 
-use crate::http::handler::query::Query;
+use crate::http::handler::query::{MAX_ITEMS, Query};
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Describe as _, count, switch, text};
+use crate::http::openapi::describe::{Description, count, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
 use crate::operations::Error;
 use crate::storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
 use crate::storage::local;
 use crate::storage::store::{Read, StoreError};
-
-/// Entries on a page: by default, and at most.
-const DEFAULT_LIMIT: usize = 100;
-const MAX_LIMIT: usize = 1000;
 
 /// The largest integer that every JSON parser reads exactly.
 const MAX_NUMBER: usize = (1 << 53) - 1;
@@ -36,7 +31,7 @@ impl EntryQuery {
     fn take(query: &mut Query) -> Result<Self, Problem> {
         let parsed = Self {
             from: take_number(query, "from")?.unwrap_or(0),
-            limit: query.take_count("limit", MAX_LIMIT)?.unwrap_or(DEFAULT_LIMIT),
+            limit: query.take_limit()?,
             key: query.take("key").map(|key| Key::client(&key)).transpose()?,
             proofs: query.take_switch("proofs")?,
         };
@@ -59,11 +54,11 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     json(&AuditPage { head: view_head(&head, &key), entries, next })
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists entries of the node's tamper-evident audit log"))
+        .summary("Lists entries of the node's tamper-evident audit log")
         .query("from", count(0, MAX_NUMBER), "The index of the first entry (default: the oldest).")
-        .query("limit", count(1, MAX_LIMIT), "The maximum number of entries (default: 100).")
+        .query("limit", count(1, MAX_ITEMS), "The maximum number of entries (default: 100).")
         .query("key", text(), "Return only entries about this key.")
         .query("proofs", switch(), "Include a proof for each entry that the head covers it.")
         .answers::<AuditPage>(200, "The entries, oldest first.")
@@ -98,9 +93,9 @@ pub(crate) async fn head(mut call: Call) -> HandlerResult {
     json(&AuditHead { proof, peers, ..view_head(&head, &key) })
 }
 
-pub(crate) fn describe_head(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_head(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the signed tree head of the node's audit log"))
+        .summary("Returns the signed tree head of the node's audit log")
         .query(
             "since",
             count(0, MAX_NUMBER),

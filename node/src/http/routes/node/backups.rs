@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use kvs_client::{BackupStarted, BackupStatus, Backups as BackupList};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::backup::storage::BackupStorageError;
 use crate::backup::{BackupName, Backups, BeginError, Found};
 use crate::http::handler::response::{json, json_with_status, no_content};
-use crate::http::openapi::describe::{Describe as _, response_with};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
 use crate::operations::Error;
@@ -22,9 +21,9 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     json(&BackupList { target, backups: found.iter().map(Found::view).collect() })
 }
 
-pub(crate) fn describe_list(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary(Some("Lists the backups in this node's backup storage"))
+        .summary("Lists the backups in this node's backup storage")
         .answers::<BackupList>(200, "The backups.")
         .refuses(&[502])
 }
@@ -36,9 +35,9 @@ pub(crate) async fn create(call: Call) -> HandlerResult {
     json_with_status(StatusCode::ACCEPTED, &BackupStarted { name })
 }
 
-pub(crate) fn describe_create(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_create(operation: Description) -> Description {
     operation
-        .summary(Some("Starts a backup of this node"))
+        .summary("Starts a backup of this node")
         .answers::<BackupStarted>(
             202,
             "The backup was started. `/api/backup/status` returns its progress.",
@@ -60,9 +59,9 @@ pub(crate) async fn delete(call: Call, name: String) -> HandlerResult {
     Ok(no_content())
 }
 
-pub(crate) fn describe_delete(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_delete(operation: Description) -> Description {
     operation
-        .summary(Some("Deletes a backup"))
+        .summary("Deletes a backup")
         .answers_with(204, response_with("The backup was deleted.", &[]))
         .refuses(&[404, 409, 502])
 }
@@ -73,9 +72,9 @@ pub(crate) async fn status(call: Call) -> HandlerResult {
     json(&call.node.backups().status())
 }
 
-pub(crate) fn describe_status(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_status(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the running backup and the results of earlier ones"))
+        .summary("Returns the running backup and the results of earlier ones")
         .answers::<BackupStatus>(200, "The running backup and earlier results.")
 }
 

@@ -6,12 +6,11 @@ use http::HeaderValue;
 use kvs_client::BUILD_PROFILE_HEADER;
 use kvs_client::full::Health;
 use kvs_core::Right;
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::cluster::{self, Cluster};
 use crate::database::admin::Departure;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Describe as _;
+use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};
 use crate::node::problems::Stops;
 use crate::node::{Node, Unwritable};
@@ -32,9 +31,9 @@ pub(crate) async fn live(call: Call) -> HandlerResult {
     Ok(response)
 }
 
-pub(crate) fn describe_live(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_live(operation: Description) -> Description {
     operation
-        .summary(Some("Checks whether the process is alive"))
+        .summary("Checks whether the process is alive")
         .answers::<Health>(200, "The process is alive.")
 }
 
@@ -79,9 +78,9 @@ pub(crate) fn check_ready(node: &Node) -> Result<(), Error> {
     Ok(())
 }
 
-pub(crate) fn describe_ready(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_ready(operation: Description) -> Description {
     operation
-        .summary(Some("Checks whether the node is ready to serve"))
+        .summary("Checks whether the node is ready to serve")
         .answers::<Health>(200, "The node is ready.")
         .refuses(&[503])
 }
@@ -112,9 +111,9 @@ pub(crate) async fn state(call: Call) -> HandlerResult {
     })
 }
 
-pub(crate) fn describe_state(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_state(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the status, mode, version and current problems of the node"))
+        .summary("Returns the status, mode, version and current problems of the node")
         .answers::<Health>(200, "The state of the node.")
 }
 

@@ -15,14 +15,13 @@ use http::StatusCode;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use utoipa::openapi::path::OperationBuilder;
 
 use self::problems::ProblemCounts;
 use self::requests::RequestMetrics;
 use self::scrape::Scrape;
 use crate::database::ReadError;
 use crate::http::handler::response::with_type;
-use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::routes::cluster::status_of;
 use crate::http::{Call, HandlerResult, Problem, ROUTES, Route};
 use crate::node::problems::Problems;
@@ -92,10 +91,10 @@ async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
     collecting.await.flatten().map_err(ReadError::from)?
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let metrics = "The metrics. They contain no keys or values.";
     operation
-        .summary(Some("Returns metrics in the OpenMetrics text format"))
+        .summary("Returns metrics in the OpenMetrics text format")
         .answers_with(200, response_with(metrics, &[(CONTENT_TYPE, text().into())]))
         .refuses(&[404])
 }

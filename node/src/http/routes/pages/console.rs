@@ -13,10 +13,9 @@ use http::header::{
     REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use utoipa::openapi::path::OperationBuilder;
 
 use crate::http::handler::response::with_type;
-use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 
@@ -59,9 +58,9 @@ pub(crate) async fn root(call: Call) -> HandlerResult {
     Ok(response)
 }
 
-pub(crate) fn describe_root(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_root(operation: Description) -> Description {
     operation
-        .summary(Some("Redirects to the web console"))
+        .summary("Redirects to the web console")
         .answers_with(302, response_with("The console is at `console/`.", &[]))
 }
 
@@ -70,9 +69,9 @@ pub(crate) async fn page(call: Call) -> HandlerResult {
     serve(&call, PAGE)
 }
 
-pub(crate) fn describe_page(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_page(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the page of the web console"))
+        .summary("Returns the page of the web console")
         .answers_with(200, response_with("The page.", &[("text/html", text().into())]))
 }
 
@@ -81,9 +80,9 @@ pub(crate) async fn file(call: Call, name: String) -> HandlerResult {
     serve(&call, &name)
 }
 
-pub(crate) fn describe_file(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_file(operation: Description) -> Description {
     operation
-        .summary(Some("Returns a file of the web console"))
+        .summary("Returns a file of the web console")
         .answers_with(200, response_with("The file.", &[("*/*", text().into())]))
         .refuses(&[404])
 }

@@ -5,11 +5,10 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
-use utoipa::openapi::path::OperationBuilder;
 use utoipa_swagger_ui::Config;
 
 use crate::http::handler::response::with_type;
-use crate::http::openapi::describe::{Describe as _, response_with, text};
+use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult};
 use crate::operations::Error;
 
@@ -50,9 +49,9 @@ pub(crate) async fn page(call: Call) -> HandlerResult {
     file(&call, "text/html; charset=utf-8", Bytes::from_static(PAGE.as_bytes()))
 }
 
-pub(crate) fn describe_page(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_page(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the page with the API documentation"))
+        .summary("Returns the page with the API documentation")
         .answers_with(200, response_with("The page.", &[("text/html", text().into())]))
 }
 
@@ -62,9 +61,9 @@ pub(crate) async fn start(call: Call) -> HandlerResult {
     file(&call, "text/javascript; charset=utf-8", text)
 }
 
-pub(crate) fn describe_script(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_script(operation: Description) -> Description {
     operation
-        .summary(Some("Returns a script of the documentation page"))
+        .summary("Returns a script of the documentation page")
         .answers_with(200, response_with("The script.", &[("text/javascript", text().into())]))
 }
 
@@ -80,9 +79,9 @@ pub(crate) async fn style(call: Call) -> HandlerResult {
     file(&call, "text/css; charset=utf-8", existing(FILE.as_ref())?)
 }
 
-pub(crate) fn describe_style(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe_style(operation: Description) -> Description {
     operation
-        .summary(Some("Returns the style sheet of the documentation page"))
+        .summary("Returns the style sheet of the documentation page")
         .answers_with(200, response_with("The style sheet.", &[("text/css", text().into())]))
 }
 

@@ -5,9 +5,11 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvs_core::{Body, json};
-use uuid::Uuid;
+use kvs_client::Value;
+use kvs_core::{Body, Version, json};
+use serde_json::value::RawValue;
 
+use crate::http::handler::value::write_identity;
 use crate::storage::records::Entry;
 use crate::storage::store::StoreError;
 
@@ -69,21 +71,31 @@ fn bytes(entry: &Entry) -> Result<Bytes, StoreError> {
     value.bytes().map_err(damaged)
 }
 
+/// The value of a version as the client crate has it; `None` for a delete.
+pub(crate) fn api_value(version: &Version) -> Result<Option<Value>, StoreError> {
+    let Body::Value(value) = &version.body else { return Ok(None) };
+    let damaged = |error: String| StoreError::Damaged(format!("version {}: {error}", version.uuid));
+    let bytes = value.bytes().map_err(|error| damaged(error.to_string()))?;
+    Ok(Some(if value.content_type.is_json() {
+        let text = String::from_utf8(bytes.into()).map_err(|error| damaged(error.to_string()))?;
+        Value::Json(RawValue::from_string(text).map_err(|error| damaged(error.to_string()))?)
+    } else {
+        Value::bytes(value.content_type.as_str(), bytes)
+    }))
+}
+
 /// Replaces `text` with an entry as a [`kvs_client::TreeItem`].
 pub(super) fn write_item(entry: &Entry, value: &RenderedValue, text: &mut Vec<u8>) {
-    let (version, mut digits) = (&entry.version, itoa::Buffer::new());
+    let version = &entry.version;
     text.clear();
     text.extend_from_slice(br#"{"key":"#);
     // Writing to memory cannot fail.
     let _ = serde_json::to_writer(&mut *text, entry.key.as_str());
-    text.extend_from_slice(br#","uuid":""#);
-    let uuid = version.uuid.uuid().hyphenated();
-    text.extend_from_slice(uuid.encode_lower(&mut Uuid::encode_buffer()).as_bytes());
-    text.extend_from_slice(br#"","timestamp":"#);
-    text.extend_from_slice(digits.format(version.timestamp.millis().0).as_bytes());
+    text.push(b',');
+    write_identity(text, version.uuid, version.timestamp.millis());
     if let Some(expires) = version.expires_at {
         text.extend_from_slice(br#","expires":"#);
-        text.extend_from_slice(digits.format(expires.0).as_bytes());
+        text.extend_from_slice(itoa::Buffer::new().format(expires.0).as_bytes());
     }
     text.push(b',');
     match value {

@@ -3,16 +3,15 @@
 use kvs_client::{JSON_CONTENT_TYPE, More, NestedTree, Page as PageView, TreeItem};
 use kvs_core::Prefix;
 use utoipa::openapi::RefOr;
-use utoipa::openapi::path::OperationBuilder;
 use utoipa::openapi::schema::{OneOfBuilder, Schema};
 
 use super::nested::TreeWriter;
 use super::rendered::{RenderedValue, write_item};
-use super::{AFTER, take_after};
+use super::take_after;
 use crate::http::handler::query::Query;
 use crate::http::handler::response::{LIST_END, ListBody, with_type};
 use crate::http::openapi::describe::{
-    Describe as _, count, one_of, reference, response_with, switch, text,
+    AFTER, Description, count, one_of, reference, response_with, switch, text,
 };
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
@@ -58,7 +57,7 @@ pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     Ok(with_type(content_type, body.await?))
 }
 
-pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
+pub(crate) fn describe(operation: Description) -> Description {
     let bodies = [
         (JSON_CONTENT_TYPE, either(reference::<PageView<TreeItem>>(), reference::<NestedTree>())),
         (LINES, either(reference::<TreeItem>(), reference::<More>())),
@@ -67,7 +66,7 @@ pub(crate) fn describe(operation: OperationBuilder) -> OperationBuilder {
                   application/x-ndjson`, one item per line with compact JSON; a last line with \
                   only `next` means that more follow.";
     past::describe_list(operation)
-        .summary(Some("Reads all values below a prefix"))
+        .summary("Reads all values below a prefix")
         .query("limit", count(1, MAX_ITEMS), "The maximum number of values (default: 500).")
         .query("after", text(), AFTER)
         .query(
