@@ -5,6 +5,8 @@
 
 pub mod access;
 mod dates;
+pub mod provenance;
+pub mod revocations;
 
 use serde::{Deserialize, Serialize};
 
@@ -79,11 +81,16 @@ pub enum MergeStep {
 }
 
 impl MergeStep {
+    const fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Add(command) | Self::Replace(command) | Self::Delete(command) => Some(command),
+            Self::Unchanged | Self::Keep(_) | Self::Withhold(_) => None,
+        }
+    }
+
     /// What the record is afterwards, if it changes.
     pub fn body(&self) -> Option<Body> {
-        let (Self::Add(command) | Self::Replace(command) | Self::Delete(command)) = self else {
-            return None;
-        };
+        let command = self.command()?;
         let command = if let Command::Edit(_, edited) = command { edited } else { command };
         Some(if let Command::Put { body, .. } = command { body.clone() } else { Body::Tombstone })
     }

@@ -1,6 +1,6 @@
 //! What a node does before it starts if it is to start over: it keeps its store, and empties it.
 //!
-//! The engine decides that (`node/core/src/engine/start_over.rs`), or a person does by `kvs reset-identity` or by an
+//! The engine decides that (`node/core/src/engine/start_over.rs`), or a person does by `kvs cluster rejoin CONFIG` or by an
 //! invitation to another cluster.
 
 mod rescue;
@@ -32,7 +32,7 @@ pub const INVITATION: &str = "invitation.kvs";
 pub enum StartOverError {
     #[error(
         "this node has to start over, but cannot keep its store in {folder} first, so it stops with all \
-         its data; make room there, or give up the data with `kvs reset-identity --discard`",
+         its data; make room there, or give up the data with `kvs cluster rejoin CONFIG --discard`",
         folder = .folder.display()
     )]
     NotKept { folder: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
@@ -90,7 +90,10 @@ pub fn before_start(
             Some(damage) => StartOverError::Damaged(damage),
             None => StartOverError::NotKept { folder: kept::folder(data_dir), source },
         })?;
-        cluster.filter(|_| moves).map_or(Ok(()), |id| keep_cluster_file(data_dir, id))
+        if moves {
+            return cluster.map_or(Ok(()), |id| keep_cluster_file(data_dir, id));
+        }
+        Ok(local::start_over::save_revocations(store)?)
     })?;
     if invitation.is_some() {
         let own = config::own_cluster_file(data_dir);
@@ -143,7 +146,7 @@ fn keep(
     })?;
     tracing::warn!(
         path = %backup.display(),
-        "the old store is kept as a backup; `kvs cluster kept --merge` adds what the cluster lacks of it"
+        "the old store is kept as a backup; `kvs cluster merge` adds what the cluster lacks of it"
     );
     if let Some((path, keys)) = rescued {
         tracing::warn!(path = %path.display(), keys, "writes that other nodes may lack were exported");

@@ -5,6 +5,7 @@ mod change;
 mod edges;
 mod error;
 mod maintenance;
+mod revocations;
 mod tokens;
 
 pub use change::{AccountAdmin, GroupChange, MembershipChange, UserChange};

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use kvs_client::{MergeAction, Merged, MergedRecord};
 use kvs_core::account::{AccountPath, may_change};
+use kvs_core::store_merge::provenance::Provenance;
 use kvs_core::store_merge::{MergeBatch, MergeStep};
 use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
 
-use self::plan::{Offered, Planner};
+use self::plan::{Offered, Planned, Planner};
+use super::values::new_version_id;
 use super::write::{check_writable, is_written};
 use super::{Context, Denial, Error};
 use crate::cluster::has_recent_proof;
@@ -18,6 +20,8 @@ use crate::storage::writer::Write;
 
 /// How far this node may be behind the other members. A value that it lacks could be replaced by an older one.
 const MAX_LAG: Duration = Duration::from_secs(30);
+const MAY_BE_PURGED: &str =
+    "it may have been deleted here, since it is older than the deletes that the cluster remembers";
 
 /// Merges an `encoded` [`MergeBatch`].
 pub(crate) async fn merge(
@@ -46,12 +50,18 @@ pub(crate) async fn merge(
     let mut merged = Merged::default();
     let mut writes = Vec::new();
     let mut written = Vec::new();
-    for (record, step) in steps {
+    let mut dates = Vec::new();
+    for Planned { record, step, provenance, may_be_purged } in steps {
         let mut skip =
             |action, reason| merged.records.push(describe_record(&record, action, Some(reason)));
+        let provenance = provenance.and_then(|provenance| {
+            let command = provenance.command(new_version_id());
+            Some(Write { record: Provenance::record(&record).ok()?, command })
+        });
         let (action, command) = match step {
             MergeStep::Unchanged => {
                 merged.unchanged += 1;
+                dates.extend(provenance);
                 continue;
             }
             MergeStep::Keep(reason) => {
@@ -72,19 +82,26 @@ pub(crate) async fn merge(
             skip(MergeAction::Withhold, owner.to_string());
             continue;
         }
-        written.push(describe_record(&record, action, None));
+        let doubt = may_be_purged.then(|| MAY_BE_PURGED.to_owned());
+        written.push((describe_record(&record, action, doubt), provenance));
         writes.push(Write { record, command });
     }
     if !is_dry_run && !writes.is_empty() {
-        let results = context.database().write_for(context.caller.subject(), writes).await?;
-        for (record, result) in written.iter_mut().zip(results) {
-            if !is_written(result)? {
+        let results = database.write_for(context.caller.subject(), writes).await?;
+        for ((record, provenance), result) in written.iter_mut().zip(results) {
+            if is_written(result)? {
+                dates.extend(provenance.take());
+            } else {
                 record.action = MergeAction::Keep;
                 record.reason = Some("it was written here meanwhile".to_owned());
             }
         }
     }
-    merged.records.append(&mut written);
+    if !is_dry_run && !dates.is_empty() {
+        // System records fit on any disk, and these have no condition.
+        database.write(dates).await?;
+    }
+    merged.records.extend(written.into_iter().map(|(record, _)| record));
     Ok(merged)
 }
 

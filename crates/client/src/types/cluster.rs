@@ -331,7 +331,7 @@ pub struct MergedRecord {
     pub name: String,
     /// What the merge did, or would do.
     pub action: MergeAction,
-    /// Why the record was kept.
+    /// Why the record was kept or withheld, or why adding it may be wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

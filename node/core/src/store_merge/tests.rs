@@ -1,5 +1,7 @@
+use proptest::prelude::*;
 use uuid::Uuid;
 
+use super::provenance::{Provenance, merge_again};
 use super::*;
 use crate::id::NodeId;
 use crate::key::Key;
@@ -146,4 +148,66 @@ fn later_metadata_of_an_earlier_format_makes_a_prefix_private() {
         (version(20, with_mode("cdwr--wr---r")), version(30, with_mode("cdwr--------")));
     let record = RecordId::meta(Key::client("hr").unwrap());
     assert_eq!(step(&record, Some(&ours), &theirs).body(), Some(theirs.body));
+}
+
+/// What a store has of a record after each of these versions was merged into it, at times that are later than all.
+fn merge_in_turn(mut ours: Option<Version>, stores: &[Version]) -> Option<Body> {
+    let record = RecordId::value(Key::client("a").unwrap());
+    let mut saved: Option<Version> = None;
+    let carry_out = |command: &Command, millis| match command {
+        Command::Put { body, uuid, .. } => Version { uuid: *uuid, ..version(millis, body.clone()) },
+        Command::Delete { uuid, .. } => Version { uuid: *uuid, ..version(millis, Body::Tombstone) },
+        other => panic!("{other:?}"),
+    };
+    for (now, theirs) in (100..).zip(stores) {
+        let provenance = saved.as_ref().map(|saved| Provenance::parse(saved).unwrap());
+        let dated = ours.clone().map(|ours| match &provenance {
+            Some(provenance) => provenance.redate(ours),
+            None => ours,
+        });
+        let (step, provenance) =
+            merge_again(&record, (dated.as_ref(), provenance.as_ref()), theirs, &context());
+        ours = step.command().map(|command| carry_out(command, now)).or(ours);
+        let id = VersionId::new(Uuid::new_v4());
+        saved = provenance.map(|provenance| carry_out(&provenance.command(id), now)).or(saved);
+    }
+    ours.map(|ours| ours.body).filter(|body| *body != Body::Tombstone)
+}
+
+proptest! {
+    #[test]
+    fn the_latest_write_wins_in_whatever_order_stores_are_merged(
+        dates in Just((20..26).collect::<Vec<u64>>()).prop_shuffle(),
+        bodies in prop::collection::vec(prop::option::of(prop::sample::select(&["1", "2"][..])), 2..6),
+        has_own in any::<bool>(),
+        repeated in any::<prop::sample::Index>(),
+    ) {
+        let write = |(millis, json): (u64, Option<&'static str>)| {
+            json.map_or_else(|| version(millis, Body::Tombstone), |json| value(millis, json))
+        };
+        let mut writes: Vec<Version> = dates.into_iter().zip(bodies).map(write).collect();
+        writes.push(repeated.get(&writes).clone());
+        let latest = writes.iter().max_by_key(|write| write.rank()).unwrap().body.clone();
+        let own = has_own.then(|| writes.remove(0));
+        prop_assert_eq!(merge_in_turn(own, &writes), Some(latest).filter(|body| *body != Body::Tombstone));
+    }
+}
+
+#[test]
+fn a_user_is_disabled_again_unless_the_cluster_has_a_later_word_and_gains_no_scope() {
+    let record = RecordId::value(AccountPath::User("ann".parse().unwrap()).key().unwrap());
+    let enabled = |millis| value(millis, r#"{"disabled":false,"id":1,"scopes":[]}"#);
+    let disabled = value(30, r#"{"disabled":true,"id":1,"scopes":["read"]}"#);
+    assert!(revocations::is_revocation(&record, &disabled));
+    assert!(!revocations::is_revocation(&record, &enabled(30)));
+    let repeat = |ours: Option<&Version>| {
+        revocations::repeat(&record, ours, &disabled, UnixMillis(100), VersionId::new(Uuid::nil()))
+    };
+    let body = MergeStep::Replace(repeat(Some(&enabled(20))).unwrap()).body().unwrap();
+    assert_eq!(fields::value(&body, Field::Disabled), true);
+    assert_eq!(fields::value(&body, Field::Scopes), serde_json::json!([]));
+    let namesake = value(20, r#"{"disabled":false,"id":2,"scopes":[]}"#);
+    for ours in [None, Some(&enabled(40)), Some(&namesake), Some(&disabled)] {
+        assert_eq!(repeat(ours), None, "{ours:?}");
+    }
 }

@@ -15,7 +15,7 @@ use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
 use super::change::{put, write};
-use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
+use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
 use crate::node::Node;
 use crate::storage::writer::{Applied, SubmitError, Write};
 
@@ -33,8 +33,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
     let shutdown = node.database().lifecycle().ending_tasks().clone();
-    let auth_enabled = node.database().settings().auth_enabled;
-    if auth_enabled && shutdown.run_until_cancelled(create_first_accounts(&node)).await.is_none() {
+    if shutdown.run_until_cancelled(prepare_accounts(&node)).await.is_none() {
         return;
     }
     let mut ticks = tokio::time::interval(INTERVAL);
@@ -62,17 +61,18 @@ async fn reseal_keys(node: &Arc<Node>) -> Result<(), AccountError> {
     if writes.is_empty() { Ok(()) } else { write(node, Subject::Node, writes).await }
 }
 
-/// Waits until the node has caught up with its cluster. Then creates the first accounts if there are none.
-async fn create_first_accounts(node: &Arc<Node>) {
+/// Waits until the node has caught up with its cluster. Then repeats the revocations of an earlier store, and creates the
+/// first accounts if there are none. No token is accepted before.
+async fn prepare_accounts(node: &Arc<Node>) {
     node.wait_until_synced().await;
     loop {
-        match try_create_first_accounts(node).await {
+        match try_prepare_accounts(node).await {
             Ok(()) => break,
             Err(AccountError::Submit(SubmitError::Stopping)) => return,
             Err(error) => {
                 static FAILURES: LogThrottle<()> = LogThrottle::new();
                 if let Some(withheld) = FAILURES.admit(()) {
-                    tracing::warn!(%error, withheld, "cannot create the first accounts; trying again");
+                    tracing::warn!(%error, withheld, "cannot prepare the accounts; trying again");
                 }
             }
         }
@@ -81,8 +81,9 @@ async fn create_first_accounts(node: &Arc<Node>) {
     node.database().authenticator().set_ready();
 }
 
-async fn try_create_first_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
-    if !write_root_records(node).await? {
+async fn try_prepare_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
+    revocations::repeat_all(node.database()).await?;
+    if !node.database().settings().auth_enabled || !write_root_records(node).await? {
         return Ok(());
     }
     let created = create_root_token(node).await?;

@@ -1,11 +1,11 @@
 //! Reads what this store has, so that `kvs_core::store_merge` can decide about each record of the other one.
 
 use kvs_core::id::NodeTag;
+use kvs_core::members::Member;
 use kvs_core::seen::Seen;
 use kvs_core::store_merge::access::{opens, reveals};
-use kvs_core::store_merge::{
-    MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged, merge_record,
-};
+use kvs_core::store_merge::provenance::{Provenance, merge_again};
+use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged};
 use kvs_core::wire::VersionError;
 use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
 
@@ -29,10 +29,22 @@ impl Offered {
     }
 }
 
+/// What becomes of one record.
+pub(super) struct Planned {
+    pub(super) record: RecordId,
+    pub(super) step: MergeStep,
+    /// To be saved once the step is carried out.
+    pub(super) provenance: Option<Provenance>,
+    /// Whether this store may have deleted the record that is added, and purged its tombstone.
+    pub(super) may_be_purged: bool,
+}
+
 pub(super) struct Planner {
     batch: MergeBatch,
     /// What this store had seen when it gave up the other one.
     receipt: Seen,
+    /// Whether the two stores were once one.
+    was_member: bool,
     purge_horizon: Timestamp,
     latest_date: UnixMillis,
     is_dry_run: bool,
@@ -52,7 +64,9 @@ impl Planner {
             let Body::Value(value) = version.body else { return None };
             serde_json::from_slice(&value.bytes().ok()?).ok()
         });
+        let record = batch.member.as_ref().and_then(|member| Member::record(member.node).ok());
         Ok(Self {
+            was_member: record.map(|record| view.row(&record)).transpose()?.flatten().is_some(),
             batch,
             receipt: receipt.unwrap_or_default(),
             purge_horizon,
@@ -65,18 +79,23 @@ impl Planner {
         &self,
         view: &View<'_>,
         offers: Vec<Offered>,
-    ) -> Result<Vec<(RecordId, MergeStep)>, StoreError> {
+    ) -> Result<Vec<Planned>, StoreError> {
         // The sender knows both cluster files, and has left out the tokens and signing keys if they differ.
         let has_same_cluster_file = true;
         let merged = offers
             .into_iter()
             .filter(|offered| is_merged(&offered.record, &offered.version, has_same_cluster_file));
-        merged.map(|offered| Ok((offered.record.clone(), self.step(view, &offered)?))).collect()
+        merged.map(|offered| self.step(view, &offered)).collect()
     }
 
-    fn step(&self, view: &View<'_>, offered: &Offered) -> Result<MergeStep, StoreError> {
+    fn step(&self, view: &View<'_>, offered: &Offered) -> Result<Planned, StoreError> {
         let Offered { record, version, earlier, .. } = offered;
-        let ours = view.row(record)?.map(|(_, version)| version);
+        let saved = Provenance::record(record).ok().map(|at| view.row(&at)).transpose()?.flatten();
+        let provenance = saved.and_then(|(_, saved)| Provenance::parse(&saved));
+        let ours = view.row(record)?.map(|(_, ours)| match &provenance {
+            Some(provenance) => provenance.redate(ours),
+            None => ours,
+        });
         let was_here = version.writes().all(|(node, timestamp)| {
             self.batch.remote_members.contains(&node)
                 || self.receipt.covers(NodeTag::of(node), timestamp)
@@ -92,7 +111,8 @@ impl Planner {
             is_replaced_here: looks_later && is_in_history(view, record, version.uuid)?,
             new_id: new_version_id(),
         };
-        let step = merge_record(record, ours.as_ref(), version, &context);
+        let (step, provenance) =
+            merge_again(record, (ours.as_ref(), provenance.as_ref()), version, &context);
         let withheld = match (step.body(), record.kind) {
             _ if self.batch.may_open || record.key.is_system() => None,
             (Some(body), Kind::Meta) => {
@@ -103,7 +123,14 @@ impl Planner {
             }
             _ => None,
         };
-        Ok(withheld.map_or(step, MergeStep::Withhold))
+        Ok(Planned {
+            record: record.clone(),
+            step: withheld.map_or(step, MergeStep::Withhold),
+            provenance,
+            may_be_purged: self.was_member
+                && ours.is_none()
+                && version.timestamp <= self.purge_horizon,
+        })
     }
 
     /// Whether users could read a value here who cannot in its own store.
@@ -116,7 +143,7 @@ impl Planner {
             && governor.is_none_or(|key| key.as_str().len() <= record.key.as_str().len())
         {
             let metadata = Offered { record, version, earlier: Vec::new(), governing: None };
-            if let Some(Body::Meta(merged)) = self.step(view, &metadata)?.body() {
+            if let Some(Body::Meta(merged)) = self.step(view, &metadata)?.step.body() {
                 here = Some(merged);
             }
         }

@@ -18,6 +18,7 @@ const KEPT: [&[u8]; 6] = [
     local::REJOINING,
     local::ADDRESSES,
 ];
+const KEPT_PREFIXES: [&[u8]; 2] = [audit_log::layout::LOCAL, local::REVOCATION];
 
 /// Columns without data of clients.
 const NODE_COLUMNS: [Column; 2] = [Column::Local, Column::Audit];
@@ -55,7 +56,7 @@ fn reset(store: &dyn Store, path: &Path) -> Result<(), StoreError> {
     let mut batch = Batch::default();
     let mut rows = store.scan(Column::Local, &[], &[0xff]);
     while let Some((name, _)) = rows.next()? {
-        if !KEPT.contains(&name) && !name.starts_with(audit_log::layout::LOCAL) {
+        if !KEPT.contains(&name) && !KEPT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             batch.delete(Column::Local, name);
         }
     }

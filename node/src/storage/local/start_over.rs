@@ -3,13 +3,15 @@
 //! Nothing is erased while the node runs: clients may write until its last moment. At the next start the store is first
 //! kept, and only then marked to be emptied (`reset.rs`). A crash between any two steps repeats the last one.
 
-use kvs_core::Timestamp;
 use kvs_core::engine::{Cause, Rejoining, StartOver};
+use kvs_core::store_merge::revocations::is_revocation;
+use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, Version};
 
 use super::cluster::is_unused;
 use super::{put_json, read_json};
+use crate::storage::records;
 use crate::storage::store::rows::local;
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
+use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
 
 /// Saves the decision for the next start.
 pub fn schedule(store: &dyn Store, start_over: &StartOver) -> Result<(), StoreError> {
@@ -53,6 +55,45 @@ pub fn carry_out<E: From<StoreError>>(
     batch.put(Column::Local, local::RESET, &[u8::from(start_over.cause != Cause::Stale)]);
     put_json(&mut batch, local::REJOINING, &start_over.rejoining)?;
     Ok(store.write(&batch, Flush::Synced)?)
+}
+
+/// Copies the revocations of the store into rows that outlast its reset.
+pub fn save_revocations(store: &dyn Store) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    for folder in ["_system/revoked", "_system/users", "_system/memberships"] {
+        let Ok(folder) = Key::system(folder) else { continue };
+        let (start, end) = Prefix::Under(folder).range(Kind::Value);
+        let mut rows = store.scan(Column::Data, &start, &end);
+        while let Some((row_key, row)) = rows.next()? {
+            let (_, version) = records::decode(row_key, row.to_vec())?;
+            if RecordId::decode(row_key).is_ok_and(|record| is_revocation(&record, &version)) {
+                batch.put(Column::Local, &[local::REVOCATION, row_key].concat(), row);
+            }
+        }
+    }
+    store.write(&batch, Flush::Synced)
+}
+
+/// What [`save_revocations`] has saved.
+pub fn revocations(store: &dyn Read) -> Result<Vec<(RecordId, Version)>, StoreError> {
+    let mut saved = Vec::new();
+    let mut rows = store.scan(Column::Local, local::REVOCATION, &end_of_revocations());
+    while let Some((name, row)) = rows.next()? {
+        let row_key = &name[local::REVOCATION.len()..];
+        let (_, version) = records::decode(row_key, row.to_vec())?;
+        saved.extend(RecordId::decode(row_key).ok().map(|record| (record, version)));
+    }
+    Ok(saved)
+}
+
+/// For after they were written again.
+pub fn delete_revocations(store: &dyn Store) -> Result<(), StoreError> {
+    let range = (local::REVOCATION, &*end_of_revocations());
+    delete_range(store, Column::Local, range, |batch| store.write(&batch, Flush::Later))
+}
+
+fn end_of_revocations() -> Vec<u8> {
+    [local::REVOCATION, &[0xff]].concat()
 }
 
 #[cfg(test)]

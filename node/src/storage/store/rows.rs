@@ -279,6 +279,8 @@ pub mod local {
     pub const START_OVER: &[u8] = b"start_over";
     /// What an empty node remembers of the time before it started over.
     pub const REJOINING: &[u8] = b"rejoining";
+    /// Followed by a record: a revocation of the store that the node gave up, until it is written again.
+    pub const REVOCATION: &[u8] = b"revocation/";
     /// Where this node and its peers were last.
     pub const ADDRESSES: &[u8] = b"addresses";
     /// Exists from the request to delete all data until that is done.
