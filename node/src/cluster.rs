@@ -13,6 +13,7 @@ pub mod replication;
 mod search;
 mod secrets;
 mod site_leave;
+mod site_rejoin;
 mod start;
 mod status;
 mod waiting;
@@ -31,13 +32,14 @@ use kvs_core::{Format, NodeId};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use address::{advertised as advertised_address, link_port};
+pub use address::{advertised as advertised_address, link_port, peer_port};
 pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
 pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
 pub use own_file::{
     UnusableFile, check as check_own_file, load as load_own_file, path as own_file_path,
 };
 pub use site_leave::LeaveSiteError;
+pub use site_rejoin::{RejoinSiteError, refusal_of_site};
 pub use start::{Plan, plan, start};
 pub use status::{convergence, has_recent_proof, phase_name};
 

@@ -110,6 +110,7 @@ enum Command {
     Site(site::Sites),
     Edge(edge::Edges),
     Clock(offline::Clock),
+    #[command(hide = true)]
     ResetIdentity(offline::ResetIdentity),
     // It is for demonstrations, and its name is one letter away from `conflicts`.
     #[command(hide = true)]

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use kvs_config::Settings;
 use kvs_core::audit::Subject;
+use kvs_core::engine::{Cause, StartOver};
 use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_system::time::Clock as _;
@@ -158,6 +159,25 @@ impl Database {
     pub(crate) fn start_leaving(&self) {
         self.admin.depart(Departure::Leaving);
         self.writer.close_to_clients();
+    }
+
+    /// Restarts the node, which then keeps its store and empties it.
+    pub(crate) fn start_over(&self, start_over: &StartOver) {
+        let reason = match start_over.cause {
+            Cause::Stale => "this node missed deletes whose tombstones were purged",
+            Cause::Forgotten => "this node is no longer a member",
+            Cause::NewIdentity | Cause::Rejoin => "this node was asked to join again",
+            Cause::Unused => {
+                "this node has met another store, and no client has written to its own"
+            }
+        };
+        tracing::warn!("{reason}, so it starts over as an empty node");
+        match local::start_over::schedule(self.store(), start_over) {
+            Ok(()) => self.lifecycle.request_restart(),
+            Err(error) => {
+                self.lifecycle.fail(format!("{reason}, but it cannot start over: {error}"));
+            }
+        }
     }
 
     /// The node is no longer a member of its cluster.

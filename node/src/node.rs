@@ -50,7 +50,9 @@ impl HealthMode {
 /// Writes of clients are refused, because other nodes would not accept them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unwritable {
-    #[error("another process runs with this node's id: stop one, and `kvs reset-identity` it")]
+    #[error(
+        "another process runs with this node's id: stop the copy, and run `kvs cluster rejoin CONFIG` for it"
+    )]
     DuplicateNode,
 }
 

@@ -1,7 +1,8 @@
 //! The actions of `kvs cluster`, which `node/src/commands/cluster.rs` lists.
 
 pub mod file;
-pub mod rejoin;
+pub mod joining;
+pub mod remove;
 pub mod status;
 pub mod sync;
 
@@ -45,20 +46,8 @@ enum ModeArgument {
     ReadOnly,
 }
 
-/// Remove a node from its cluster permanently, without losing data.
-///
-/// The node refuses writes, waits until another member has all of its data, and is then no member any more, so that
-/// purging tombstones no longer depends on it. Stop it afterwards. Its data directory stays, but it serves no data, also
-/// after a restart, until `kvs cluster rejoin`. For a restart or an update, just stop the node.
-///
-/// The node goes on leaving if this command is interrupted. It needs a member that stays; until it has found one, a restart
-/// of the node cancels the leave.
-///
-/// A node that is lost cannot leave: use `kvs member forget` on another one.
+/// Make the node hand its data over and leave, as `kvs cluster remove` does with its own name
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  kvs cluster leave --server http://127.0.0.1:8083 && kvs stop node3")]
 pub struct Leave {
     /// Do not ask for confirmation
     #[arg(long, short)]

@@ -11,12 +11,11 @@ use crate::remote::Remote;
 use crate::site::UNKNOWN_NODES;
 use crate::{CommandResult, Failure, format, terminal};
 
-/// List the members of a cluster, or remove one that is lost.
+/// List the members of a cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Examples:
-  kvs member list
-  kvs member forget node3")]
+Example:
+  kvs member list")]
 pub struct Members {
     #[command(subcommand)]
     action: Action,
@@ -25,6 +24,7 @@ pub struct Members {
 #[derive(Debug, Subcommand)]
 enum Action {
     List(List),
+    #[command(hide = true)]
     Forget(Forget),
 }
 
@@ -35,22 +35,18 @@ struct List {
     remote: Remote,
 }
 
-/// Remove a lost member from its cluster.
-///
-/// Tombstones can then be purged without it. Writes that only this member had are lost to the cluster. If it comes back, it
-/// keeps its store for `kvs cluster kept --merge`, and starts again as an empty node. Refused for a member that is
-/// reachable: stop it, or use `kvs cluster leave`.
+/// Remove a lost member, as `kvs cluster remove` does
 #[derive(Debug, Args)]
-struct Forget {
+pub(crate) struct Forget {
     /// Id of the member, its first characters, or its name if that is unique
-    node: String,
+    pub(crate) node: String,
 
     /// Do not ask for confirmation
     #[arg(long, short)]
-    yes: bool,
+    pub(crate) yes: bool,
 
     #[command(flatten)]
-    remote: Remote,
+    pub(crate) remote: Remote,
 }
 
 impl Members {
@@ -78,7 +74,7 @@ impl List {
 }
 
 impl Forget {
-    async fn run(self, environment: &Environment) -> CommandResult {
+    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         let node = &complete_id(&client, self.node).await?;
         let question = format!(

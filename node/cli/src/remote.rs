@@ -136,7 +136,7 @@ impl Remote {
     }
 
     /// A client for commands about the node itself. Of several nodes, it uses the first that accepts connections, whatever its
-    /// state: a repeated `kvs cluster leave` must not remove the next one.
+    /// state: a repeated `kvs cluster remove` must not remove the next one.
     pub fn node_client(&self, environment: &Environment) -> Result<Client, Failure> {
         let addresses = self.addresses(environment)?;
         let reached = match addresses.as_slice() {

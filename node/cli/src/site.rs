@@ -14,15 +14,13 @@ use crate::{CommandResult, Failure, output, terminal};
 pub(crate) const UNKNOWN_NODES: &str =
     "as may those of nodes that joined through it while it was unreachable";
 
-/// List the sites of a cluster, or remove one.
+/// List the sites of a cluster.
 ///
 /// A site is a Kubernetes cluster or a group of machines whose nodes reach each other directly. Links connect the sites.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Examples:
-  kvs site list
-  kvs site leave           on a node of the site that leaves
-  kvs site forget iad      on a node of a site that stays")]
+Example:
+  kvs site list")]
 pub struct Sites {
     #[command(subcommand)]
     action: Action,
@@ -31,7 +29,9 @@ pub struct Sites {
 #[derive(Debug, Subcommand)]
 enum Action {
     List(List),
+    #[command(hide = true)]
     Leave(Leave),
+    #[command(hide = true)]
     Forget(Forget),
 }
 
@@ -45,41 +45,29 @@ struct List {
     remote: Remote,
 }
 
-/// Remove the site of a node from its cluster permanently, without losing data.
-///
-/// Its members leave one by one, as with `kvs cluster leave`, and the last one hands all data over to another site. Stop
-/// them afterwards. The command changes nothing if a member of the site is unreachable, if no link works, or if other sites
-/// are connected only through this one.
-///
-/// The site goes on leaving if this command is interrupted. If the node restarts meanwhile, run the command again on a
-/// member that has not left.
+/// Make the site of the node hand its data over and leave, as `kvs cluster remove --site` does
 #[derive(Debug, Args)]
-struct Leave {
+pub(crate) struct Leave {
     /// Do not ask for confirmation
     #[arg(long, short)]
-    yes: bool,
+    pub(crate) yes: bool,
 
     #[command(flatten)]
-    remote: Remote,
+    pub(crate) remote: Remote,
 }
 
-/// Remove all members of a lost site from the cluster.
-///
-/// Tombstones can then be purged without them. Writes that only this site had are lost to the cluster. If it comes back, it
-/// keeps its data, but its links are refused. A site that is reachable cannot be forgotten: run `kvs site leave` there.
-///
-/// This also gives up nodes that joined the site while it was unreachable, although no other site lists them.
+/// Remove all members of a lost site, as `kvs cluster remove --site` does
 #[derive(Debug, Args)]
-struct Forget {
+pub(crate) struct Forget {
     /// Name of the site
-    site: SiteName,
+    pub(crate) site: SiteName,
 
     /// Do not ask for confirmation
     #[arg(long, short)]
-    yes: bool,
+    pub(crate) yes: bool,
 
     #[command(flatten)]
-    remote: Remote,
+    pub(crate) remote: Remote,
 }
 
 impl Sites {
@@ -107,11 +95,11 @@ impl List {
 }
 
 impl Leave {
-    async fn run(self, environment: &Environment) -> CommandResult {
+    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
         let status = client.full().cluster().await?;
         let site = status.site.as_ref().ok_or_else(|| {
-            Failure::new("this node belongs to no site; it leaves with `kvs cluster leave`")
+            Failure::new("this node belongs to no site; it leaves with `kvs cluster remove`")
         })?;
         let cluster = status.cluster;
         let question = format!(
@@ -151,7 +139,7 @@ fn leave_progress(name: &str, status: &ClusterStatus) -> String {
 }
 
 impl Forget {
-    async fn run(self, environment: &Environment) -> CommandResult {
+    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         let site = self.site.as_str();
         let question = format!(

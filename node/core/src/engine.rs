@@ -85,6 +85,7 @@ pub use interface::{
     Config, Effect, ForgetError, Host, Input, LocalStateUpdate, PersistedState, RefusedBy, Report,
     RequestId, ScannedPage, UpgradeError,
 };
+pub use link_checks::allows_rejoin;
 pub use links::{LinkEvent, SiteLink};
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use rounds::ROUND_INTERVALS;

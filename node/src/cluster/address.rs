@@ -66,7 +66,8 @@ fn bind_both(wanted: SocketAddr) -> Result<(PeerServer, UdpSocket), ClusterError
     }
 }
 
-fn peer_port(settings: &Settings) -> Result<u16, ClusterError> {
+/// The number of the peer port, which is 0 if the system chooses it.
+pub fn peer_port(settings: &Settings) -> Result<u16, ClusterError> {
     match (settings.peer_port, settings.port) {
         (Some(port), _) => Ok(port),
         // If the system chooses the port for clients, it also chooses this one.

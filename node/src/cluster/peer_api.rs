@@ -13,7 +13,7 @@ use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use tokio::sync::watch;
 
-use super::{ClusterSlot, site_leave};
+use super::{ClusterSlot, site_leave, site_rejoin};
 use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, log_stream};
 use crate::database::Database;
 use crate::storage::audit_log::{self, ProofError};
@@ -59,6 +59,11 @@ impl PeerHandler for PeerApi {
                 }
                 (PeerRoute::Leave, PeerRole::Node(_)) => {
                     Ok(json(&site_leave::leave_with_site(&self.database, &self.engine).await))
+                }
+                (PeerRoute::Rejoin, PeerRole::Node(_)) => {
+                    site_rejoin::rejoin_with_site(&self.database, &body)
+                        .map(|()| json(&()))
+                        .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))
                 }
                 (route, PeerRole::Node(node)) => self.replicate(node, route, &body).await,
                 _ => Err(ErrorReply::new(403, "not-a-node", "this route is for nodes")),

@@ -7,11 +7,12 @@ mod merge;
 mod new_site;
 pub(super) mod own_node;
 mod plain_file;
+mod rejoin;
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use kvs_cli::cluster::{Leave, Mode, Upgrade, file, rejoin, status, sync};
+use kvs_cli::cluster::{Leave, Mode, Upgrade, file, remove, status, sync};
 use kvs_cli::{CommandResult, Failure, block_on};
 use kvs_system::config::Environment;
 
@@ -41,13 +42,15 @@ enum Action {
     New(file::New),
     Invite(invite::Invite),
     Join(join::Join),
-    Status(status::Status),
-    Sync(sync::Sync),
-    Mode(Mode),
-    Leave(Leave),
+    Remove(remove::Remove),
     Rejoin(rejoin::Rejoin),
     Merge(merge::Merge),
     Kept(kept::Kept),
+    Status(status::Status),
+    Sync(sync::Sync),
+    Mode(Mode),
+    #[command(hide = true)]
+    Leave(Leave),
     Rotate(file::Rotate),
     Upgrade(Upgrade),
 }
@@ -62,7 +65,8 @@ impl Cluster {
             Action::Sync(sync) => block_on(sync.run(&environment)),
             Action::Mode(mode) => block_on(mode.run(&environment)),
             Action::Leave(leave) => block_on(leave.run(&environment)),
-            Action::Rejoin(rejoin) => block_on(rejoin.run(&environment)),
+            Action::Remove(remove) => block_on(remove.run(&environment)),
+            Action::Rejoin(rejoin) => rejoin.run(environment),
             Action::Merge(merge) => merge.run(&environment),
             Action::Kept(kept) => kept.run(&environment),
             Action::Upgrade(upgrade) => block_on(upgrade.run(&environment)),

@@ -16,7 +16,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Pass keys to programs", &["env", "render"]),
     ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "audit"]),
     ("Move and back up data", &["export", "import", "backup"]),
-    ("Operate a cluster", &["cluster", "member", "site", "edge", "clock", "reset-identity"]),
+    ("Operate a cluster", &["cluster", "member", "site", "edge", "clock"]),
     ("Set up a machine", &["config", "systemd", "completions", "bench"]),
 ];
 

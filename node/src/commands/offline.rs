@@ -1,4 +1,4 @@
-//! `kvs clock repair` and `kvs reset-identity`: commands that work on the data of a stopped node.
+//! `kvs clock repair` and `kvs cluster rejoin CONFIG`: commands that work on the data of a stopped node.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -52,17 +52,8 @@ struct Repair {
     settings: SettingFlags,
 }
 
-/// Make a stopped node a new, empty node of its cluster.
-///
-/// Use it if a data directory is a copy of another node's, since two nodes must not run under one id. When the node
-/// starts, it keeps its store as a backup (see `kvs cluster kept`), gets a new id, joins through its `seed_nodes` and
-/// copies all data from other nodes.
+/// Make a stopped node a new, empty node of its cluster, as `kvs cluster rejoin CONFIG` does
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  kvs stop node2
-  kvs reset-identity node2
-  kvs start node2")]
 pub(super) struct ResetIdentity {
     /// Configuration file of the node, with or without .yaml [default: config.yaml]
     #[arg(value_name = "CONFIG")]
@@ -104,6 +95,10 @@ impl Repair {
 }
 
 impl ResetIdentity {
+    pub(super) const fn of(config: Option<PathBuf>, discard: bool, yes: bool) -> Self {
+        Self { config, discard, yes, settings: SettingFlags(Vec::new()) }
+    }
+
     pub(super) fn run(self, environment: Environment) -> CommandResult {
         let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
         let StoppedNode { settings, store, .. } = &node;
@@ -130,7 +125,14 @@ impl ResetIdentity {
             format!("{dir} will be emptied when the node starts, and {consequence}. Continue?");
         terminal::confirm(self.yes, &question)?;
         local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
-        output::line(format_args!("{dir} will be a new, empty node at its next start"))
+        output::line(format_args!("{dir} will be a new, empty node at its next start"))?;
+        if let Some(identity) = local::identity(store)? {
+            output::notice(format_args!(
+                "unless another node runs with its former id, remove that afterwards: kvs cluster remove {}",
+                identity.node
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -16,7 +16,7 @@ use thiserror::Error;
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
 use crate::backup::BeginError;
-use crate::cluster::LeaveSiteError;
+use crate::cluster::{LeaveSiteError, RejoinSiteError};
 use crate::database::admin::ReadOnlyByConfiguration;
 use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
@@ -103,13 +103,15 @@ pub enum Problem {
     NotMember,
     #[error(
         "this node has not left its cluster, and reaches no node of another store, so there is nothing \
-         for it to join"
+         for it to join; to make it a new node all the same, stop it and run `kvs cluster rejoin CONFIG`"
     )]
     NothingToRejoin,
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
     #[error("the site stays in its cluster: {0}")]
     SiteStays(#[from] LeaveSiteError),
+    #[error("the site keeps its store: {0}")]
+    SiteKeepsStore(#[from] RejoinSiteError),
     #[error("the cluster keeps its current data format: {0}")]
     NotUpgraded(UpgradeError),
     #[error("header kvs-session: {0}")]
@@ -135,7 +137,7 @@ pub enum NotForgotten {
     #[error("a node cannot remove itself: send this to another member, or let this node leave")]
     Itself,
     #[error(
-        "{0} is reachable and would lose its data: let it leave (`kvs cluster leave` on it), or stop it first"
+        "{0} is reachable and would lose its data: let it leave (`kvs cluster remove` on it), or stop it first"
     )]
     Reachable(String),
     #[error("this node is not a member of the cluster itself; use another node")]
@@ -287,7 +289,9 @@ impl Problem {
             }
             Self::OnlyMember => (S::CONFLICT, "only-member", "Only member"),
             Self::NotMember => (S::CONFLICT, "not-a-member", "Not a member"),
-            Self::NothingToRejoin => (S::CONFLICT, "nothing-to-rejoin", "Nothing to join"),
+            Self::NothingToRejoin | Self::SiteKeepsStore(_) => {
+                (S::CONFLICT, "nothing-to-rejoin", "Nothing to join")
+            }
             Self::NotForgotten(NotForgotten::Unknown(_)) => {
                 (S::NOT_FOUND, "member-unknown", "No such member")
             }

@@ -212,6 +212,9 @@ pub static ROUTES: &[Route] = &[
     Route::post("site_leave", "/cluster/site/leave", Endpoint::Plain(&site::leave))
         .access(CLUSTER)
         .describe(site::describe_leave),
+    Route::post("site_rejoin", "/cluster/site/rejoin", Endpoint::Plain(&site::rejoin))
+        .access(CLUSTER)
+        .describe(site::describe_rejoin),
     Route::post("site_forget", "/cluster/site/forget", Endpoint::Plain(&site::forget))
         .access(CLUSTER)
         .body(BodyRule::Value)

@@ -27,7 +27,7 @@ const UNKNOWN_NODE: &str = "an unknown node (a new member, or a node of another 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "this node lacks writes that this session knows, from {}; try again or use another node, and remove a \
-     member that is lost for good with `kvs member forget`",
+     member that is lost for good with `kvs cluster remove`",
     .origins.join(", ")
 )]
 pub struct Behind {

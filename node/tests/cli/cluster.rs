@@ -213,7 +213,7 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
     machine.run(["stop", "node3"]);
 
     let reachable = machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]);
-    one_line(&{ reachable }.assert().code(1), ["node2 is reachable", "kvs cluster leave"]);
+    one_line(&{ reachable }.assert().code(1), ["node2 is reachable", "kvs cluster remove"]);
     machine.run(["stop", "node2"]);
     let forget =
         || machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]).output();

@@ -237,3 +237,33 @@ fn the_only_running_node_joins_and_a_new_one_only_if_none_runs() {
     join(&empty).success();
     assert!(empty.path("config.yaml").exists());
 }
+
+#[test]
+fn a_node_refuses_its_own_invitation() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    let invitation = invite(&machine, "node1");
+    let config = || std::fs::read_to_string(machine.path("node1.yaml")).unwrap();
+    let before = config();
+    one_line(
+        &join(&machine, &invitation, "node1").assert().code(1),
+        ["made the invitation itself", "nothing was changed"],
+    );
+    assert_eq!(config(), before);
+}
+
+#[test]
+fn one_command_removes_a_working_node_and_a_lost_one() {
+    let machine = Machine::new();
+    let [first, ..] = machine.cluster(["node1", "node2", "node3"]);
+    let remove =
+        |node, at| machine.kvs(["cluster", "remove", node, "--yes", "--local", at]).assert();
+    one_line(&remove("node3", "node1").code(1), ["node3 is reachable"]);
+    assert!(stdout(&remove("node3", "node3").success()).contains("node3 has left"));
+    machine.run(["stop", "node2"]);
+    wait::block_until("node2 is removed", || {
+        remove("node2", "node1").get_output().status.success()
+    });
+    let peers = machine.cluster_status(&first)["peers"].to_string();
+    assert!(!peers.contains(r#""standing":"joined""#), "{peers}");
+}

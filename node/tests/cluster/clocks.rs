@@ -256,7 +256,7 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
     let repair = offline(&clock.home, "clock repair");
     assert!(
         !repair.status.success()
-            && String::from_utf8_lossy(&repair.stderr).contains("reset-identity")
+            && String::from_utf8_lossy(&repair.stderr).contains("cluster rejoin")
     );
 
     assert!(offline(&clock.home, "reset-identity --yes").status.success());

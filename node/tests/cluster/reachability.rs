@@ -138,7 +138,7 @@ async fn a_member_whose_address_a_new_node_has_taken_is_shown_with_the_way_out()
     second.kill();
     homes[1].wipe();
     let _second = homes[1].start();
-    wait_for_note(&first, "if it has replaced this member, run `kvs member forget`").await;
+    wait_for_note(&first, "if it has replaced this member, run `kvs cluster remove`").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

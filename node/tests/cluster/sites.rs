@@ -3,6 +3,7 @@
 mod clients;
 mod commands;
 mod refusals;
+mod rejoin;
 
 use std::time::Duration;
 

@@ -185,6 +185,15 @@ impl Client {
         self.call(self.request(Method::POST, self.route("cluster/site/leave"))).await
     }
 
+    /// Makes all reachable members of the node's site keep their stores as backups, and copy the data of another site.
+    /// Returns the status of the node before.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless another site refuses the store of this one, and no link works.
+    pub async fn rejoin_site(&self) -> Result<full::ClusterStatus, ClientError> {
+        self.call(self.request(Method::POST, self.route("cluster/site/rejoin"))).await
+    }
+
     /// Removes all members of another site. Writes that only they have are lost to the cluster.
     ///
     /// # Errors

@@ -98,7 +98,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
 }
 
 /// The names of the reachable nodes that have another store, if there are any.
-pub(super) fn founded_apart(status: &ClusterStatus) -> Option<String> {
+pub fn founded_apart(status: &ClusterStatus) -> Option<String> {
     let others = status.peers.iter().filter(|peer| peer.founded_apart);
     let names: Vec<String> = others.map(|peer| status.called(peer.id)).collect();
     (!names.is_empty()).then(|| names.join(", "))

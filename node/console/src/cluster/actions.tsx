@@ -109,7 +109,7 @@ function Forget({ node, reload }: { node: ClusterNode; reload: () => void }) {
   const call: Call = { method: "POST", path: "cluster/forget", json: { node: node.id } };
   const dialog = asks && <ForgetDialog node={node} onClose={() => setAsks(false)} reload={reload} />;
   return (
-    <Entry button={button} lines={() => commandLines(identity, ["member forget", node.id], call)} dialog={dialog}>
+    <Entry button={button} lines={() => commandLines(identity, ["cluster remove", node.id], call)} dialog={dialog}>
       Only if it is lost for good. A node that is only stopped returns by itself when it is started.
     </Entry>
   );

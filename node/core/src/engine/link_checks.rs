@@ -13,6 +13,14 @@ use crate::version::{Body, Version};
 use crate::watermarks::Staleness;
 use crate::wire::{Hello, Refusal};
 
+/// Nodes report the error of a link to each other as a text, so this advice in it is what marks such an error.
+const REJOIN: &str = "run `kvs cluster rejoin`";
+
+/// Whether this error of a link ends if this site gives up its store.
+pub fn allows_rejoin(error: &str) -> bool {
+    error.contains(REJOIN)
+}
+
 impl Engine {
     /// Why two gateways with data must not replicate. Both decide from the same facts.
     pub(super) fn check_remote_store<H: Host>(&self, hello: &Hello, host: &H) -> Option<Refusal> {
@@ -117,17 +125,18 @@ fn is_this_site_outdated(refusal: &Refusal, by: RefusedBy) -> bool {
 fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> {
     let (this, other) = ("this site", &*format!("site {site}"));
     let (refusing, refused) = if by == RefusedBy::ThisNode { (this, other) } else { (other, this) };
+    // A copy of a stale site would bring deleted keys back, so only that site may give way.
     let stale = |site: &str| {
+        let advice = if site == this { &*format!("{REJOIN} here") } else { "it has to rejoin" };
         format!(
-            "{site} has missed deletes whose tombstones were purged. It keeps its data; save its \
-             writes, and let it join again as an empty site"
+            "{site} has missed deletes whose tombstones were purged. It keeps its data; {advice}"
         )
     };
     // The site that was cut off may be the one that has forgotten the other.
     let forgotten = |site: &str, at: &str| {
         format!(
-            "{site} was removed from the cluster, according to {at}. Both keep their data; save the \
-             writes of one of them, and let it join again as an empty site"
+            "{site} was removed from the cluster, according to {at}. Both keep their data; {REJOIN} at \
+             the site that is to give way"
         )
     };
     Some(match refusal {
@@ -140,7 +149,7 @@ fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> 
         Refusal::RefusingNodeWasForgotten => forgotten(refusing, refused),
         Refusal::FoundedApart => format!(
             "{other} has another store: the two were founded apart, or have forgotten each other. \
-             Both keep their data; correct `links`, or let one of them join again as an empty site"
+             Both keep their data; correct `links`, or {REJOIN} at the site that is to give way"
         ),
         refusal => format!("{refusing} refuses {refused}: {refusal}"),
     })

@@ -8,6 +8,7 @@
 //! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame), [`Forwarded`](super::Forwarded) |
 //! | `ConfirmWrites` | `node/src/cluster/replication/acks/request.rs` |
 //! | `Leave` | no request; the response is JSON, `true` once the node has left |
+//! | `Rejoin` | JSON of [`StartOver`](crate::engine::StartOver), or nothing to ask whether the node has this route |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
 //! | `Audit` | JSON: `node/src/storage/audit_log/heads.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
@@ -83,6 +84,8 @@ pub enum PeerRoute {
     Proofs,
     /// Makes the node leave the cluster together with its site.
     Leave,
+    /// Makes the node start over together with its site.
+    Rejoin,
 }
 
 struct Row {
@@ -130,11 +133,12 @@ static TABLE: [Row; PeerRoute::COUNT] = {
         row(Is::Scan,            "scan",    Nodes,            (SMALL,  LARGE)),
         row(Is::Proofs,          "proofs",  Nodes,            (SMALL,  MEDIUM)),
         row(Is::Leave,           "leave",   Nodes,            (SMALL,  SMALL)),
+        row(Is::Rejoin,          "rejoin",  Nodes,            (SMALL,  SMALL)),
     ]
 };
 
 impl PeerRoute {
-    pub const COUNT: usize = 20;
+    pub const COUNT: usize = 21;
 
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.route)

@@ -73,7 +73,7 @@ pub enum RecordError {
     )]
     Rescued(String),
     #[error(
-        "key {} was private on its node, and an import sets no modes; use `kvs cluster kept --merge`, or set the mode and \
+        "key {} was private on its node, and an import sets no modes; use `kvs cluster merge`, or set the mode and \
          remove `private` from the record",
         escaped(.0)
     )]

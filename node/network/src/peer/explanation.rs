@@ -27,7 +27,7 @@ impl PeerError {
                  firewalls in both directions"
             ),
             Self::NotExpected { .. } => "another node answers there; if it has replaced this \
-                                         member, run `kvs member forget`"
+                                         member, run `kvs cluster remove`"
                 .to_owned(),
             Self::Outsider { reason, .. } => format!(
                 "it and this node do not accept each other, so it has another cluster file or is \

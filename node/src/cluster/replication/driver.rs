@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
-    Cause, Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent, LogPosition,
-    PeerCheck, Phase, ReplicationStatus, StartOver, UpgradeError,
+    Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent, LogPosition, PeerCheck,
+    Phase, ReplicationStatus, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::session::Session;
@@ -25,7 +25,6 @@ use super::forwarding::ForwardQueues;
 use super::log_stream::{self, LogMessage};
 use super::{NodeHost, PeerConnections, ReplicationMetrics, reports};
 use crate::database::Database;
-use crate::storage::local;
 
 /// Requests that may wait for the thread. Further senders wait.
 const QUEUE: usize = 256;
@@ -341,7 +340,7 @@ impl Driver {
             // Sending fails only while the node stops.
             Effect::Dial(address) => drop(self.dials.send(address)),
             Effect::CloseLink(peer) => self.connections.set_link(peer, None),
-            Effect::StartOver(start_over) => self.start_over(&start_over),
+            Effect::StartOver(start_over) => self.database.start_over(&start_over),
             Effect::MemberDeparted { node, state } => {
                 let how = if state == MemberState::Left { "left" } else { "was forgotten" };
                 tracing::warn!(%node, "a member {how}");
@@ -372,27 +371,6 @@ impl Driver {
         self.spawn(end.clone().run_until_cancelled_owned(following));
         if let Some((_, earlier)) = self.streams.insert(peer, (stream, end)) {
             earlier.cancel();
-        }
-    }
-
-    /// Restarts the node, which then keeps its store and empties it.
-    fn start_over(&self, start_over: &StartOver) {
-        let reason = match start_over.cause {
-            Cause::Stale => "this node missed deletes whose tombstones were purged",
-            Cause::Forgotten => "this node is no longer a member",
-            Cause::NewIdentity | Cause::Rejoin => "this node was asked to join again",
-            Cause::Unused => {
-                "this node has met another store, and no client has written to its own"
-            }
-        };
-        tracing::warn!("{reason}, so it starts over as an empty node");
-        match local::start_over::schedule(self.database.store(), start_over) {
-            Ok(()) => self.database.lifecycle().request_restart(),
-            Err(error) => {
-                self.database
-                    .lifecycle()
-                    .fail(format!("{reason}, but it cannot start over: {error}"));
-            }
         }
     }
 

@@ -10,7 +10,7 @@ pub(super) fn log(report: &Report) {
             %peer,
             "a peer has another store, which was founded apart: both keep their data, and do not \
              replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
-             `kvs cluster kept --merge` there. To keep them separate, correct `seed_nodes`"
+             `kvs cluster merge` there. To keep them separate, correct `seed_nodes`"
         ),
         Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
         Report::Refused { peer, refusal, by: RefusedBy::ThisNode } => {

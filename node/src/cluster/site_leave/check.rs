@@ -7,7 +7,7 @@ use thiserror::Error;
 /// No member has begun to leave.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum LeaveSiteError {
-    #[error("this node has no `site`; a single node leaves with `kvs cluster leave`")]
+    #[error("this node has no `site`; a single node leaves with `kvs cluster remove`")]
     NoSite,
     #[error("this node does not serve, or is leaving by itself; use another node of the site")]
     NotServing,
@@ -15,14 +15,14 @@ pub enum LeaveSiteError {
     OnlySite,
     #[error(
         "its member {0} is unreachable, and may have writes that are nowhere else; start it, or remove it \
-         with `kvs member forget`"
+         with `kvs cluster remove`"
     )]
     MemberDown(String),
     #[error("none of its links works, so it cannot hand its data over: {0}")]
     NoLink(String),
     #[error(
         "the sites {0} and {1} have no connection without it; add a link between them, or remove a lost \
-         site with `kvs site forget`"
+         site with `kvs cluster remove --site`"
     )]
     Separates(String, String),
 }

@@ -9,7 +9,7 @@ use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
-use kvs_config::{AdvertiseAddress, PEER_PORT_OFFSET, Settings};
+use kvs_config::{AdvertiseAddress, Settings};
 use kvs_core::SiteName;
 use kvs_system::config::{Environment, cluster_file};
 use serde_json::json;
@@ -141,8 +141,7 @@ impl Invite {
 }
 
 fn peer_port(settings: &Settings) -> Result<u16, Failure> {
-    let usual = settings.port.checked_add(PEER_PORT_OFFSET).filter(|_| settings.port != 0);
-    settings.peer_port.or(usual).filter(|port| *port != 0).ok_or_else(|| {
+    crate::cluster::peer_port(settings).ok().filter(|port| *port != 0).ok_or_else(|| {
         Failure::new(
             "the port for other nodes changes at each start: set `peer_port`, and restart the node",
         )

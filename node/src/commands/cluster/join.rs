@@ -1,12 +1,12 @@
 //! `kvs cluster join`.
 
 use std::io::{self, Read as _};
-use std::net::{IpAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use kvs_cli::cluster::rejoin::{check_not_apart, print_joined, until_joined};
+use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
 use kvs_cli::cluster::status::is_joined;
 use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::own_node::{Changes, OwnNode};
 use super::plain_file;
 use crate::backup::start_over::INVITATION;
+use crate::cluster::peer_port;
 use crate::cluster::replication::stored_members;
 use crate::storage::local;
 use crate::storage::store::{RocksOptions, RocksStore};
@@ -34,7 +35,7 @@ const READ_ATTEMPTS: usize = 10;
 ///
 /// With the invitation of `kvs cluster invite`, this sets `seed_nodes`, `join_only` and, if only this machine can reach the
 /// node so far, `bind_address`. A running node restarts, and the command waits until it has copied the data. If clients
-/// have written to the node, its store is kept as a backup; `kvs cluster kept --merge` then adds its keys to the cluster.
+/// have written to the node, its store is kept as a backup; `kvs cluster merge` then adds its keys to the cluster.
 ///
 /// An invitation for a site also sets `site` and `links`. The options `--site`, `--links`, `--link-port` and `--seed-nodes`
 /// take precedence, and are saved too. The invitation for a new site has no seeds, so each machine after the first needs
@@ -173,7 +174,8 @@ fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) ->
     {
         return Err(plain_file::configured_error(path));
     }
-    let is_member = check_store(settings, cluster, yes)?;
+    let is_own = invitation.links.is_empty() && seeds.iter().all(|seed| is_itself(seed, settings));
+    let is_member = check_store(settings, cluster, is_own, yes)?;
     let addresses = || seeds.iter().map(|seed| seed.host().parse::<IpAddr>().ok());
     let mut changes = Changes::new();
     if !addresses().all(|address| address.is_some_and(|address| address.is_loopback())) {
@@ -201,8 +203,22 @@ fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) ->
     node.save(&invitation.file, &settings.data_dir.join(INVITATION))
 }
 
+/// Whether a seed is the address of the node with these settings. Only an address of this machine can be bound.
+fn is_itself(seed: &Seed, settings: &Settings) -> bool {
+    let own = settings.bind_address;
+    let is_own = |ip: IpAddr| ip == own || own.is_unspecified() && UdpSocket::bind((ip, 0)).is_ok();
+    let mut addresses = (seed.host(), seed.port()).to_socket_addrs().into_iter().flatten();
+    peer_port(settings).is_ok_and(|port| port == seed.port())
+        && addresses.any(|address| is_own(address.ip()))
+}
+
 /// Returns whether the node has a store of this cluster. Asks before it gives up another one that clients wrote to.
-fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Failure> {
+fn check_store(
+    settings: &Settings,
+    cluster: Uuid,
+    is_own_invitation: bool,
+    yes: bool,
+) -> Result<bool, Failure> {
     if !RocksStore::is_in(&settings.data_dir) {
         return Ok(false);
     }
@@ -211,18 +227,24 @@ fn check_store(settings: &Settings, cluster: Uuid, yes: bool) -> Result<bool, Fa
     let found =
         (1..READ_ATTEMPTS).fold(first, |found, _| found.or_else(|_| FoundStore::read(settings)))?;
     if found.cluster == Some(cluster) {
+        if is_own_invitation && found.other_members == Some(0) {
+            return Err(Failure::new(
+                "this node has made the invitation itself: run this on the machine that is to join it; \
+                 nothing was changed",
+            ));
+        }
         return match found.site.zip(settings.site.as_ref()) {
             Some((own, wanted)) if own != *wanted => Err(Failure::new(format!(
                 "this node is a member at site {own}: run this on a machine of site {wanted}, or first \
-                 run `kvs cluster leave`"
+                 run `kvs cluster remove`"
             ))),
             _ => Ok(true),
         };
     }
-    if found.has_other_members {
+    if found.other_members > Some(0) {
         return Err(Failure::new(
             "this node is a member of another cluster, which would wait for it: first run `kvs cluster \
-             leave`, or `kvs member forget` for members that are gone",
+             remove` for it, or for the other members if they are gone",
         ));
     }
     terminal::confirm(
@@ -237,7 +259,8 @@ struct FoundStore {
     cluster: Option<Uuid>,
     /// The site at which the node is a member.
     site: Option<SiteName>,
-    has_other_members: bool,
+    /// Nothing if the node is no member itself.
+    other_members: Option<usize>,
     is_unused: bool,
 }
 
@@ -250,7 +273,7 @@ impl FoundStore {
         Ok(Self {
             site: record.filter(|_| is_member).map(|record| record.site.clone()),
             cluster: identity.and_then(|identity| identity.cluster),
-            has_other_members: is_member && members.joined().count() > 1,
+            other_members: is_member.then(|| members.joined().count() - 1),
             is_unused: local::cluster::is_unused(&store)?,
         })
     }
@@ -284,6 +307,6 @@ fn check_site_is_reached(status: &ClusterStatus) -> CommandResult {
     }
     Err(Failure::new(
         "the node reaches no other member of its own site; repeat this command with `--seed-nodes \
-         HOST:PORT` of one of them, or run `kvs member forget` for those that are gone",
+         HOST:PORT` of one of them, or run `kvs cluster remove` for those that are gone",
     ))
 }

@@ -14,23 +14,23 @@ use super::merge::{Options, merge_kept};
 use crate::backup::BackupName;
 use crate::storage::local;
 
-/// List, merge or delete the stores that a node kept when it started over.
+/// List or delete the stores that a node kept when it started over.
 ///
 /// Each is a backup that `kvs backup restore` takes too. Beside it there may be a rescue file, with the writes that other
-/// nodes may lack as text. They stay until you delete them. To merge or delete, run this on the machine of the node.
+/// nodes may lack as text. They stay until you delete them. `kvs cluster merge` adds them to the cluster. To delete
+/// them, run this on the machine of the node.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  kvs cluster kept --merge --dry-run     show what the cluster lacks of them
-  kvs cluster kept --merge
+  kvs cluster kept
   kvs cluster kept --delete")]
 #[command(mut_args = |argument| {
     let is_option = ["dry_run", "allow_wider_access"].contains(&argument.get_id().as_str());
-    if is_option { argument.requires("merge").conflicts_with("delete") } else { argument }
+    if is_option { argument.requires("merge").conflicts_with("delete").hide(true) } else { argument }
 })]
 pub(super) struct Kept {
     /// Merge them into the cluster, as `kvs cluster merge` does
-    #[arg(long, conflicts_with = "delete")]
+    #[arg(long, conflicts_with = "delete", hide = true)]
     merge: bool,
 
     #[command(flatten)]
@@ -50,29 +50,14 @@ pub(super) struct Kept {
 
 impl Kept {
     pub(super) fn run(self, environment: &Environment) -> CommandResult {
-        let mut kept = Vec::new();
-        block_on(async {
-            kept = self.remote.node_client(environment)?.full().cluster().await?.kept_stores;
-            Ok(())
-        })?;
-        if kept.is_empty() {
-            return if self.remote.json {
-                Ok(())
-            } else {
-                output::line("this node keeps no earlier store")
-            };
+        if self.merge {
+            return merge(self.options, &self.remote, environment);
         }
-        if !self.merge && !self.delete {
-            return self.list(kept);
+        match kept_stores(&self.remote, environment)? {
+            kept if kept.is_empty() => Ok(()),
+            kept if self.delete => check_present(&kept).and_then(|()| self.delete(&kept)),
+            kept => self.list(kept),
         }
-        if let Some(KeptStore { path, .. }) =
-            kept.iter().find(|kept| !Path::new(&kept.path).exists())
-        {
-            return Err(Failure::new(format!(
-                "cannot find {path}: run this on the machine of the node, as its user or root"
-            )));
-        }
-        if self.delete { self.delete(&kept) } else { self.merge(&kept, environment) }
     }
 
     fn list(&self, kept: Vec<KeptStore>) -> CommandResult {
@@ -84,29 +69,6 @@ impl Kept {
             table.row([path, bytes.to_string()]);
         }
         table.print()
-    }
-
-    /// Merges the newest first, since what a merge writes is newer than everything in the next one.
-    fn merge(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
-        let (backups, rescue_files): (Vec<_>, Vec<_>) =
-            kept.iter().partition(|kept| backup_name(kept).is_some());
-        for backup in backups.iter().rev() {
-            output::notice(&backup.path);
-            merge_kept(&backup.path, self.options, &self.remote, environment)?;
-        }
-        // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
-        let has_backup = |file: &KeptStore| {
-            backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
-                name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
-            })
-        };
-        match rescue_files.into_iter().find(|file| !has_backup(file)) {
-            Some(file) => Err(Failure::new(format!(
-                "{} has no backup beside it: `kvs import` merges it",
-                file.path
-            ))),
-            None => Ok(()),
-        }
     }
 
     fn delete(&self, kept: &[KeptStore]) -> CommandResult {
@@ -135,6 +97,60 @@ impl Kept {
             .find(|kept| backup_name(kept).is_some())
             .and_then(|kept| Path::new(&kept.path).parent());
         Ok(folder.map_or(Ok(()), local::kept::delete_cluster_files)?)
+    }
+}
+
+/// Merges the newest first, so that clients see no older values meanwhile.
+pub(super) fn merge(options: Options, remote: &Remote, environment: &Environment) -> CommandResult {
+    let kept = kept_stores(remote, environment)?;
+    check_present(&kept)?;
+    let (backups, rescue_files): (Vec<_>, Vec<_>) =
+        kept.iter().partition(|kept| backup_name(kept).is_some());
+    for backup in backups.iter().rev() {
+        output::notice(&backup.path);
+        merge_kept(&backup.path, options, remote, environment)?;
+    }
+    // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
+    let has_backup = |file: &KeptStore| {
+        backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
+            name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
+        })
+    };
+    match rescue_files.into_iter().find(|file| !has_backup(file)) {
+        Some(file) => Err(Failure::new(format!(
+            "{} has no backup beside it: `kvs import` merges it",
+            file.path
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Shows what a merge would do. The node has joined whether or not this works, so an error is only reported.
+pub(super) fn preview(remote: &Remote, environment: &Environment) {
+    output::notice("a merge would do this; `kvs cluster merge --dry-run` lists all of it:");
+    if let Err(failure) = merge(Options::PREVIEW, remote, environment) {
+        let _exit_code = failure.report();
+    }
+}
+
+fn kept_stores(remote: &Remote, environment: &Environment) -> Result<Vec<KeptStore>, Failure> {
+    let mut kept = Vec::new();
+    block_on(async {
+        kept = remote.node_client(environment)?.full().cluster().await?.kept_stores;
+        Ok(())
+    })?;
+    if kept.is_empty() && !remote.json {
+        output::line("this node keeps no earlier store")?;
+    }
+    Ok(kept)
+}
+
+fn check_present(kept: &[KeptStore]) -> CommandResult {
+    match kept.iter().find(|kept| !Path::new(&kept.path).exists()) {
+        Some(KeptStore { path, .. }) => Err(Failure::new(format!(
+            "cannot find {path}: run this on the machine of the node, as its user or root"
+        ))),
+        None => Ok(()),
     }
 }
 

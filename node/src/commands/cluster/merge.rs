@@ -20,6 +20,7 @@ use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use serde::Serialize;
 
 use self::source::Source;
+use super::kept;
 use crate::storage::store::{Column, Read as _};
 use crate::storage::{local, records};
 
@@ -30,7 +31,9 @@ const BATCH_RECORDS: usize = 500;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Merge a backup of another store into the cluster, without replacing anything newer.
+/// Merge the old store of a node, or a backup, into the cluster, without replacing anything newer.
+///
+/// Without FILE, run this on the machine of a node that has rejoined: it merges the stores that the node has kept.
 ///
 /// Adds its keys, metadata, users and groups, and repeats its deletes. Of two versions of a key the later one wins, as
 /// between nodes. An account that both stores created under one name stays as it is here. Each change is a new write, so
@@ -43,12 +46,14 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
+  kvs cluster merge --dry-run
   kvs cluster merge backups/NAME.tar.zst --dry-run
   kvs cluster merge s3://bucket/prefix/NAME.tar.zst --server db1")]
 pub(super) struct Merge {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst`
+    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst` [default: the kept
+    /// stores of the node]
     #[arg(value_name = "FILE")]
-    backup: String,
+    backup: Option<String>,
 
     #[command(flatten)]
     options: Options,
@@ -66,11 +71,22 @@ pub(super) struct Options {
     /// Also merge what opens keys to more users than their own store does
     #[arg(long)]
     allow_wider_access: bool,
+
+    /// How many records are listed, if not all.
+    #[arg(skip)]
+    most_lines: Option<u64>,
+}
+
+impl Options {
+    pub(super) const PREVIEW: Self =
+        Self { dry_run: true, allow_wider_access: false, most_lines: Some(20) };
 }
 
 impl Merge {
     pub(super) fn run(self, environment: &Environment) -> CommandResult {
-        let backup = &self.backup;
+        let Some(backup) = &self.backup else {
+            return kept::merge(self.options, &self.remote, environment);
+        };
         if backup.rsplit('/').next().is_some_and(is_rescue_file) {
             return Err(Failure::usage(format!(
                 "{backup} is a rescue file: `kvs import` merges it"
@@ -80,8 +96,8 @@ impl Merge {
     }
 }
 
-/// Merges a store that a node kept, unless other nodes have a later state of it: what a merge writes is newer than
-/// everything in the next one.
+/// Merges a store that a node kept, unless other nodes have a later state of it: until that is merged too, clients
+/// would see old values and deleted keys.
 pub(super) fn merge_kept(
     backup: &str,
     options: Options,
@@ -141,6 +157,7 @@ struct Merging {
     account_names: BTreeMap<String, String>,
     sync_timeout: Duration,
     prints_json: bool,
+    lines_left: u64,
     summary: Summary,
 }
 
@@ -182,6 +199,7 @@ impl Merging {
             account_names,
             sync_timeout,
             prints_json,
+            lines_left: options.most_lines.unwrap_or(u64::MAX),
             summary,
         })
     }
@@ -237,7 +255,8 @@ impl Merging {
             record.name = record.name.split('/').map(named).collect::<Vec<_>>().join("/");
         }
         let MergedRecord { kind, name, action, reason } = &record;
-        let Summary { added, replaced, deleted, kept, withheld, dry_run, .. } = &mut self.summary;
+        let Summary { added, replaced, deleted, kept, withheld, uncertain, dry_run, .. } =
+            &mut self.summary;
         let (count, verb) = match action {
             MergeAction::Add => (added, "add"),
             MergeAction::Replace => (replaced, "replace"),
@@ -246,9 +265,11 @@ impl Merging {
             MergeAction::Withhold => (withheld, "withhold"),
         };
         *count += 1;
-        if !*dry_run && reason.is_none() {
+        *uncertain += u64::from(*action == MergeAction::Add && reason.is_some());
+        if !*dry_run && reason.is_none() || self.lines_left == 0 {
             return Ok(());
         }
+        self.lines_left -= 1;
         if self.prints_json {
             return output::json(&record);
         }
@@ -266,6 +287,8 @@ struct Summary {
     kept: u64,
     withheld: u64,
     unchanged: u64,
+    /// Those of `added` that the cluster may have deleted.
+    uncertain: u64,
     dry_run: bool,
 }
 
@@ -284,7 +307,7 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { added, replaced, deleted, kept, withheld, unchanged, dry_run } = self;
+        let Self { added, replaced, deleted, kept, withheld, unchanged, uncertain, dry_run } = self;
         if *dry_run {
             write!(f, "{added} to add, {replaced} to replace, {deleted} to delete")?;
         } else {
@@ -293,6 +316,13 @@ impl fmt::Display for Summary {
         if *withheld > 0 {
             write!(f, ", {withheld} withheld")?;
         }
-        write!(f, ", {kept} kept, {unchanged} unchanged")
+        write!(f, ", {kept} kept, {unchanged} unchanged")?;
+        if *uncertain > 0 {
+            write!(
+                f,
+                "; the cluster cannot know whether it has deleted {uncertain} of the new records"
+            )?;
+        }
+        Ok(())
     }
 }

@@ -157,7 +157,7 @@ impl Runner {
         if 2 * (coverage.confirming.len() + 1) <= coverage.site_members.len() {
             return Err(
                 "this node reaches fewer than half of the nodes of its edge, and leaves the mirror to \
-                        them; if they are lost, run `kvs member forget`".to_owned(),
+                        them; if they are lost, run `kvs cluster remove`".to_owned(),
             );
         }
         let is_alive = |node| {

@@ -68,8 +68,8 @@ pub(crate) fn describe_lead(lead: Duration) -> (String, String) {
         return (cause, wait);
     }
     let sooner = "members without this lead refuse the node's writes: to end that now, stop it, run `kvs \
-                  reset-identity`, start it, forget its old id with `kvs member forget`, and run `kvs cluster kept --merge`; if all members have the lead, \
-                  `kvs cluster merge` copies a backup into a new store (see docs/clocks.md)";
+                  cluster rejoin CONFIG`, start it, remove its old id with `kvs cluster remove`, and run `kvs cluster \
+                  merge`; if all members have the lead, `kvs cluster merge` copies a backup into a new store (see docs/clocks.md)";
     (cause, format!("{wait}; {sooner}"))
 }
 

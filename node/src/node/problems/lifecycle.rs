@@ -21,7 +21,7 @@ fn twin(facts: &Facts<'_>) -> Option<Problem> {
     Some(Problem::new(
         Code::Twin,
         format!("another process runs with this node's id, so both refuse writes: {other}"),
-        "stop the copy, and run `kvs reset-identity` for it",
+        "stop the copy, and run `kvs cluster rejoin CONFIG` for it",
     ))
 }
 

@@ -51,7 +51,7 @@ fn founded_apart(name: &str) -> Problem {
         format!(
             "the store of {name} was founded apart from this one: both keep their data, and do not replicate"
         ),
-        "to make them one, run `kvs cluster rejoin` on each node of one store, and then `kvs cluster kept --merge` \
+        "to make them one, run `kvs cluster rejoin` on each node of one store, and then `kvs cluster merge` \
          there; to keep them separate, correct `seed_nodes`",
     )
 }

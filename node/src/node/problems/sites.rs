@@ -40,7 +40,7 @@ fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
     }
     format!(
         "repair a link to it, directly or through one other site; only if it is lost for good, run \
-         `kvs site forget {site}`"
+         `kvs cluster remove --site {site}`"
     )
 }
 

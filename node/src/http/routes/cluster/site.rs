@@ -34,6 +34,23 @@ pub(crate) fn describe_leave(operation: Description) -> Description {
         .refuses(&[404, 409, 503])
 }
 
+/// `POST /cluster/site/rejoin`: all members of this site give up their stores, and join as new nodes.
+pub(crate) async fn rejoin(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let status = status_of(&call.node).await?;
+    cluster(&call.node)?.rejoin_site(call.database(), &status).await?;
+    json(&status)
+}
+
+pub(crate) fn describe_rejoin(operation: Description) -> Description {
+    let rejoining = "The status before. Each reachable member of the site keeps its store as a backup, \
+                     and restarts with a new id. Their former ids stay members until they are removed.";
+    operation
+        .summary("Makes a site whose store is refused copy the data of another site")
+        .answers::<ClusterStatus>(200, rejoining)
+        .refuses(&[404, 409, 503])
+}
+
 /// `POST /cluster/site/forget`: removes all members of a site that will not come back.
 pub(crate) async fn forget(call: Call) -> HandlerResult {
     call.query.finish()?;

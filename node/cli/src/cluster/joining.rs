@@ -1,57 +1,17 @@
-//! `kvs cluster rejoin`, and waiting for a node that joins.
+//! Waits for a node that joins its cluster.
 
 use std::time::Duration;
 
-use clap::Args;
 use kvs_client::Client;
 use kvs_client::full::ClusterStatus;
-use kvs_system::config::Environment;
 use kvs_system::time::monotonic;
 
 use super::POLL_INTERVAL;
 use super::status::{founded_apart, is_joined, own_phase};
-use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output};
 
 /// How long a node that joins may show no progress. Its seeds get as long to answer.
 const PROGRESS_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// Make a node join as a new, empty one: after it left, or to end a split into two stores.
-///
-/// A node that has left stays out until this command. It then copies the data of the cluster again.
-///
-/// Two stores that were founded apart refuse each other. Run this on each node of the store that is to give way. The node
-/// keeps its store as a backup and joins the other one. Once all have, `kvs cluster kept --merge` adds their keys there.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  kvs cluster rejoin --local node3
-  kvs cluster rejoin --yes")]
-pub struct Rejoin {
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
-
-    #[command(flatten)]
-    remote: Remote,
-}
-
-impl Rejoin {
-    pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.node_client(environment)?;
-        let before = client.full().cluster().await?;
-        if let Some(others) = founded_apart(&before) {
-            let name = &before.name;
-            let question = format!(
-                "{name} will keep its store as a backup, and serve the store of {others} instead. Continue?"
-            );
-            terminal::confirm(self.yes, &question)?;
-        }
-        client.rejoin().await?;
-        let status = until_joined(&client, |status| status.node != before.node).await?;
-        if self.remote.json { output::json(&status) } else { print_joined(&status) }
-    }
-}
 
 /// Waits until a node serves together with another member, and shows its progress. `has_restarted` tells its status
 /// from those before the restart.
@@ -108,7 +68,5 @@ pub fn print_joined(status: &ClusterStatus) -> CommandResult {
     if status.kept_stores.is_empty() {
         return Ok(());
     }
-    output::line(
-        "its earlier store is kept; `kvs cluster kept --merge --dry-run` shows what it would add",
-    )
+    output::line("its earlier store is kept; `kvs cluster merge` adds what the cluster lacks of it")
 }
