@@ -1,7 +1,6 @@
 //! Runs in a pod: receives commands over HTTP, puts load on a cluster like an application, and checks the data.
 
 mod check;
-mod ledger;
 mod sessions;
 mod traffic;
 
@@ -14,12 +13,14 @@ use axum::extract::State;
 use axum::routing::{get, post};
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use kvs_testing::ledger::Ledger;
+use kvs_testing::seed::Seed;
+use kvs_testing::sessions::Sessions;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
-use self::sessions::Sessions;
 use self::traffic::Traffic;
 use crate::failure::Failure;
 use crate::load::{Answer, Ask, Check, Order};
@@ -28,6 +29,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Agent {
     http: reqwest::Client,
+    /// The writes of all loads, so that those of earlier ones are still checked.
+    ledger: Arc<Ledger>,
     traffic: Mutex<Option<Traffic>>,
     sessions: Mutex<Option<Sessions>>,
 }
@@ -36,8 +39,12 @@ type Answered = (StatusCode, String);
 
 /// Serves commands until SIGTERM.
 pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
-    let agent =
-        Arc::new(Agent { http: client()?, traffic: Mutex::default(), sessions: Mutex::default() });
+    let agent = Arc::new(Agent {
+        http: client()?,
+        ledger: Arc::new(Ledger::new(Seed(0))),
+        traffic: Mutex::default(),
+        sessions: Mutex::default(),
+    });
     let routes = Router::new()
         .route("/livez", get(|| async { "ok" }))
         .route("/start", post(start))
@@ -80,9 +87,7 @@ async fn start(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered,
     if traffic.as_ref().is_some_and(Traffic::flows) {
         return Err((StatusCode::CONFLICT, "a load is running already".into()));
     }
-    // Earlier acknowledged writes are still checked.
-    let ledger = traffic.take().map(Traffic::into_ledger).unwrap_or_default();
-    *traffic = Some(Traffic::begin(&agent.http, &order, ledger));
+    *traffic = Some(Traffic::begin(&agent.http, &order, &agent.ledger));
     Ok((StatusCode::OK, "{}".into()))
 }
 
@@ -104,7 +109,7 @@ async fn start_sessions(
     State(agent): State<Arc<Agent>>,
     body: Bytes,
 ) -> Result<Answered, Answered> {
-    let sessions = Sessions::begin(&read(&body)?).await;
+    let sessions = sessions::begin(&read(&body)?).await;
     let sessions = sessions.map_err(|error| (StatusCode::BAD_GATEWAY, error.to_string()))?;
     *agent.sessions.lock().await = Some(sessions);
     Ok((StatusCode::OK, "{}".into()))
@@ -112,15 +117,14 @@ async fn start_sessions(
 
 async fn stop_sessions(State(agent): State<Arc<Agent>>) -> Answered {
     match agent.sessions.lock().await.take() {
-        Some(sessions) => json(&sessions.end().await),
+        Some(sessions) => json(&sessions.finish(3 * REQUEST_TIMEOUT).await),
         None => (StatusCode::CONFLICT, "no clients with sessions are running".into()),
     }
 }
 
 async fn check(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
     let Check { at, token } = read(&body)?;
-    let ledger = agent.traffic.lock().await.as_ref().map(Traffic::ledger).unwrap_or_default();
-    Ok(json(&check::check(&agent.http, &ledger, &at, token.as_deref()).await))
+    Ok(json(&check::check(&agent.http, &agent.ledger, &at, token.as_deref()).await))
 }
 
 async fn ask(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {

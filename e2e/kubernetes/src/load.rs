@@ -46,33 +46,6 @@ pub(crate) struct SessionOrder {
     pub(crate) token: Option<String>,
 }
 
-/// What clients with sessions, and watchers, have seen.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct SessionReport {
-    /// Number of acknowledged writes.
-    pub(crate) written: u64,
-    /// Number of reads that returned what their client had written before.
-    pub(crate) read: u64,
-    /// Descriptions of the first reads that did not.
-    pub(crate) outdated: Vec<String>,
-    /// Number of failed requests.
-    pub(crate) failed: u64,
-    /// Descriptions of the first of them.
-    pub(crate) failures: Vec<String>,
-    /// Number of nodes that accepted writes.
-    pub(crate) nodes: usize,
-    /// Changes that watchers got.
-    pub(crate) events: u64,
-    /// Those of them that the same watcher had got before.
-    pub(crate) repeated: u64,
-    /// Descriptions of changes that a watcher did not get.
-    pub(crate) missed: Vec<String>,
-    /// How often watchers resumed with a new connection.
-    pub(crate) resumed: u64,
-    /// How often a watcher had to start over.
-    pub(crate) resets: u64,
-}
-
 /// Request to check all acknowledged writes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Check {

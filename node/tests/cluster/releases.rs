@@ -2,17 +2,15 @@
 //! clients with sessions and cursors.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use kvs_core::Format;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
+use kvs_testing::sessions::Sessions;
 
-use crate::cluster::balancer::{Balancer, NODES, Watcher, Written, running};
+use crate::cluster::balancer::{Balancer, NODES, running};
 use crate::support::deployment::{Deployment, Role};
 use crate::support::{
-    Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release, seed, wait,
+    DEADLINE, Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release, seed,
+    wait,
 };
 
 /// Acknowledged writes between two restarts.
@@ -21,14 +19,13 @@ const WRITES: u64 = 200;
 /// A cluster under load.
 struct Load {
     nodes: [Option<Process>; NODES],
-    written: Arc<Written>,
-    clients: JoinSet<()>,
+    sessions: Sessions,
 }
 
 impl Load {
     async fn wait_for_writes(&mut self) {
-        let count = *self.written.count.borrow() + WRITES;
-        self.written.wait_for_writes(count, &mut self.clients).await;
+        let count = self.sessions.written() + WRITES;
+        self.sessions.wait_for_writes(count).await;
     }
 
     /// Restarts one node after the other with the programs of these homes.
@@ -59,11 +56,6 @@ impl Load {
         let is_newest = async || self.formats().await == [Format::NEWEST.number(); NODES];
         wait::until("all nodes write the newest format", is_newest).await;
     }
-}
-
-async fn spawn_watcher(balancer: &Balancer, stop: &watch::Sender<bool>) -> JoinSet<Watcher> {
-    let watcher = Watcher::start(&balancer.client()).await;
-    [watcher.follow(stop.subscribe())].into_iter().collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,11 +122,7 @@ async fn upgrade_and_return(format: Format) {
     check_commands(&homes[0]);
     let addresses = homes.each_ref().map(Home::address);
     let balancer = Balancer::start((site.ip(200), PORT).into(), addresses).await;
-    let (stop, _) = watch::channel(false);
-    let mut early_watcher = spawn_watcher(&balancer, &stop).await;
-    let written = Arc::new(Written::default());
-    let clients = written.start_clients(&balancer);
-    let mut load = Load { nodes, written: written.clone(), clients };
+    let mut load = Load { nodes, sessions: balancer.start_sessions().await };
     let formats = [format.number(); NODES];
     let rounds = seed::rounds(1);
     for _ in 0..rounds {
@@ -145,23 +133,18 @@ async fn upgrade_and_return(format: Format) {
     assert_eq!(load.formats().await, formats, "only an administrator changes the format");
 
     load.upgrade_format().await;
-    let mut late_watcher = spawn_watcher(&balancer, &stop).await;
+    balancer.add_watcher(&mut load.sessions).await;
     load.roll(&homes).await;
-    load.clients.shutdown().await;
+    load.sessions.stop_clients().await;
     all_converged(&running(&load.nodes)).await;
-    stop.send_replace(true);
-    let last = written.last.lock().unwrap().clone();
-    let mut early_watcher = early_watcher.join_next().await.unwrap().unwrap();
-    early_watcher.catch_up(&last).await;
-    let late_watcher = late_watcher.join_next().await.unwrap().unwrap();
+    let report = load.sessions.finish(DEADLINE).await;
     let result = serde_json::json!({
         "restarts": (2 * rounds + 2) * NODES as u64,
-        "writes": *written.count.borrow(),
-        "reads": written.read.load(Ordering::Relaxed),
-        "failed_requests": written.failed.load(Ordering::Relaxed),
+        "writes": report.written,
+        "reads": report.read,
+        "failed_requests": report.failed,
     });
     println!("releases: {result}");
-    assert_eq!(*written.held_up.lock().unwrap(), Vec::<String>::new());
-    assert_eq!(*written.outdated.lock().unwrap(), Vec::<String>::new());
-    assert_eq!((early_watcher.resets, late_watcher.resets), (0, 0), "a watch began again");
+    assert_eq!(report.held_up, Vec::<String>::new());
+    assert_eq!(report.check(), Ok(()));
 }

@@ -14,6 +14,7 @@ mod disk;
 mod io_errors;
 mod large_values;
 mod lost_files;
+mod lost_write;
 mod many_streams;
 mod matrix;
 mod open_files;

@@ -21,6 +21,5 @@ mod serving;
 mod sessions;
 mod transfer;
 mod values;
-#[expect(dead_code, reason = "all tests here are asynchronous")]
-#[path = "../support/wait.rs"]
-mod wait;
+
+use kvs_testing::wait;

@@ -4,8 +4,6 @@
 //! `KVS_SEED=7 scripts/rounds simulation 1 TEST` repeats a test with one seed. `KVS_ROUNDS` is the number of
 //! seeds of the longest trials; others run in proportion.
 
-#![expect(clippy::print_stdout, reason = "trials print their seeds and results")]
-
 /// As in a node's program, and twice as fast as the system's: simulations allocate many small objects.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -25,9 +23,6 @@ mod network;
 mod node;
 mod partitions;
 mod revocations;
-#[expect(dead_code, reason = "a simulation makes all its random choices from the number of a seed")]
-#[path = "../support/seed.rs"]
-mod seed;
 mod seeds;
 mod sessions;
 mod site_restarts;

@@ -1,4 +1,4 @@
-//! What the tests share. The other test programs include `wait.rs` or `seed.rs` by their paths.
+//! What the tests of processes share. What other suites use too is in the crate `kvs-testing`.
 //!
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
 //! runs commands as a user does, including `kvs start`. [`TwoSites`] has the homes of a cluster with a link.
@@ -6,26 +6,23 @@
 pub(crate) mod deployment;
 mod disk;
 mod home;
-mod ledger;
 mod machine;
 mod network;
 mod process;
 mod program;
 mod requests;
-pub(crate) mod seed;
 mod site;
 mod sites;
-pub(crate) mod wait;
 
 pub(crate) use disk::{Disk, DiskFault};
 pub(crate) use home::{Home, SMALL_FILES, TestClock};
-pub(crate) use ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};
+pub(crate) use kvs_testing::ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};
+pub(crate) use kvs_testing::seed::{self, Seed};
+pub(crate) use kvs_testing::wait::{self, DEADLINE};
 pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, text};
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
 pub(crate) use program::{KVS, import, kvs, last_release, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
-pub(crate) use seed::Seed;
 pub(crate) use site::{PEER_PORT, PORT, Site};
 pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};
-pub(crate) use wait::DEADLINE;

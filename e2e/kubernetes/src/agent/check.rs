@@ -5,9 +5,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream;
 use http::StatusCode;
 use http::header::ETAG;
+use kvs_testing::ledger::Ledger;
 use serde_json::Value;
 
-use super::ledger::{Entry, Ledger};
 use crate::load::Checked;
 
 /// Number of concurrent reads.
@@ -39,14 +39,13 @@ pub(super) async fn check(
     at: &[String],
     token: Option<&str>,
 ) -> Checked {
-    let written: Vec<&Entry> =
-        ledger.0.iter().map(AsRef::as_ref).filter(|entry| *entry.allowed().end() > 0).collect();
-    let is_acknowledged = |entry: &&&Entry| *entry.allowed().start() > 0;
-    let keys = written.iter().filter(is_acknowledged).count() as u64;
+    let written = ledger.names();
+    let keys = written.iter().filter(|key| ledger.has_acknowledged(key)).count() as u64;
     let mut checked = Checked { keys, ..Checked::default() };
     let mut nodes: Vec<Read<'_>> = Vec::new();
     for node in at {
-        let looks: Vec<_> = written.iter().map(|entry| look(http, node, entry, token)).collect();
+        let looks: Vec<_> =
+            written.iter().map(|key| look(http, node, key, ledger, token)).collect();
         let all = stream::iter(looks).buffered(AT_ONCE).collect().await;
         nodes.push(Read { node, all });
     }
@@ -73,16 +72,16 @@ fn record_error(checked: &mut Checked, wrong: String) {
 }
 
 /// Checksum of all keys of a node, with their versions and values.
-fn digest(written: &[&Entry], Read { all, .. }: &Read<'_>) -> String {
+fn digest(written: &[String], Read { all, .. }: &Read<'_>) -> String {
     let mut hasher = blake3::Hasher::new();
     let mut add = |bytes: &[u8]| {
         // With their lengths, so that different lists have different bytes.
         hasher.update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
     };
-    for (entry, has) in written.iter().zip(all) {
+    for (key, has) in written.iter().zip(all) {
         // Failed reads are reported separately.
         let Ok(Some(Version { id, value })) = has else { continue };
-        add(entry.name.as_bytes());
+        add(key.as_bytes());
         add(id.as_bytes());
         add(value);
     }
@@ -90,12 +89,11 @@ fn digest(written: &[&Entry], Read { all, .. }: &Read<'_>) -> String {
 }
 
 /// Describes the first key whose versions or values differ between two nodes. Ignores failed reads.
-fn difference(written: &[&Entry], one: &Read<'_>, other: &Read<'_>) -> Option<String> {
+fn difference(written: &[String], one: &Read<'_>, other: &Read<'_>) -> Option<String> {
     let pairs = one.all.iter().zip(&other.all);
-    written.iter().zip(pairs).find_map(|(entry, pair)| match pair {
+    written.iter().zip(pairs).find_map(|(key, pair)| match pair {
         (Ok(here), Ok(there)) if here != there => Some(format!(
-            "{}: {} has {}, {} has {}",
-            entry.name,
+            "{key}: {} has {}, {} has {}",
             one.node,
             describe(here),
             other.node,
@@ -117,12 +115,13 @@ fn describe(has: &Has) -> String {
 async fn look(
     http: &reqwest::Client,
     node: &str,
-    entry: &Entry,
+    key: &str,
+    ledger: &Ledger,
     token: Option<&str>,
 ) -> Result<Has, String> {
-    let url = format!("{node}/kv/{}?raw", entry.name);
-    let allowed = entry.allowed();
-    let failed = |what: &dyn std::fmt::Display| format!("{url}: {what}, not within {allowed:?}");
+    let url = format!("{node}/kv/{key}?raw");
+    let failed = |what: &dyn std::fmt::Display| format!("{url}: {what}");
+    let check = |found| ledger.check(key, found).map_err(|why| format!("{node}: {why}"));
     let mut request = http.get(&url);
     if let Some(token) = token {
         request = request.bearer_auth(token);
@@ -132,17 +131,16 @@ async fn look(
     let id = answer.headers().get(ETAG).and_then(|tag| tag.to_str().ok()).map(str::to_owned);
     let value = answer.bytes().await.map_err(|error| failed(&error))?;
     let text = String::from_utf8_lossy(&value);
-    // Only keys without an acknowledged write may be missing.
-    if status == StatusCode::NOT_FOUND && allowed.contains(&0) {
-        return Ok(None);
+    if status == StatusCode::NOT_FOUND {
+        return check(None).map(|()| None);
     }
     let Some(id) = id.filter(|_| status == StatusCode::OK) else {
         return Err(failed(&format_args!("{status} {text}")));
     };
-    let read: Value =
-        serde_json::from_slice(&value).map_err(|_malformed| failed(&format_args!("{text}")))?;
-    match read["n"].as_u64() {
-        Some(number) if allowed.contains(&number) => Ok(Some(Version { id, value })),
-        _ => Err(failed(&text)),
-    }
+    let read: Value = serde_json::from_slice(&value).map_err(|_malformed| failed(&text))?;
+    check(Some(read["n"].as_u64().ok_or_else(|| failed(&text))?))?;
+    Ok(Some(Version { id, value }))
 }
+
+#[cfg(test)]
+mod tests;

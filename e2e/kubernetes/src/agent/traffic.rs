@@ -5,24 +5,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs_load::schedule::{Alarm, Pace, Schedule, Window};
+use kvs_testing::ledger::Ledger;
 use rand::seq::IndexedRandom as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::ledger::{Entry, Ledger};
 use crate::failure::Failure;
 use crate::load::{Order, Report};
 
 /// Number of writers, and of readers.
 const WORKERS: u32 = 16;
+/// Number of keys per writer. It is so high that seconds pass between two writes of a key: writes within the precision
+/// of the nodes' clocks are concurrent.
+const KEYS: usize = 128;
 /// Maximum number of described failures.
 const EXAMPLES: usize = 20;
 
 /// A running or finished load.
 #[derive(Debug)]
 pub(super) struct Traffic {
-    ledger: Ledger,
     /// Requested writes and reads per second.
     ordered: [u32; 2],
     counts: Arc<Counts>,
@@ -48,18 +50,21 @@ struct Worker {
     http: reqwest::Client,
     url: String,
     token: Option<String>,
-    keys: Vec<Arc<Entry>>,
+    /// No other worker writes these.
+    keys: Vec<String>,
+    ledger: Arc<Ledger>,
     counts: Arc<Counts>,
 }
 
 impl Traffic {
-    pub(super) fn begin(http: &reqwest::Client, order: &Order, mut ledger: Ledger) -> Self {
+    pub(super) fn begin(http: &reqwest::Client, order: &Order, ledger: &Arc<Ledger>) -> Self {
         let counts = Arc::new(Counts::new());
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         for number in 0..WORKERS {
-            let keys = ledger.of_writer(&order.prefix, number);
+            let keys = (0..KEYS).map(|key| format!("{}/w{number}/k{key}", order.prefix)).collect();
             let (http, url, token) = (http.clone(), order.url.clone(), order.token.clone());
-            let worker = Worker { http, url, token, keys, counts: counts.clone() };
+            let worker =
+                Worker { http, url, token, keys, ledger: ledger.clone(), counts: counts.clone() };
             if let Some(pace) = pace(order.writes) {
                 tasks.spawn(stop.clone().run_until_cancelled_owned(worker.clone().write(pace)));
             }
@@ -69,19 +74,11 @@ impl Traffic {
         }
         tasks.close();
         let ordered = [order.writes, order.reads];
-        Self { ledger, ordered, counts, began: Instant::now(), took: None, stop, tasks }
+        Self { ordered, counts, began: Instant::now(), took: None, stop, tasks }
     }
 
     pub(super) const fn flows(&self) -> bool {
         self.took.is_none()
-    }
-
-    pub(super) fn ledger(&self) -> Ledger {
-        self.ledger.clone()
-    }
-
-    pub(super) fn into_ledger(self) -> Ledger {
-        self.ledger
     }
 
     pub(super) async fn end(&mut self) -> Report {
@@ -116,16 +113,17 @@ fn pace(each_second: u32) -> Option<Schedule> {
 impl Worker {
     async fn write(self, pace: Schedule) -> Result<(), Failure> {
         let (mut alarm, mut keys) = (Alarm::default(), self.keys.iter().cycle());
-        while let (Some(_due), Some(entry)) = (pace.turn(&mut alarm).await?, keys.next()) {
-            let number = entry.next();
-            let request = self.http.put(self.at(entry)).header("content-type", "application/json");
+        while let (Some(_due), Some(key)) = (pace.turn(&mut alarm).await?, keys.next()) {
+            let number = self.ledger.next_number();
+            let ticket = self.ledger.begin(key, Some(number));
+            let request = self.http.put(self.at(key)).header("content-type", "application/json");
             let body = format!("{{\"n\":{number},\"pad\":\"{}\"}}", "x".repeat(200));
             match self.send(request.body(body), &[200, 201, 204]).await {
                 Ok(()) => {
-                    entry.acknowledge(number);
+                    self.ledger.acknowledge_in_order(&ticket);
                     self.counts.written.fetch_add(1, Ordering::Relaxed);
                 }
-                Err(failure) => self.counts.fail(&format!("PUT {}: {failure}", entry.name)),
+                Err(failure) => self.counts.fail(&format!("PUT {key}: {failure}")),
             }
         }
         Ok(())
@@ -134,20 +132,20 @@ impl Worker {
     async fn read(self, pace: Schedule) -> Result<(), Failure> {
         let mut alarm = Alarm::default();
         while pace.turn(&mut alarm).await?.is_some() {
-            let Some(entry) = self.keys.choose(&mut rand::rng()) else { break };
+            let Some(key) = self.keys.choose(&mut rand::rng()) else { break };
             // Recent writes may not be replicated yet.
-            match self.send(self.http.get(self.at(entry)), &[200, 404]).await {
+            match self.send(self.http.get(self.at(key)), &[200, 404]).await {
                 Ok(()) => {
                     self.counts.read.fetch_add(1, Ordering::Relaxed);
                 }
-                Err(failure) => self.counts.fail(&format!("GET {}: {failure}", entry.name)),
+                Err(failure) => self.counts.fail(&format!("GET {key}: {failure}")),
             }
         }
         Ok(())
     }
 
-    fn at(&self, entry: &Entry) -> String {
-        format!("{}/kv/{}", self.url, entry.name)
+    fn at(&self, key: &str) -> String {
+        format!("{}/kv/{key}", self.url)
     }
 
     async fn send(&self, request: reqwest::RequestBuilder, fine: &[u16]) -> Result<(), Failure> {

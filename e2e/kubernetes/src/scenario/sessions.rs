@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use kvs_testing::sessions::Report;
 use serde_json::json;
 
 use super::{Outcome, rolling};
 use crate::failure::expect;
-use crate::load::SessionReport;
 use crate::testbed::{Cluster, Testbed};
 
 /// Minimum number of writes, so that the restart of each pod meets some.
@@ -19,7 +19,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     agent.start_sessions("db", None).await?;
     let took = rolling::change(&cluster, json!({ "image": testbed.next_image() })).await?;
     let report = agent.stop_sessions().await?;
-    let SessionReport { written, read, events, repeated, resumed, nodes, .. } = report;
+    let Report { written, read, events, repeated, resumed, origins, .. } = report;
+    let nodes = origins.len();
     expect(nodes == 3 && written >= WRITES, || format!("{written} writes to {nodes} nodes"))?;
     Ok(format!(
         "all pods replaced in {took:.0?}; {written} writes to {nodes} nodes and {read} reads, each by a connection of \

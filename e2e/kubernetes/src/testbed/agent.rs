@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, ListParams};
 use kube::{Client, ResourceExt};
+use kvs_testing::sessions::Report as SessionReport;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::Testbed;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::load::{Answer, Ask, Check, Checked, Order, Report, SessionOrder, SessionReport};
+use crate::load::{Answer, Ask, Check, Checked, Order, Report, SessionOrder};
 use crate::wait::until;
 
 /// Default name of the agent's pod.
@@ -237,13 +238,8 @@ impl Agent {
     /// Stops them, and fails unless all requests succeeded and nothing was missed.
     pub(crate) async fn stop_sessions(&self) -> Result<SessionReport, Failure> {
         let report: SessionReport = self.order("sessions/stop", &json!({})).await?;
-        let no = |what: &str, found: &[String]| {
-            expect(found.is_empty(), || format!("{what}: {}", found.join("; ")))
-        };
-        no("reads without the client's own last write", &report.outdated)?;
-        no("changes that a watcher missed", &report.missed)?;
-        expect(report.resets == 0, || format!("{} watches started over", report.resets))?;
-        no("failed requests", &report.failures)?;
+        report.check().map_err(Failure::new)?;
+        expect(report.failed == 0, || format!("failed requests: {}", report.failures.join("; ")))?;
         Ok(report)
     }
 

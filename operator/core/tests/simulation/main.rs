@@ -5,8 +5,6 @@
 //!
 //! `KVS_SEED` repeats a seed, and `KVS_ROUNDS` sets the number of seeds per test.
 
-#![expect(clippy::print_stdout, reason = "a trial says its seed and what failed")]
-
 mod controller;
 mod full_disks;
 mod losses;
@@ -14,10 +12,6 @@ mod nodes;
 mod operator;
 mod restore;
 mod scenarios;
-#[expect(dead_code, reason = "a simulation makes all its random choices from the number of a seed")]
-#[path = "../../../../node/tests/support/seed.rs"]
-mod seed;
-#[path = "../../../../node/tests/simulation/seeds.rs"]
 mod seeds;
 mod sites;
 mod stores;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use kvs_system::time::monotonic;
 
 /// Far longer than anything takes on a slow machine.
-pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
+pub const DEADLINE: Duration = Duration::from_mins(1);
 
 /// The result of one attempt. `true`, `Some` and `Ok` end the wait.
-pub(crate) trait Attempt {
+pub trait Attempt {
     type Output;
 
     /// The error is the reason, if there is one, as a suffix for the message of a failed test.
@@ -41,10 +41,7 @@ impl<T, E: Display> Attempt for Result<T, E> {
 }
 
 /// Repeats an attempt until it succeeds, and returns its result. Panics with `what` after [`DEADLINE`].
-pub(crate) async fn until<A: Attempt>(
-    what: &str,
-    mut attempt: impl AsyncFnMut() -> A,
-) -> A::Output {
+pub async fn until<A: Attempt>(what: &str, mut attempt: impl AsyncFnMut() -> A) -> A::Output {
     let (began, mut reason) = (monotonic(), String::new());
     let attempts = async {
         loop {
@@ -60,7 +57,7 @@ pub(crate) async fn until<A: Attempt>(
 }
 
 /// Like [`until`], for tests that are not asynchronous.
-pub(crate) fn block_until<A: Attempt>(what: &str, mut attempt: impl FnMut() -> A) -> A::Output {
+pub fn block_until<A: Attempt>(what: &str, mut attempt: impl FnMut() -> A) -> A::Output {
     let began = monotonic();
     loop {
         let reason = match attempt().finish() {

@@ -7,29 +7,29 @@ use rand::rngs::StdRng;
 
 /// Determines all random choices of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seed(pub(crate) u64);
+pub struct Seed(pub u64);
 
 impl Seed {
     /// The seed in `KVS_SEED`.
-    pub(crate) fn given() -> Option<Self> {
+    pub fn given() -> Option<Self> {
         number("KVS_SEED").map(Self)
     }
 
     /// Takes the given seed, or creates one. Prints it, so that a failure can be repeated.
-    pub(crate) fn choose() -> Self {
+    pub fn choose() -> Self {
         let seed = Self::given().unwrap_or_else(|| Self(rand::random()));
         println!("seed {}; repeat with KVS_SEED={}", seed.0, seed.0);
         seed
     }
 
     /// Random choices that only depend on the seed and `part`.
-    pub(crate) fn part(self, part: u64) -> StdRng {
+    pub fn part(self, part: u64) -> StdRng {
         StdRng::seed_from_u64(self.0 ^ part.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 }
 
 /// The number of rounds in `KVS_ROUNDS`, or `default`.
-pub(crate) fn rounds(default: u64) -> u64 {
+pub fn rounds(default: u64) -> u64 {
     number("KVS_ROUNDS").unwrap_or(default)
 }
 

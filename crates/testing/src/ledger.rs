@@ -1,7 +1,7 @@
 //! Records all writes of a test, and checks whether nodes have the right values.
 //!
-//! A single node applies writes in the order of time, which [`Ledger::reconcile`] checks. In a cluster the latest
-//! timestamp wins, which [`Ledger::check_winner`] checks.
+//! A single node applies writes in the order of time, which [`Ledger::check`] and [`Ledger::reconcile`] check. In a
+//! cluster the latest timestamp wins, which [`Ledger::check_winner`] checks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,19 +13,19 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
 
-use super::Seed;
+use crate::seed::Seed;
 
 /// The largest clock offset in milliseconds. Nodes accept writes despite it.
-pub(crate) const MAX_SKEW: u64 = 4_000;
+pub const MAX_SKEW: u64 = 4_000;
 
 /// One value of this many is large, and spans several blocks of the log.
 const LARGE_EVERY: u32 = 64;
 
 /// The number of a write. `None` for a delete.
-type Content = Option<u64>;
+pub type Content = Option<u64>;
 
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     seed: Seed,
     /// A logical clock for the begin and acknowledgement of writes.
     order: AtomicU64,
@@ -54,7 +54,7 @@ impl Attempt {
 
 /// The state of a key on a node of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KeyState {
+pub enum KeyState {
     /// The number of the write, and its timestamp.
     Value(u64, u64),
     /// The timestamp of the tombstone.
@@ -65,7 +65,7 @@ pub(crate) enum KeyState {
 
 /// Identifies an attempt.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub struct Ticket {
     key: String,
     began: u64,
     /// The lowest timestamp that a node may give it.
@@ -74,14 +74,14 @@ pub(crate) struct Ticket {
 
 /// Acknowledged writes that were lost within the allowance.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lost {
-    pub(crate) writes: u64,
+pub struct Lost {
+    pub writes: u64,
     /// The longest time between the acknowledgement of such a write and the end of the node.
-    pub(crate) oldest: Duration,
+    pub oldest: Duration,
 }
 
 impl Lost {
-    pub(crate) fn add(&mut self, other: Self) {
+    pub fn add(&mut self, other: Self) {
         self.writes += other.writes;
         self.oldest = self.oldest.max(other.oldest);
     }
@@ -89,11 +89,11 @@ impl Lost {
 
 /// Which acknowledged writes may be lost.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allowance {
+pub struct Allowance {
     /// When the node ended.
-    pub(crate) end: Instant,
+    pub end: Instant,
     /// Writes acknowledged less than this before the end may be lost.
-    pub(crate) window: Duration,
+    pub window: Duration,
 }
 
 impl Allowance {
@@ -103,7 +103,7 @@ impl Allowance {
 }
 
 impl Ledger {
-    pub(crate) fn new(seed: Seed) -> Self {
+    pub fn new(seed: Seed) -> Self {
         Self {
             seed,
             order: AtomicU64::new(1),
@@ -115,7 +115,7 @@ impl Ledger {
 
     /// The value of a write: JSON with its number and random letters. It can be computed again for a comparison of
     /// every byte.
-    pub(crate) fn text(&self, number: u64) -> String {
+    pub fn text(&self, number: u64) -> String {
         let mut random = self.seed.part(!number);
         let large = random.random_ratio(1, LARGE_EVERY);
         let length = random.random_range(if large { 40_000..100_000 } else { 0..800 });
@@ -124,7 +124,7 @@ impl Ledger {
     }
 
     /// The number of the write with this value. Fails if a byte differs from every write.
-    pub(crate) fn number(&self, text: &[u8]) -> Result<u64, String> {
+    pub fn number(&self, text: &[u8]) -> Result<u64, String> {
         let text = str::from_utf8(text).map_err(|error| error.to_string())?;
         let number = text.strip_prefix(r#"{"write":"#).and_then(|rest| rest.split(',').next());
         let number: u64 = number
@@ -139,13 +139,18 @@ impl Ledger {
     }
 
     /// The number and value of a new write.
-    pub(crate) fn compose(&self) -> (u64, String) {
-        let number = self.writes.fetch_add(1, Ordering::Relaxed);
+    pub fn compose(&self) -> (u64, String) {
+        let number = self.next_number();
         (number, self.text(number))
     }
 
+    /// The number of a new write, for a caller that has values of its own.
+    pub fn next_number(&self) -> u64 {
+        self.writes.fetch_add(1, Ordering::Relaxed)
+    }
+
     /// Records a write before it is sent.
-    pub(crate) fn begin(&self, key: &str, content: Content) -> Ticket {
+    pub fn begin(&self, key: &str, content: Content) -> Ticket {
         let began = self.tick();
         let attempt = Attempt { content, began, acknowledged: None, timestamp: 0 };
         self.keys().entry(key.to_owned()).or_default().push(attempt);
@@ -153,12 +158,12 @@ impl Ledger {
     }
 
     /// Records that a write was acknowledged.
-    pub(crate) fn acknowledge(&self, ticket: &Ticket) {
+    pub fn acknowledge(&self, ticket: &Ticket) {
         self.acknowledge_at(ticket, ticket.earliest);
     }
 
     /// Does the same for a response with a timestamp.
-    pub(crate) fn acknowledge_at(&self, ticket: &Ticket, timestamp: u64) {
+    pub fn acknowledge_at(&self, ticket: &Ticket, timestamp: u64) {
         let acknowledged = Some((self.tick(), monotonic()));
         let mut keys = self.keys();
         let attempts = keys.entry(ticket.key.clone()).or_default();
@@ -170,35 +175,55 @@ impl Ledger {
         self.acknowledged.send_modify(|count| *count += 1);
     }
 
+    /// Records that a write was acknowledged, and has replaced all that began before it, even those without a response.
+    /// That holds in a cluster too, if the writes of a key are further apart than the clocks of the nodes.
+    pub fn acknowledge_in_order(&self, ticket: &Ticket) {
+        self.acknowledge(ticket);
+        let mut keys = self.keys();
+        let attempts = keys.entry(ticket.key.clone()).or_default();
+        attempts.retain(|attempt| attempt.began >= ticket.began);
+    }
+
     /// Records that a write was refused and had no effect.
-    pub(crate) fn withdraw(&self, ticket: &Ticket) {
+    pub fn withdraw(&self, ticket: &Ticket) {
         let mut keys = self.keys();
         let attempts = keys.entry(ticket.key.clone()).or_default();
         attempts.retain(|attempt| attempt.began != ticket.began);
     }
 
     /// The number of acknowledged writes. The receiver is notified of changes.
-    pub(crate) fn acknowledged(&self) -> watch::Receiver<u64> {
+    pub fn acknowledged(&self) -> watch::Receiver<u64> {
         self.acknowledged.subscribe()
     }
 
     /// Notifies receivers without a change.
-    pub(crate) fn announce(&self) {
+    pub fn announce(&self) {
         self.acknowledged.send_modify(|_count| {});
     }
 
     /// Every key that was ever written or deleted.
-    pub(crate) fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         self.keys().keys().cloned().collect()
     }
 
-    /// Compares the value of a key with the recorded writes, and forgets them: later checks only consider this value
-    /// and newer writes.
+    pub fn has_acknowledged(&self, key: &str) -> bool {
+        self.keys().get(key).into_iter().flatten().any(|attempt| attempt.acknowledged.is_some())
+    }
+
+    /// Compares the value of a key with the recorded writes.
     ///
     /// # Errors
     ///
     /// No allowed order of the writes results in this value.
-    pub(crate) fn reconcile(
+    pub fn check(&self, key: &str, found: Content) -> Result<(), String> {
+        let keys = self.keys();
+        let attempts = keys.get(key).map(Vec::as_slice).unwrap_or_default();
+        let allowance = Allowance { end: monotonic(), window: Duration::ZERO };
+        explain(attempts, found, allowance).map(drop).map_err(|why| format!("{key}: {why}"))
+    }
+
+    /// Does the same with an allowance, and forgets the writes: later checks only consider this value and newer writes.
+    pub fn reconcile(
         &self,
         key: &str,
         found: Content,
@@ -216,7 +241,7 @@ impl Ledger {
     /// # Errors
     ///
     /// No client made this write, or an acknowledged write has a later timestamp: it was lost.
-    pub(crate) fn check_winner(&self, key: &str, state: KeyState) -> Result<(), String> {
+    pub fn check_winner(&self, key: &str, state: KeyState) -> Result<(), String> {
         let keys = self.keys();
         let attempts = keys.get(key).map(Vec::as_slice).unwrap_or_default();
         let was_sent = |content| attempts.iter().any(|attempt| attempt.content == content);
@@ -244,17 +269,18 @@ impl Ledger {
 }
 
 /// Random letters, which compress little.
-pub(crate) fn noise(random: &mut StdRng, length: usize) -> String {
+pub fn noise(random: &mut StdRng, length: usize) -> String {
     (0..length).map(|_| char::from(random.random_range(b'a'..=b'z'))).collect()
 }
 
 /// The smallest loss that explains `found`.
 fn explain(attempts: &[Attempt], found: Content, allowance: Allowance) -> Result<Lost, String> {
-    // A key without a write has no value.
-    let never = Attempt::settled(None, allowance.end);
-    let candidates = attempts.iter().chain([&never]).filter(|attempt| attempt.content == found);
+    // A key begins without a value, unless an earlier check has settled what it has.
+    let is_settled = attempts.iter().any(|attempt| attempt.began == 0);
+    let never = (!is_settled).then(|| Attempt::settled(None, allowance.end));
+    let candidates = attempts.iter().chain(&never).filter(|attempt| attempt.content == found);
     let explained = candidates.map(|attempt| loss(attempts, attempt, allowance));
-    let mut why = format!("{found:?} was never written");
+    let mut why = format!("{found:?} was never written, or was replaced");
     let mut least: Option<Lost> = None;
     for explained in explained {
         match explained {

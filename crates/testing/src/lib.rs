@@ -1,0 +1,11 @@
+//! What the test suites share: those of the node, the simulations, and the scenarios on Kubernetes.
+//!
+//! The [`ledger`] finds lost writes. The clients in [`sessions`] find outdated reads and missed changes.
+
+#![expect(clippy::print_stdout, reason = "tests print their seeds and results")]
+
+pub mod ledger;
+pub mod seed;
+pub mod sessions;
+pub mod simulation;
+pub mod wait;
