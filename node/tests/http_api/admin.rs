@@ -121,7 +121,7 @@ async fn without_authentication_pages_of_other_origins_cannot_write() {
 
 #[tokio::test]
 async fn without_clustering_a_node_cannot_leave() {
-    let node = TestNode::start();
+    let node = TestNode::with(|settings| settings.clustering_enabled = false);
     let left = node.call("POST /cluster/leave", &[], "").await;
     left.assert_problem(404, "switched-off", "clustering_enabled");
     let forgotten = node.call("POST /cluster/forget", HERE, r#"{"node":"node2"}"#).await;

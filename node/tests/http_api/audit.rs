@@ -7,10 +7,6 @@ use serde_json::Value;
 use crate::harness::TestNode;
 use crate::wait;
 
-fn start() -> TestNode {
-    TestNode::with(|settings| settings.tamper_logging_enabled = true)
-}
-
 /// Waits for a signed head that covers at least `size` entries.
 async fn signed_head(node: &TestNode, size: u64) -> Value {
     let signed = async || {
@@ -31,12 +27,12 @@ fn hashes(value: &Value) -> Vec<Hash> {
 
 #[tokio::test]
 async fn each_entry_has_an_inclusion_proof() {
-    let node = start();
+    let node = TestNode::start();
     for at in 0..5 {
         node.put(&format!("/kv/k/{at}"), "1").await.expect(201);
     }
     node.delete("/kv/k/3").await.expect(204);
-    signed_head(&node, 7).await;
+    signed_head(&node, 8).await;
     let page = node.get("/api/audit?proofs").await.expect(200).json();
     let (head, entries) = (&page["head"], page["entries"].as_array().unwrap());
     let size = head["size"].as_u64().unwrap();
@@ -50,18 +46,21 @@ async fn each_entry_has_an_inclusion_proof() {
         verify_inclusion(&leaf, sequence, size, &hash(&head["root"]), &proof).unwrap();
     }
     let events: Vec<&str> = entries.iter().map(|entry| entry["event"].as_str().unwrap()).collect();
-    assert_eq!(events, ["started", "write", "write", "write", "write", "write", "delete"]);
-    assert_eq!(entries[1]["subject"], "anonymous");
+    // The first write is the node's record as a member of its cluster.
+    assert_eq!(events[..2], ["started", "write"]);
+    assert_eq!(events[2..], ["write", "write", "write", "write", "write", "delete"]);
+    assert_eq!(entries[1]["subject"], "node");
+    assert_eq!(entries[2]["subject"], "anonymous");
     assert!(!page.to_string().contains("k/3"), "the page contains a key");
 }
 
 #[tokio::test]
 async fn a_consistency_proof_links_an_earlier_head_to_the_current_one() {
-    let node = start();
+    let node = TestNode::start();
     node.put("/kv/a", "1").await.expect(201);
-    let old = signed_head(&node, 2).await;
+    let old = signed_head(&node, 3).await;
     node.put("/kv/a", "2").await.expect(200);
-    signed_head(&node, 3).await;
+    signed_head(&node, 4).await;
     let path = format!("/api/audit/head?since={}", old["size"]);
     let new = node.get(&path).await.expect(200).json();
     let (from, to) = (old["size"].as_u64().unwrap(), new["size"].as_u64().unwrap());
@@ -74,20 +73,20 @@ async fn a_consistency_proof_links_an_earlier_head_to_the_current_one() {
 
 #[tokio::test]
 async fn entries_are_paginated_and_filtered_by_key() {
-    let node = start();
+    let node = TestNode::start();
     for _ in 0..4 {
         node.put("/kv/a", "1").await;
         node.put("/kv/b", "1").await;
     }
-    signed_head(&node, 9).await;
+    signed_head(&node, 10).await;
     let page = node.get("/api/audit?limit=5").await.expect(200).json();
     assert_eq!((page["entries"].as_array().unwrap().len(), &page["next"]), (5, &5.into()));
     let page = node.get("/api/audit?from=5&limit=1000").await.expect(200).json();
-    assert_eq!((page["entries"].as_array().unwrap().len(), &page["next"]), (4, &Value::Null));
+    assert_eq!((page["entries"].as_array().unwrap().len(), &page["next"]), (5, &Value::Null));
     let page = node.get("/api/audit?key=a").await.expect(200).json();
     let sequences =
         page["entries"].as_array().unwrap().iter().map(|entry| entry["sequence"].as_u64());
-    assert_eq!(sequences.collect::<Vec<_>>(), [Some(1), Some(3), Some(5), Some(7)]);
+    assert_eq!(sequences.collect::<Vec<_>>(), [Some(2), Some(4), Some(6), Some(8)]);
     let page = node.get("/api/audit?key=c").await.expect(200).json();
     assert_eq!(page["entries"].as_array().unwrap().len(), 0);
     let page = node.get("/api/audit?from=9007199254740991").await.expect(200).json();
@@ -108,24 +107,24 @@ async fn entries_are_paginated_and_filtered_by_key() {
 
 #[tokio::test]
 async fn without_auth_the_log_is_readable_only_from_the_same_machine() {
-    let node = start();
-    signed_head(&node, 1).await;
+    let node = TestNode::start();
+    signed_head(&node, 2).await;
     let metrics = node.get("/metrics").await.expect(200).text();
-    for line in ["kvs_audit_entries 1", "kvs_audit_dropped_total 0", "kvs_audit_tampered 0"] {
+    for line in ["kvs_audit_entries 2", "kvs_audit_dropped_total 0", "kvs_audit_tampered 0"] {
         assert!(metrics.contains(line), "{line} in {metrics}");
     }
     let remote = node.client_at("10.0.0.7");
     for path in ["/api/audit", "/api/audit/head"] {
         remote.get(path).await.assert_problem(403, "not-here", "only from the machine");
     }
-    signed_head(&node, 2).await;
-    let page = node.get("/api/audit?from=1").await.expect(200).json();
+    signed_head(&node, 3).await;
+    let page = node.get("/api/audit?from=2").await.expect(200).json();
     let denied = &page["entries"][0];
     assert_eq!(
         (&denied["event"], &denied["subject"]),
         (&"login-failures".into(), &"address:10.0.0.7".into())
     );
-    let off = TestNode::start();
+    let off = TestNode::with(|settings| settings.tamper_logging_enabled = false);
     off.get("/api/audit").await.assert_problem(
         404,
         "switched-off",
@@ -137,7 +136,6 @@ async fn without_auth_the_log_is_readable_only_from_the_same_machine() {
 #[tokio::test]
 async fn a_list_begins_after_the_entries_that_were_deleted() {
     let node = TestNode::with(|settings| {
-        settings.tamper_logging_enabled = true;
         settings.audit_segment = 256;
         settings.audit_max_size = Some(kvs_config::Size::kib(64));
         settings.limits.scan_keys = 100;
@@ -145,7 +143,7 @@ async fn a_list_begins_after_the_entries_that_were_deleted() {
     let items = vec![serde_json::json!({ "op": "put", "key": "hot", "value": 1 }); 800];
     let batch = serde_json::json!({ "items": items }).to_string();
     node.call("POST /kv/_batch", &[], batch).await.expect(200);
-    signed_head(&node, 801).await;
+    signed_head(&node, 802).await;
     let line = "kvs_audit_deleted_entries 256";
     wait::until(line, async || node.get("/metrics").await.text().contains(line)).await;
     let page = node.get("/api/audit?limit=1&proofs").await.expect(200).json();

@@ -29,7 +29,7 @@ async fn a_backup_is_created_listed_counted_in_metrics_and_deleted() {
 
     let list = node.get("/api/backups").await.expect(200).json();
     assert_eq!(list["backups"][0], status["last_success"]);
-    assert_eq!(list["backups"][0]["records"], 1);
+    assert_eq!(list["backups"][0]["records"], 2, "the key, and the node as a member");
     let metrics = node.get("/metrics").await.expect(200).text();
     for line in [
         r#"kvs_backups_total{result="success"} 1"#,

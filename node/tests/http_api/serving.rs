@@ -8,6 +8,7 @@ mod consul;
 mod early_answers;
 mod issuers;
 mod lists;
+mod lost_writes;
 mod metrics;
 mod node;
 mod served;

@@ -184,7 +184,10 @@ async fn other_methods_are_refused_with_the_allowed_ones() {
 
 #[tokio::test]
 async fn a_route_of_a_disabled_feature_returns_its_setting() {
-    let node = TestNode::start();
+    let node = TestNode::with(|settings| {
+        settings.tamper_logging_enabled = false;
+        settings.clustering_enabled = false;
+    });
     let table = [
         ("/api/users", "auth_enabled is off"),
         ("/api/tokens/x", "auth_enabled is off"),

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::access::harness::SecuredNode;
+use crate::harness::TestNode;
 
 #[tokio::test]
 async fn users_are_created_read_changed_listed_and_deleted() {
@@ -93,22 +94,11 @@ async fn system_records_are_not_accessible_as_keys() {
 
 #[tokio::test]
 async fn without_authentication_there_are_no_account_routes() {
-    let node = SecuredNode::start().await;
-    let settings = node.running.node.database().settings().clone();
-    node.stop().await;
-    let dir = tempfile::tempdir().unwrap();
-    let settings =
-        kvs_config::Settings { auth_enabled: false, data_dir: dir.path().to_owned(), ..settings };
-    let clock = std::sync::Arc::new(kvs_system::time::ManualClock::at(crate::harness::START));
-    let running = kvs_node::node::running::Running::start(settings, clock).unwrap();
-    let app = kvs_node::http::App::new(running.node.clone());
+    let node = TestNode::start();
     for path in ["/api/users", "/api/groups/x", "/api/tokens", "/api/whoami", "/api/explain"] {
-        let request = http::Request::get(path).body(axum::body::Body::empty()).unwrap();
-        let answer = kvs_node::http::respond(app.clone(), request).await;
-        assert_eq!(answer.status(), 404, "{path}");
+        assert_eq!(node.get(path).await.status, 404, "{path}");
     }
-    drop(app);
-    running.stop().await.unwrap();
+    node.stop().await;
 }
 
 #[tokio::test]

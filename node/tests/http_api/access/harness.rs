@@ -1,34 +1,33 @@
-//! A node with authentication, and requests to it with several kinds of credentials.
+//! Accounts on the node of a test, and requests to it with several kinds of credentials.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::ops::Deref;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
-use axum::Router;
 use axum::body::Body;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use kvs_client::ClusterFile;
 use kvs_config::Settings;
 use kvs_core::audit::{Entry, Event};
 use kvs_core::token::Claims;
-use kvs_node::http::{App, router};
-use kvs_node::node::running::Running;
 use kvs_node::storage::audit_log::LogReader;
 use kvs_node::storage::store::Flush;
-use kvs_system::time::ManualClock;
+use kvs_system::config::cluster_file;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::harness::{Response, START, request, send};
+use crate::harness::{Builder, Response, TestNode};
 
-/// A node with authentication and a manual clock.
+/// A node with authentication. Requests come from another machine.
 pub(crate) struct SecuredNode {
-    pub(crate) running: Running,
+    node: TestNode,
     pub(crate) root: String,
-    pub(crate) dir: TempDir,
-    clock: Arc<ManualClock>,
-    router: Router,
-    owner: Router,
+}
+
+impl Deref for SecuredNode {
+    type Target = TestNode;
+
+    fn deref(&self) -> &TestNode {
+        &self.node
+    }
 }
 
 impl SecuredNode {
@@ -37,32 +36,13 @@ impl SecuredNode {
     }
 
     pub(crate) async fn with(change: impl FnOnce(&mut Settings)) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let clock = Arc::new(ManualClock::at(START));
-        let mut settings = Settings {
-            data_dir: dir.path().to_owned(),
-            digest_leaves: 65_536,
-            clustering_enabled: false,
-            auth_enabled: true,
-            rate_limiting_enabled: false,
-            ..Settings::default()
-        };
-        change(&mut settings);
-        Self::on(dir, settings, clock).await
+        Self::of(Builder::new().with(change)).await
     }
 
-    async fn on(dir: TempDir, settings: Settings, clock: Arc<ManualClock>) -> Self {
-        let running = Running::start(settings, clock.clone()).unwrap();
-        running.node.database().authenticator().ready().await;
-        let root = std::fs::read_to_string(dir.path().join("root-token")).unwrap_or_default();
-        let root = root.trim().to_owned();
-        let app = App::new(running.node.clone()).for_connection([10, 0, 0, 7].into());
-        let owner = router(App::new(running.node.clone()).for_admin_socket());
-        Self { running, root, dir, clock, router: router(app), owner }
-    }
-
-    pub(crate) fn advance(&self, by: Duration) {
-        self.clock.advance(by);
+    async fn of(builder: Builder) -> Self {
+        let node = builder.start();
+        node.until_ready().await;
+        Self { root: node.root_token(), node }
     }
 
     /// Sends `"METHOD /path"` with these headers and this body.
@@ -72,12 +52,12 @@ impl SecuredNode {
         headers: &[(&str, &str)],
         body: impl Into<Body>,
     ) -> Response {
-        send(&self.router, request(line, headers, body)).await
+        self.client_at("10.0.0.7").call(line, headers, body).await
     }
 
     /// Sends a request to the admin socket.
     pub(crate) async fn by_socket(&self, line: &str, body: impl Into<Body>) -> Response {
-        send(&self.owner, request(line, &[], body)).await
+        self.admin_socket().call(line, &[], body).await
     }
 
     /// Sends a request with a token, or without credentials if it is empty.
@@ -95,12 +75,11 @@ impl SecuredNode {
         token: &str,
         line: &str,
     ) -> Response {
-        let app = App::new(self.running.node.clone()).for_connection(address.parse().unwrap());
         let bearer = format!("Bearer {token}");
         let headers = [("authorization", bearer.as_str()), ("x-forwarded-for", forwarded)];
         let wanted = |header: &&(&str, &str)| !matches!(header.1, "" | "Bearer ");
         let headers: Vec<_> = headers.iter().filter(wanted).copied().collect();
-        send(&router(app), request(line, &headers, "")).await
+        self.client_at(address).call(line, &headers, "").await
     }
 
     pub(crate) async fn as_root(&self, line: &str, body: impl Into<Body>) -> Response {
@@ -171,7 +150,7 @@ impl SecuredNode {
 
     /// Returns the cluster file with the first signing key.
     pub(crate) fn secrets(&self) -> ClusterFile {
-        ClusterFile::load(&self.dir.path().join("accounts.kvs")).unwrap()
+        ClusterFile::load(&cluster_file(self.running.node.database().settings())).unwrap()
     }
 
     /// Returns the claims of a token.
@@ -189,19 +168,12 @@ impl SecuredNode {
         sign_with(key.seed(), key.id(), claims)
     }
 
-    /// Restarts the node.
     pub(crate) async fn restarted(self) -> Self {
-        let settings = self.running.node.database().settings().clone();
-        let Self { running, router, owner, dir, clock, .. } = self;
-        drop((router, owner));
-        running.stop().await.unwrap();
-        Self::on(dir, settings, clock).await
+        Self::of(self.node.stop().await).await
     }
 
     pub(crate) async fn stop(self) {
-        let Self { running, router, owner, .. } = self;
-        drop((router, owner));
-        running.stop().await.unwrap();
+        self.node.stop().await;
     }
 }
 

@@ -18,7 +18,7 @@ struct Example {
     right: u16,
 }
 
-fn example(route: &Route, token: &str) -> Example {
+fn example(route: &Route, token: &str, is_member: bool) -> Example {
     let path = route.path.replace("{key}", "home/x").replace("{prefix}", "home");
     let path = path
         .replace("users/{name}", "users/bob")
@@ -65,6 +65,9 @@ fn example(route: &Route, token: &str) -> Example {
         | "delete_retention"
         | "delete_schema"
         | "revoke_token" => (nothing(), 204),
+        "cluster_status" | "cluster_sync" if is_member => (nothing(), 200),
+        // The node is the only member.
+        "cluster_leave" | "cluster_rejoin" | "site_leave" if is_member => (nothing(), 409),
         // The node has no cluster and no hub.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin" | "site_leave"
         | "site_rejoin" | "delete_backup" | "edge_status" | "leave_hub" => (nothing(), 404),
@@ -185,7 +188,21 @@ fn limited(node: &SecuredNode, scopes: ScopeSet) -> String {
 
 #[tokio::test]
 async fn every_route_authorizes_every_kind_of_credentials() {
-    let node = SecuredNode::start().await;
+    check_every_route(true).await;
+}
+
+#[tokio::test]
+async fn the_same_applies_without_clustering() {
+    check_every_route(false).await;
+}
+
+async fn check_every_route(is_member: bool) {
+    let node = SecuredNode::with(|settings| {
+        settings.clustering_enabled = is_member;
+        // One client sends thousands of invalid credentials.
+        settings.rate_limiting_enabled = false;
+    })
+    .await;
     let revoked = node.token("root", None).await;
     let id = node.id_of(&revoked).await;
     node.as_root(&format!("DELETE /api/tokens/{id}"), "").await.expect(204);
@@ -198,7 +215,7 @@ async fn every_route_authorizes_every_kind_of_credentials() {
     routes.sort_by_key(|route| route.operation == "cluster_restart");
     for route in routes {
         let token = prepare(&node).await;
-        let Example { path, body, right } = example(route, &token);
+        let Example { path, body, right } = example(route, &token, is_member);
         let line = format!("{} {path}", route.method);
         for (what, header, kind) in &bad {
             let headers = [("authorization", header.as_str())];
@@ -344,7 +361,7 @@ async fn each_cleared_mode_bit_denies_only_its_operations() {
             let mut mode = "cdwr--------".to_owned();
             mode.replace_range(at..=at, "-");
             node.set("home/x", json!({ "owner": owner, "mode": mode })).await;
-            let Example { path, body, right } = example(route, "");
+            let Example { path, body, right } = example(route, "", true);
             // Without an owner field, this would change the owner, which needs more than a bit.
             let body = match route.operation {
                 "replace_metadata" => json!({ "owner": owner, "mode": mode }).to_string(),

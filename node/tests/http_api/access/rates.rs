@@ -23,7 +23,6 @@ async fn limited_with(
     change: impl FnOnce(&mut Settings),
 ) -> SecuredNode {
     SecuredNode::with(|settings| {
-        settings.rate_limiting_enabled = true;
         settings.rate_limit = rate_limit;
         settings.failed_login_limit = failed_login_limit;
         change(settings);

@@ -140,7 +140,7 @@ async fn stored_pages_and_other_origins_cannot_write_through_a_browser() {
     assert_eq!(served.get("/kv/secret").await.status, 200);
     assert_eq!(served.get("/health").await.json()["status"], "ok", "the node does not drain");
     wait::until("refused requests are in the log", async || {
-        served.get("/api/audit").await.text.contains(r#""login-failures""#)
+        served.get("/api/audit").await.text().contains(r#""login-failures""#)
     })
     .await;
     served.stop().await;
@@ -208,7 +208,7 @@ async fn an_event_source_reconnects_to_a_busy_node() {
     let (tasks, profile) = (TaskTracker::new(), tempfile::tempdir().unwrap());
     let (url, mut reports) = page(EVENT_PAGE, &served.url(""), &tasks).await;
     let browser = browse(&url, profile.path());
-    let refused = async || served.get("/metrics").await.text.contains(r#"status="5xx"} 1"#);
+    let refused = async || served.get("/metrics").await.text().contains(r#"status="5xx"} 1"#);
     tokio::time::timeout(BROWSER_DEADLINE, async { while !refused().await {} }).await.unwrap();
     drop(held);
     let reports = async {
@@ -222,7 +222,7 @@ async fn an_event_source_reconnects_to_a_busy_node() {
     assert_eq!(tokio::time::timeout(BROWSER_DEADLINE, reports).await.unwrap(), "news");
     drop(browser);
     wait::until("the page's stream is closed", async || {
-        served.get("/metrics").await.text.contains("kvs_streams_open 0")
+        served.get("/metrics").await.text().contains("kvs_streams_open 0")
     })
     .await;
     served.stop().await;

@@ -119,7 +119,7 @@ async fn next_text(watch: &mut Watch) -> String {
 }
 
 async fn places(served: &Served) -> String {
-    let text = served.get("/metrics").await.text;
+    let text = served.get("/metrics").await.text();
     let line = text.lines().find(|line| line.starts_with("kvs_streams_open "));
     line.unwrap().trim_start_matches("kvs_streams_open ").to_owned()
 }

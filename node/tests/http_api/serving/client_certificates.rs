@@ -4,8 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use kvs_config::Settings;
-use kvs_node::http::server::{Server, Tls};
+use kvs_node::http::server::Tls;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber,
@@ -15,7 +14,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::served::{Served, serve_on, settings};
+use super::served::{Served, serve_with};
 use super::tls::{certify, pem};
 use crate::wait;
 
@@ -95,12 +94,9 @@ impl Fixture {
             client_crl_file: file("crl.pem"),
             ..certify(dir.path())
         };
-        let settings = Settings { tls, auth_enabled: true, ..settings(dir.path()) };
-        let tls = Tls::load(&settings.tls).unwrap().unwrap();
-        let server = Server::bind(&settings).unwrap().with_tls(Some(tls.clone()));
-        let served = serve_on(server, settings).await;
-        served.node.database().authenticator().ready().await;
-        let root = fs::read_to_string(dir.path().join("root-token")).unwrap().trim().to_owned();
+        let served =
+            serve_with(|settings| (settings.tls, settings.auth_enabled) = (tls, true)).await;
+        let (tls, root) = (served.tls.clone().unwrap(), served.root_token());
         let fixture = Self { served, tls, authority, root, dir };
         let ann = json!({ "name": "ann", "scopes": ["read", "write"] });
         assert_eq!(fixture.as_root(Method::POST, "/api/users", &ann).await, 201);

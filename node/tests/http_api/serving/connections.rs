@@ -3,11 +3,12 @@
 use std::io;
 use std::time::Duration;
 
+use kvs_config::Settings;
 use kvs_node::http::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::served::{Served, serve, serve_with, settings};
+use super::served::{Served, serve, serve_with};
 use crate::wait::{self, DEADLINE};
 
 /// Sends bytes and reads until the node closes the connection.
@@ -123,7 +124,7 @@ async fn a_connection_survives_a_refusal_before_a_short_body() {
     stream.write_all(head).await.unwrap();
     wait::until("the request is refused", async || {
         let refused = r#"kvs_requests_total{operation="none",status="4xx"} 1"#;
-        served.get("/metrics").await.text.contains(refused)
+        served.get("/metrics").await.text().contains(refused)
     })
     .await;
     let rest = b"12345GET /livez HTTP/1.1\r\nhost: k\r\nconnection: close\r\n\r\n";
@@ -206,9 +207,7 @@ async fn cors_allows_only_configured_origins() {
 #[tokio::test]
 async fn a_port_in_use_is_reported_with_a_solution() {
     let served = serve().await;
-    let dir = tempfile::tempdir().unwrap();
-    let mut taken = settings(dir.path());
-    taken.port = served.address.port();
+    let taken = Settings { port: served.address.port(), ..Settings::default() };
     let error = Server::bind(&taken).unwrap_err().to_string();
     let expected = format!("cannot listen on {}: another program listens there", served.address);
     assert!(error.starts_with(&expected), "{error}");
@@ -217,10 +216,9 @@ async fn a_port_in_use_is_reported_with_a_solution() {
 
 #[tokio::test]
 async fn an_address_of_another_machine_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut elsewhere = settings(dir.path());
     // An address for documentation (RFC 5737), which no machine has.
-    elsewhere.bind_address = "192.0.2.1".parse().unwrap();
+    let bind_address = "192.0.2.1".parse().unwrap();
+    let elsewhere = Settings { bind_address, port: 0, ..Settings::default() };
     let error = Server::bind(&elsewhere).unwrap_err().to_string();
     assert!(error.contains("this machine does not have that address"), "{error}");
 }

@@ -13,7 +13,7 @@ async fn a_request_can_be_held_for_longer_than_the_timeout_for_requests() {
     })
     .await;
     let held = served.get("/v1/kv/a?index=1&wait=500ms").await;
-    assert_eq!((held.status.as_u16(), held.text.as_str()), (404, ""));
+    assert_eq!((held.status.as_u16(), held.text().as_str()), (404, ""));
     served.stop().await;
 }
 

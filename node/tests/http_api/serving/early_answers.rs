@@ -6,8 +6,6 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use kvs_config::Settings;
-use kvs_node::http::server::{Server, Tls};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -15,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::served::{Served, serve_on, serve_with, settings};
+use super::served::{Served, serve_with};
 use super::tls::certify;
 use crate::wait::DEADLINE;
 
@@ -83,7 +81,6 @@ async fn the_same_applies_to_rate_limits_and_unready_nodes() {
     // The seed is unreachable, so the node does not catch up.
     let seed = TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap();
     let served = serve_with(|settings| {
-        settings.clustering_enabled = true;
         settings.seed_nodes = vec![format!("peer://{seed}")];
     })
     .await;
@@ -101,9 +98,7 @@ fn connector(dir: &Path) -> TlsConnector {
 #[tokio::test]
 async fn the_same_applies_with_tls() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = Settings { tls: certify(dir.path()), ..settings(dir.path()) };
-    let tls = Tls::load(&settings.tls).unwrap();
-    let served = serve_on(Server::bind(&settings).unwrap().with_tls(tls), settings).await;
+    let served = serve_with(|settings| settings.tls = certify(dir.path())).await;
     let stream = TcpStream::connect(served.address).await.unwrap();
     let name = ServerName::try_from("localhost").unwrap();
     let stream = connector(dir.path()).connect(name, stream).await.unwrap();

@@ -6,12 +6,11 @@ use std::path::Path;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kvs_config::{OidcIssuer, Settings};
-use kvs_node::http::server::{Server, Tls};
+use kvs_config::OidcIssuer;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::served::{NOW, Served, serve_on, serve_with, settings};
+use super::served::{NOW, Served, serve_with};
 use super::tls::certify;
 
 /// An issuer with its signing key.
@@ -24,9 +23,7 @@ struct Issuer {
 impl Issuer {
     async fn start() -> Self {
         let (dir, key) = (tempfile::tempdir().unwrap(), Ed25519KeyPair::generate().unwrap());
-        let settings = Settings { tls: certify(dir.path()), ..settings(dir.path()) };
-        let tls = Tls::load(&settings.tls).unwrap();
-        let served = serve_on(Server::bind(&settings).unwrap().with_tls(tls), settings).await;
+        let served = serve_with(|settings| settings.tls = certify(dir.path())).await;
         let issuer = Self { served, key, dir };
         let x = BASE64.encode(issuer.key.public_key().as_ref());
         let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "kid": "one", "x": x }] });
@@ -77,7 +74,6 @@ async fn judged(issuer: &Issuer, ca_file: &Path) -> (u16, String) {
         settings.oidc = vec![believed];
     })
     .await;
-    node.node.database().authenticator().ready().await;
     let whoami = reqwest::Client::new().get(node.url("/api/whoami")).bearer_auth(issuer.token());
     let answer = whoami.send().await.unwrap();
     let status = answer.status().as_u16();

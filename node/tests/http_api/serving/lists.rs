@@ -72,7 +72,7 @@ async fn the_size_of_a_list_page_is_limited() {
         served.put(&format!("{long}{at:03}"), "1").await;
     }
     let first = served.get("/kv/_ls").await;
-    assert!(first.text.len() <= 64 << 10, "{} bytes", first.text.len());
+    assert!(first.text().len() <= 64 << 10, "{} bytes", first.text().len());
     let options = ListOptions::default();
     let all: Vec<_> = served.client.ls_all("", options).try_collect().await.unwrap();
     assert_eq!(all.len(), 100);
@@ -158,9 +158,9 @@ async fn filled() -> Served {
 async fn values_are_sorted_by_key_and_byte_for_byte() {
     let served = filled().await;
     let answered = served.get("/kv/_tree").await;
-    assert_eq!(answered.content_type, "application/json");
-    assert!(answered.text.contains(r#""data":[ 1,  2 ]}"#), "{}", answered.text);
-    assert!(answered.text.contains(r#""data":{"z": 1, "a": 2}}"#), "{}", answered.text);
+    assert_eq!(answered.header("content-type"), "application/json");
+    assert!(answered.text().contains(r#""data":[ 1,  2 ]}"#), "{}", answered.text());
+    assert!(answered.text().contains(r#""data":{"z": 1, "a": 2}}"#), "{}", answered.text());
     let all: Vec<_> =
         served.client.tree_all("", TreeOptions::default()).try_collect().await.unwrap();
     let keys: Vec<_> = all.iter().map(|item| item.key.as_str()).collect();
@@ -203,7 +203,7 @@ async fn the_expiry_is_in_every_format_except_nested() {
     let items = served.get("/kv/_tree").await.json()["items"].clone();
     assert_eq!(items[0].get("expires"), None);
     assert_eq!(items[1]["expires"], NOW + 60_000);
-    let lines = served.get_as("/kv/_tree", LINES).await.text;
+    let lines = served.get_as("/kv/_tree", LINES).await.text();
     assert!(!lines.lines().next().unwrap().contains("expires"), "{lines}");
     assert!(lines.contains(&format!("\"expires\":{},\"data\":1", NOW + 60_000)), "{lines}");
     served.stop().await;
@@ -234,14 +234,16 @@ async fn a_nested_tree_has_an_object_for_each_segment() {
 async fn json_lines_are_compact_and_end_with_a_cursor() {
     let served = filled().await;
     let whole = served.get_as("/kv/_tree", LINES).await;
-    assert_eq!(whole.content_type, LINES);
-    let lines: Vec<_> = whole.text.lines().collect();
+    assert_eq!(whole.header("content-type"), LINES);
+    let whole = whole.text();
+    let lines: Vec<_> = whole.lines().collect();
     assert_eq!(lines.len(), 4);
     assert!(lines[1].ends_with(r#""data":{"z":1,"a":2}}"#), "{}", lines[1]);
     let part = served.get_as("/kv/_tree?limit=3", LINES).await;
-    let last: serde_json::Value = serde_json::from_str(part.text.lines().nth(3).unwrap()).unwrap();
+    let last: serde_json::Value =
+        serde_json::from_str(part.text().lines().nth(3).unwrap()).unwrap();
     let rest = format!("/kv/_tree?after={}", last["next"].as_str().unwrap());
-    assert_eq!(served.get_as(&rest, LINES).await.text.lines().next(), Some(lines[3]));
+    assert_eq!(served.get_as(&rest, LINES).await.text().lines().next(), Some(lines[3]));
     served.stop().await;
 }
 
@@ -275,7 +277,7 @@ async fn the_size_of_a_tree_page_is_limited() {
         [("", "application/json"), ("?format=nested", "application/json"), ("", LINES)]
     {
         let answered = served.get_as(&format!("/kv/_tree{query}"), accept).await;
-        let length = answered.text.len();
+        let length = answered.text().len();
         assert!((30_000..=64 << 10).contains(&length), "{query} {accept}: {length} bytes");
     }
     let all: Vec<_> =

@@ -15,7 +15,6 @@ async fn member(name: &str, seed: Option<&Served>) -> Served {
         format!("peer://{peer}")
     });
     let served = serve_with(|settings| {
-        settings.clustering_enabled = true;
         settings.node_id = Some(name.to_owned());
         settings.seed_nodes = seed.into_iter().collect();
     })
@@ -25,7 +24,7 @@ async fn member(name: &str, seed: Option<&Served>) -> Served {
 }
 
 async fn scrape(served: &Served) -> Samples {
-    samples(&served.get("/metrics").await.text)
+    samples(&served.get("/metrics").await.text())
 }
 
 fn samples(text: &str) -> Samples {
@@ -119,7 +118,7 @@ async fn of_gone(name: &str, at: &Served) -> String {
 #[tokio::test]
 async fn every_metric_has_a_help_text_and_a_unit() {
     let served = member("alone", None).await;
-    let text = served.get("/metrics").await.text;
+    let text = served.get("/metrics").await.text();
     let lines_of = |keyword: &str| {
         let lines = text.lines().filter_map(|line| line.strip_prefix(keyword));
         lines.map(|line| line.split_once(' ').unwrap()).collect::<Vec<_>>()

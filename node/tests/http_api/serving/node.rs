@@ -31,7 +31,7 @@ async fn a_read_only_node_is_ready() {
     let served = serve_with(|settings| settings.read_only = true).await;
     assert_eq!(served.get("/health").await.json()["mode"], "read_only");
     assert!(served.client.readyz().await.unwrap());
-    let metrics = served.get("/metrics").await.text;
+    let metrics = served.get("/metrics").await.text();
     assert!(metrics.contains("kvs_mode{mode=\"read_only\"} 1"), "{metrics}");
     served.stop().await;
 }
@@ -57,21 +57,26 @@ async fn metrics_count_requests_and_contain_no_keys() {
     assert_eq!(served.get("/nowhere").await.status, 404);
     let answered = served.get("/metrics").await;
     let expected = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    assert_eq!(answered.content_type, expected);
+    assert_eq!(answered.header("content-type"), expected);
     for line in [
         r#"kvs_requests_total{operation="write_value",status="2xx"} 3"#,
         r#"kvs_requests_total{operation="read_value",status="4xx"} 1"#,
         r#"kvs_requests_total{operation="none",status="4xx"} 1"#,
         r#"kvs_request_duration_seconds_count{operation="write_value"} 3"#,
         r#"kvs_request_duration_seconds_bucket{le="+Inf",operation="write_value"} 3"#,
-        "kvs_commits_total 3",
+        // One more has founded the cluster.
+        "kvs_commits_total 4",
         r#"kvs_superseded_total{reason="older"} 2"#,
         "kvs_write_queue_bytes 0",
         "kvs_streams_open 0",
         "kvs_digest_ready 1",
         r#"kvs_mode{mode="normal"} 1"#,
     ] {
-        assert!(answered.text.lines().any(|known| known == line), "{line} in\n{}", answered.text);
+        assert!(
+            answered.text().lines().any(|known| known == line),
+            "{line} in\n{}",
+            answered.text()
+        );
     }
     for name in [
         "kvs_build_info{",
@@ -80,10 +85,10 @@ async fn metrics_count_requests_and_contain_no_keys() {
         "kvs_disk_free_bytes ",
         "kvs_disk_reserve_bytes ",
     ] {
-        assert!(answered.text.contains(name), "{name} in\n{}", answered.text);
+        assert!(answered.text().contains(name), "{name} in\n{}", answered.text());
     }
-    assert!(answered.text.ends_with("# EOF\n"));
-    assert!(!answered.text.contains("secret-name"));
+    assert!(answered.text().ends_with("# EOF\n"));
+    assert!(!answered.text().contains("secret-name"));
     served.stop().await;
 }
 
@@ -97,7 +102,7 @@ async fn disabled_routes_return_their_setting() {
     for (path, switch) in [("/metrics", "metrics_public"), ("/members/", "members_public")] {
         let answered = served.get(path).await;
         assert_eq!((answered.status.as_u16(), answered.problem().as_str()), (404, "switched-off"));
-        assert!(answered.text.contains(switch), "{answered:?}");
+        assert!(answered.text().contains(switch), "{answered:?}");
     }
     served.stop().await;
 }

@@ -1,25 +1,20 @@
-//! A node in a temporary directory with an HTTP server on a free port.
+//! A server on a free port for the node of a test, and requests through it.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 
 use kvs_client::{Client, PutOptions, Value};
 use kvs_config::Settings;
-use kvs_core::Format;
-use kvs_node::http::server::Server;
+use kvs_node::http::server::{Server, Tls};
 use kvs_node::node::Node;
-use kvs_node::node::running::Running;
 use kvs_system::time::ManualClock;
-use reqwest::{Method, StatusCode};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub(crate) use crate::harness::START as NOW;
+use crate::harness::{Builder, Response, TestNode};
 use crate::wait::{self, DEADLINE};
-
-/// The start time of the clocks.
-pub(crate) const NOW: u64 = 1_700_000_000_000;
 
 /// A node with an HTTP server.
 pub(crate) struct Served {
@@ -27,70 +22,41 @@ pub(crate) struct Served {
     pub(crate) client: Client,
     pub(crate) address: SocketAddr,
     pub(crate) clock: Arc<ManualClock>,
+    pub(crate) tls: Option<Tls>,
     pub(crate) shutdown: CancellationToken,
-    running: Running,
     serving: JoinHandle<()>,
-    _dir: Option<tempfile::TempDir>,
+    started: TestNode,
 }
 
-/// A response with its body.
-#[derive(Debug)]
-pub(crate) struct Response {
-    pub(crate) status: StatusCode,
-    pub(crate) content_type: String,
-    pub(crate) text: String,
-}
-
-impl Response {
-    pub(crate) fn json(&self) -> serde_json::Value {
-        serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
-    }
-
-    /// Returns the last part of the problem type.
-    pub(crate) fn problem(&self) -> String {
-        assert_eq!(self.content_type, "application/problem+json", "{self:?}");
-        let kind = self.json()["type"].as_str().unwrap_or_default().to_owned();
-        kind.trim_start_matches("urn:kvs:problem:").to_owned()
-    }
-}
-
+/// Starts a node without authentication.
 pub(crate) async fn serve() -> Served {
     serve_with(|_settings| {}).await
 }
 
-pub(crate) async fn serve_with(adjust: impl FnOnce(&mut Settings)) -> Served {
-    let dir = tempfile::tempdir().unwrap();
-    let mut settings = settings(dir.path());
-    adjust(&mut settings);
-    let server = Server::bind(&settings).unwrap();
-    Served { _dir: Some(dir), ..serve_on(server, settings).await }
-}
-
-/// Starts a node with this server and these settings.
-pub(crate) async fn serve_on(server: Server, settings: Settings) -> Served {
-    let clock = Arc::new(ManualClock::at(NOW));
+/// Does the same with changed settings. Waits until the node is ready, unless that depends on seeds.
+pub(crate) async fn serve_with(change: impl FnOnce(&mut Settings)) -> Served {
+    let builder = Builder::new().without_authentication().with(|settings| settings.port = 0);
+    let builder = builder.with(change);
+    let tls = Tls::load(&builder.settings.tls).unwrap();
+    let server = Server::bind(&builder.settings).unwrap().with_tls(tls.clone());
     let (scheme, address) = (server.scheme(), server.local_addr());
-    let running = Running::start_at(settings, clock.clone(), address, Format::NEWEST).unwrap();
-    let node = running.node.clone();
+    assert_eq!(scheme, if tls.is_some() { "https" } else { "http" });
+    let started = builder.start_at(address);
+    let (node, clock) = (started.running.node.clone(), started.clock.clone());
     let shutdown = CancellationToken::new();
     let serving = TaskTracker::new().spawn(server.serve(node.clone(), shutdown.clone()));
-    let client = Client::new(&format!("{scheme}://{address}"), None).unwrap();
-    Served { node, client, address, clock, shutdown, running, serving, _dir: None }
-}
-
-pub(crate) fn settings(dir: &Path) -> Settings {
-    let data_dir = dir.to_owned();
-    Settings {
-        clustering_enabled: false,
-        auth_enabled: false,
-        data_dir,
-        port: 0,
-        digest_leaves: 65_536,
-        ..Settings::default()
+    if node.database().settings().seed_nodes.is_empty() {
+        started.until_ready().await;
     }
+    let client = Client::new(&format!("{scheme}://{address}"), None).unwrap();
+    Served { node, client, address, clock, tls, shutdown, serving, started }
 }
 
 impl Served {
+    pub(crate) fn root_token(&self) -> String {
+        self.started.root_token()
+    }
+
     pub(crate) async fn put(&self, key: &str, json: &str) {
         let value: Box<serde_json::value::RawValue> = serde_json::from_str(json).unwrap();
         self.client.put(key, Value::Json(value)).await.unwrap();
@@ -106,12 +72,10 @@ impl Served {
     }
 
     pub(crate) async fn get_as(&self, path: &str, accept: &str) -> Response {
-        let request = reqwest::Client::new().request(Method::GET, self.url(path));
+        let request = reqwest::Client::new().get(self.url(path));
         let response = request.header("accept", accept).send().await.unwrap();
-        let content_type = response.headers().get("content-type");
-        let content_type = content_type.map_or("", |kind| kind.to_str().unwrap()).to_owned();
-        let status = response.status();
-        Response { status, content_type, text: response.text().await.unwrap() }
+        let (status, headers) = (response.status(), response.headers().clone());
+        Response { status, headers, body: response.bytes().await.unwrap() }
     }
 
     pub(crate) fn url(&self, path: &str) -> String {
@@ -127,16 +91,17 @@ impl Served {
 
     /// Waits until the metrics have this line.
     pub(crate) async fn wait_for_metric(&self, line: &str) {
-        let has_line = async || self.get("/metrics").await.text.lines().any(|known| known == line);
+        let has_line =
+            async || self.get("/metrics").await.text().lines().any(|known| known == line);
         wait::until(line, has_line).await;
     }
 
     /// Drains the server and stops the node.
     pub(crate) async fn stop(self) {
-        let Self { node, shutdown, running, serving, _dir, .. } = self;
+        let Self { node, shutdown, serving, started, .. } = self;
         drop(node);
         shutdown.cancel();
         tokio::time::timeout(DEADLINE, serving).await.unwrap().unwrap();
-        tokio::time::timeout(DEADLINE, running.stop()).await.unwrap().unwrap();
+        started.stop().await;
     }
 }

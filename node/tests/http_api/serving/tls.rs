@@ -7,13 +7,12 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_client::Client;
-use kvs_config::Settings;
-use kvs_node::http::server::{Server, Tls, TlsError};
+use kvs_node::http::server::{Tls, TlsError};
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::served::{Served, serve_on, settings};
+use super::served::{Served, serve_with};
 
 /// Writes a self-signed certificate for `localhost`.
 pub(crate) fn certify(dir: &Path) -> kvs_config::Tls {
@@ -34,11 +33,9 @@ pub(crate) fn pem(kind: &str, der: &[u8]) -> String {
 }
 
 async fn secured(dir: &Path) -> (Served, Tls) {
-    let settings = Settings { tls: certify(dir), ..settings(dir) };
-    let tls = Tls::load(&settings.tls).unwrap().unwrap();
-    let server = Server::bind(&settings).unwrap().with_tls(Some(tls.clone()));
-    assert_eq!(server.scheme(), "https");
-    (serve_on(server, settings).await, tls)
+    let served = serve_with(|settings| settings.tls = certify(dir)).await;
+    let tls = served.tls.clone().unwrap();
+    (served, tls)
 }
 
 /// Returns a new client that trusts the certificate in the file.

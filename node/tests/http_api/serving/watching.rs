@@ -61,7 +61,7 @@ async fn puts_have_their_values_as_a_tree_has_them() {
             assert_eq!(content(&events.next().await.unwrap().json()), item, "{format}");
         }
     }
-    assert!(!served.get("/kv/_changes").await.text.contains("\"data"));
+    assert!(!served.get("/kv/_changes").await.text().contains("\"data"));
     served.stop().await;
 }
 
@@ -87,7 +87,7 @@ async fn a_value_that_has_expired_is_not_shown_to_an_old_cursor() {
     for from in [format!("after={cursor}"), "since=0".to_owned()] {
         let page = served.get(&format!("/kv/_changes?values&{from}")).await;
         assert_eq!(summaries(&page.json()), ["expire a"]);
-        assert!(!page.text.contains("\"data"), "{page:?}");
+        assert!(!page.text().contains("\"data"), "{page:?}");
     }
     served.stop().await;
 }
@@ -106,7 +106,7 @@ async fn pages_with_values_stay_within_the_answer_size_and_miss_nothing() {
         let (mut found, mut after) = (Vec::new(), Some(first.to_owned()));
         while let Some(position) = after {
             let page = served.get(&format!("/kv/_changes?values{options}{position}")).await;
-            assert!(page.text.len() <= 64 << 10, "{} bytes", page.text.len());
+            assert!(page.text().len() <= 64 << 10, "{} bytes", page.text().len());
             found.extend(summaries(&page.json()));
             after = page.json()["next"].as_str().map(|next| format!("&after={next}"));
         }
@@ -291,7 +291,7 @@ async fn start_and_now_are_refused_with_a_time_range() {
         let problem = served.get(&format!("/kv/_changes?after={word}&{range}")).await;
         let reason = format!("cannot be {word} together with since or until");
         assert_eq!(problem.status, 400);
-        assert!(problem.text.contains(&reason), "{}", problem.text);
+        assert!(problem.text().contains(&reason), "{}", problem.text());
     }
     served.stop().await;
 }
