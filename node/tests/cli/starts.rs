@@ -1,9 +1,15 @@
 //! Each command that looks for the node of this machine, with each way of starting that node.
 
-use super::growth::start;
-use crate::support::{Foreground, Machine, free_port, stdout};
+use std::path::Path;
+use std::process::Command;
 
-/// Starts the node of `config.yaml`, which is given the port for its options.
+use kvs_config::{POD_FILE, POD_LIVE_FILE};
+use kvs_system::config::PACKAGED_FILE;
+
+use super::growth::start;
+use crate::support::{Foreground, Machine, free_port, namespace, stdout};
+
+/// Starts a node whose configuration file exists. It is given the port for its options.
 type Start = fn(&Machine, &str) -> Option<Foreground>;
 
 const STARTS: [(&str, Start); 5] = [
@@ -23,12 +29,15 @@ const STARTS: [(&str, Start); 5] = [
     ("without a home", |machine, _| Some(ready(machine.spawn_without_home(["run"])))),
 ];
 
-/// Each with a part of its output. `PEER` stands for the port of the node for other nodes.
-const COMMANDS: [(&str, &str); 9] = [
-    ("put own 7", ""),
-    ("get own --local config", "7"),
-    ("get own --local ./config.yaml", "7"),
-    ("token create --root", "ey"),
+/// Commands, each with a part of its output. `FILE` stands for the configuration file of the node, and `PEER` for its
+/// port for other nodes.
+type Commands = &'static [(&'static str, &'static str)];
+
+const REQUESTS: Commands =
+    &[("put own 7", ""), ("get own --local FILE", "7"), ("token create --root", "ey")];
+const BY_NAME: Commands = &[("get own --local config", "7")];
+/// In a pod, the operator owns the configuration instead.
+const CHANGES_OF_CONFIGURATION: Commands = &[
     ("edge join edge.json", "catalog"),
     ("edge leave --yes", "has left its hub"),
     ("cluster invite --address 127.0.0.1", "PEER"),
@@ -42,24 +51,62 @@ fn ready(child: std::process::Child) -> Foreground {
     node
 }
 
+fn check(how: &str, file: &str, start_node: Start, commands: &[Commands]) {
+    let (hub, machine) = (Machine::new(), Machine::new());
+    start(&hub, "hub", "");
+    hub.run(["put", "of-hub", "8"]);
+    machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
+    let invitation = hub.run(["cluster", "invite", "--address", "127.0.0.1"]);
+    let (of_file, of_option) = (free_port(), free_port());
+    // An installed node does not keep its data beside its configuration.
+    let data_dir = if Path::new(file).is_absolute() {
+        format!("data_dir: {}\n", machine.path("installed").display())
+    } else {
+        String::new()
+    };
+    machine.file(file, &format!("port: {of_file}\ndigest_leaves: 65536\n{data_dir}"));
+    let _node = start_node(&machine, &of_option.to_string());
+    let peer_port = 1_000 + if machine.path("other").exists() { of_option } else { of_file };
+    for (command, expected) in commands.concat() {
+        let mut run = machine.kvs([]);
+        run.args(command.replace("FILE", file).split(' ')).write_stdin(&*invitation);
+        let output = stdout(&run.assert().append_context("started", how.to_owned()).success());
+        let expected = expected.replace("PEER", &peer_port.to_string());
+        assert!(output.contains(&expected), "{command}, started {how}: {output}");
+    }
+}
+
 #[test]
 fn every_command_finds_the_node_however_it_was_started() {
     for (how, start_node) in STARTS {
-        let (hub, machine) = (Machine::new(), Machine::new());
-        start(&hub, "hub", "");
-        hub.run(["put", "of-hub", "8"]);
-        machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
-        let invitation = hub.run(["cluster", "invite", "--address", "127.0.0.1"]);
-        let (of_file, of_option) = (free_port(), free_port());
-        machine.file("config.yaml", &format!("port: {of_file}\ndigest_leaves: 65536\n"));
-        let _node = start_node(&machine, &of_option.to_string());
-        let peer_port = 1_000 + if machine.path("other").exists() { of_option } else { of_file };
-        for (command, expected) in COMMANDS {
-            let mut run = machine.kvs([]);
-            let done = run.args(command.split(' ')).write_stdin(&*invitation).assert();
-            let output = stdout(&done.append_context("started", how).success());
-            let expected = expected.replace("PEER", &peer_port.to_string());
-            assert!(output.contains(&expected), "{command}, started {how}: {output}");
-        }
+        check(how, "./config.yaml", start_node, &[REQUESTS, BY_NAME, CHANGES_OF_CONFIGURATION]);
     }
+}
+
+/// Runs `body` with an empty `/etc`, and with a network of its own.
+fn with_own_etc(body: impl FnOnce()) {
+    namespace::run(&["--net"], |_folder| {
+        assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
+        namespace::mount_tmpfs(Path::new("/etc"), 1);
+        body();
+    });
+}
+
+#[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
+fn every_command_finds_the_service_of_the_package() {
+    // The service has another user, so it is not in the registry of the one who types commands.
+    let service: Start =
+        |machine, _| Some(ready(machine.spawn_without_home(["run", PACKAGED_FILE])));
+    let commands = [REQUESTS, CHANGES_OF_CONFIGURATION];
+    with_own_etc(|| check("as a service", PACKAGED_FILE, service, &commands));
+}
+
+#[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
+fn requests_find_the_node_of_a_pod() {
+    let pod: Start = |machine, _| {
+        Some(ready(machine.spawn_without_home(["run", POD_FILE, "--live", POD_LIVE_FILE])))
+    };
+    with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS]));
 }

@@ -7,6 +7,7 @@ pub(crate) mod deployment;
 mod disk;
 mod home;
 mod machine;
+pub(crate) mod namespace;
 mod network;
 mod process;
 mod program;
