@@ -99,7 +99,7 @@ async fn no_write_is_in_conflict_with_what_its_session_has_seen() {
     let settings = Settings { data_dir, port: 0, peer_port: Some(0), ..Settings::default() };
     let running = Running::start(settings, Arc::new(SystemClock)).unwrap();
     let node = &running.node;
-    tokio::time::timeout(Duration::from_secs(60), node.wait_until_synced()).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(1), node.wait_until_synced()).await.unwrap();
     put(&context(node), &Key::client("source").unwrap(), "1").await;
     for how in [Overwrite::Put, Overwrite::Copy, Overwrite::Rollback] {
         assert_eq!(conflicts(node, how, false).await, 1, "{how:?} without a session");
