@@ -27,6 +27,7 @@ pub mod types;
 mod client;
 mod content;
 mod error;
+mod private_file;
 mod sse;
 
 pub use client::{

@@ -1,16 +1,15 @@
 //! Reads and writes the file, which only its owner and group may access.
 
-use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::{ClusterFile, Invitation, ParseError};
+use crate::private_file;
 
 /// The most bytes of a file. One with eight secrets has less than 1 KiB.
 pub const MAX_SIZE: u64 = 64 << 10;
-const MODE: u32 = 0o600;
 /// The permission bits of users outside the group.
 const OTHERS: u32 = 0o007;
 
@@ -85,15 +84,9 @@ impl ClusterFile {
     ///
     /// The file cannot be written.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        let temporary = temporary_path(path);
-        let written = write(&temporary, &self.to_text())
-            .map(|file| keep_owner(&file, path))
-            .and_then(|()| fs::rename(&temporary, path))
-            .and_then(|()| sync_folder(path));
-        written.map_err(|source| {
-            let _ = fs::remove_file(&temporary);
-            FileError::Write { path: path.to_owned(), source }
-        })
+        private_file::replace(path, self.to_text().as_bytes())
+            .and_then(|()| sync_folder(path))
+            .map_err(|source| FileError::Write { path: path.to_owned(), source })
     }
 
     /// Creates the file with mode 0600.
@@ -102,7 +95,8 @@ impl ClusterFile {
     ///
     /// The file exists, or cannot be written.
     pub fn save_new(&self, path: &Path) -> Result<(), FileError> {
-        match write(path, &self.to_text()).and_then(|_| sync_folder(path)) {
+        match private_file::create(path, self.to_text().as_bytes()).and_then(|_| sync_folder(path))
+        {
             Ok(()) => Ok(()),
             Err(source) if source.kind() == io::ErrorKind::AlreadyExists => {
                 Err(FileError::Exists(path.to_owned()))
@@ -129,29 +123,6 @@ fn check_mode(path: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     Err(FileError::Exposed { path: path.to_owned(), mode })
-}
-
-/// A path in the same folder, from which the file can be renamed.
-fn temporary_path(path: &Path) -> PathBuf {
-    let mut name = OsString::from(".");
-    name.push(path.file_name().unwrap_or_default());
-    name.push(format!(".{}", std::process::id()));
-    path.with_file_name(name)
-}
-
-fn write(path: &Path, text: &str) -> io::Result<File> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    Ok(file)
-}
-
-/// A node must still be able to read a file that root has replaced.
-fn keep_owner(new: &File, old: &Path) {
-    if let Ok(old) = fs::metadata(old) {
-        // Other users cannot give a file away.
-        let _ = fchown(new, Some(old.uid()), Some(old.gid()));
-    }
 }
 
 /// A new or renamed file is durable only once its folder is.

@@ -1,14 +1,13 @@
 //! The file of a live copy, which is the same in all client libraries.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use tokio::{fs, io::AsyncWriteExt as _, sync::watch};
-use uuid::Uuid;
+use tokio::{fs, sync::watch, task::spawn_blocking};
 
 use super::State;
-use crate::TreeItem;
+use crate::{TreeItem, private_file};
 
 pub(super) struct Cache {
     pub(super) file: PathBuf,
@@ -43,11 +42,7 @@ impl Cache {
         let items = state.borrow().items.values().cloned().collect();
         let saved =
             Saved { prefix: self.prefix.clone(), current_at: state.borrow().current_at, items };
-        let temporary = self.file.with_added_extension(Uuid::new_v4().to_string());
-        let error = self.write(&saved, &temporary).await.err();
-        if error.is_some() {
-            drop(fs::remove_file(temporary).await);
-        }
+        let error = self.write(&saved).await.err();
         state.send_modify(|state| state.cache_error = error.map(|error| self.describe(&error)));
     }
 
@@ -60,16 +55,9 @@ impl Cache {
         Ok(saved)
     }
 
-    /// Writes a file that only its owner can read, and that is complete even after a crash.
-    async fn write(&self, saved: &Saved, temporary: &Path) -> io::Result<()> {
-        let mut options = fs::OpenOptions::new();
-        #[cfg(unix)]
-        options.mode(0o600);
-        let mut file = options.write(true).create_new(true).open(temporary).await?;
-        file.write_all(&serde_json::to_vec(saved)?).await?;
-        file.flush().await?;
-        file.sync_all().await?;
-        fs::rename(temporary, &self.file).await
+    async fn write(&self, saved: &Saved) -> io::Result<()> {
+        let (file, content) = (self.file.clone(), serde_json::to_vec(saved)?);
+        spawn_blocking(move || private_file::replace(&file, &content)).await?
     }
 
     fn describe(&self, error: &io::Error) -> String {
