@@ -21,6 +21,7 @@ use crate::{CUT_OFF_HEADER, ClientError, JSON_CONTENT_TYPE, PROBLEM_CONTENT_TYPE
 
 mod accounts;
 pub(crate) mod changes;
+pub(crate) mod endpoint;
 pub(crate) mod follow;
 pub(crate) mod lists;
 pub(crate) mod live;

@@ -1,62 +1,146 @@
-//! A watch that reconnects by itself.
+//! A watch that reconnects by itself. Live copies, the command line and the operator all follow keys with it.
+//!
+//! After a failure, the stream continues from its cursor on the fittest node of the same store. A node that is cut off is
+//! used until there is a better one.
 
+mod read;
+mod rotation;
+
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until, timeout};
+use futures_util::future::{BoxFuture, OptionFuture};
+use kvs_types::causes::with_root_cause;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use self::rotation::Rotation;
 use super::Client;
-use super::retry::{self, Remedy, within};
-use super::servers::{CUT_OFF_TURN, SECOND, Servers};
-use crate::{ChangesQuery, ClientError, Watch, WatchUpdate};
+use super::endpoint::SESSION_WAIT;
+use super::retry;
+use super::servers::{SECOND, Servers};
+use crate::{
+    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, Selection, Watch, WatchUpdate,
+};
 
-pub(super) const CUT_OFF: &str = "the node reaches no other member";
 /// The time of three heartbeats.
-pub(super) const MAX_SILENCE: Duration = Duration::from_secs(6);
+const MAX_SILENCE: Duration = Duration::from_secs(6);
+/// A connection that lasts this long ends an outage.
+const STABLE_AFTER: Duration = Duration::from_secs(5);
+/// The status of a request with a cursor from which the node cannot continue.
+const CURSOR_UNKNOWN: u16 = 409;
 
-/// A [`Watch`] that continues on the next server when its node is down, frozen or cut off.
-#[derive(Debug)]
+/// A [`Watch`] that continues on the next server when its node is down, frozen or cut off. It changes to another store than
+/// that of its session only if all servers have another one.
 pub struct Follow {
-    servers: Arc<Servers>,
+    /// Has the session and the options of all requests.
     client: Client,
-    query: ChangesQuery,
-    node: usize,
+    rotation: Rotation,
+    /// What the next connection begins to watch.
+    query: Option<ChangesQuery>,
     watch: Option<Watch>,
-    connected_at: Option<Instant>,
-    retry_at: Instant,
-    failures: usize,
-    has_searched: bool,
+    connection: Option<Connection>,
+    is_starting: bool,
+    /// A node that takes longer for a request counts as frozen. The time doubles with each such request.
+    patience: Duration,
+}
+
+/// An update of the keys, or a change of the state of a [`Follow`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum FollowEvent {
+    /// The stream is open on this node, so reads from now on miss no change. A [`Content`](crate::Content) has to
+    /// [note that](crate::Content::note_reconnect).
+    Connected(Endpoint),
+    /// The node has sent an update.
+    Update(WatchUpdate),
+    /// The node is cut off, and the next connection is to a better one.
+    Leaving,
+    /// The connection or the attempt to connect has failed. Another attempt follows.
+    Failed(ClientError),
+    /// No node has the store of the session any longer. A new session begins, and nothing counts that was read before.
+    StoreReplaced,
+}
+
+struct Connection {
+    since: Instant,
+    /// Whether the node lacked a part of the session at the last read.
+    is_behind: bool,
     /// For how long the node had reached no other member, and when it reported that.
     cut_off: Option<(Duration, Instant)>,
+    /// The search for a better node, while this one is cut off.
+    search: Option<BoxFuture<'static, Endpoint>>,
 }
 
 impl Client {
     /// As [`Client::watch_with`], for a stream that reconnects for as long as it takes.
     pub async fn follow(&self, query: ChangesQuery) -> Result<Follow, ClientError> {
-        let watch = self.watch_with(query.clone()).await?;
-        Ok(Follow {
-            watch: Some(watch),
-            connected_at: Some(Instant::now()),
-            ..Follow::new(self, query)
-        })
+        let watch = self.watch_with(query).await?;
+        let servers = Servers::of(self);
+        let mut follow = Follow::of(self).starting_at(servers.endpoint(servers.current()));
+        (follow.watch, follow.connection) = (Some(watch), Some(Connection::new()));
+        follow.finish_start();
+        Ok(follow)
+    }
+}
+
+impl fmt::Debug for Follow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Follow").field("watch", &self.watch).finish_non_exhaustive()
     }
 }
 
 impl Follow {
-    pub(super) fn new(client: &Client, query: ChangesQuery) -> Self {
-        let servers = Servers::of(client);
+    /// A follower of the nodes of `source`, which shares the session of `client`. It connects in [`Self::next_event`].
+    ///
+    /// Until [`Self::finish_start`], it accepts any store, and requires a node that has what the session has seen, unless that is
+    /// [optional](Client::with_optional_session).
+    pub fn new(source: Arc<dyn Endpoints>, client: &Client) -> Self {
         Self {
-            node: servers.current(),
-            servers,
             client: Client { last_response: Arc::default(), ..client.clone() },
-            query,
+            rotation: Rotation::new(source),
+            query: None,
             watch: None,
-            connected_at: None,
-            retry_at: Instant::now(),
-            failures: 0,
-            has_searched: false,
-            cut_off: None,
+            connection: None,
+            is_starting: true,
+            patience: MAX_SILENCE,
         }
+    }
+
+    /// A follower of the servers of a client. It has a copy of the session, since the application may use another node.
+    pub(super) fn of(client: &Client) -> Self {
+        let own = Client { sessions: Arc::default(), ..client.clone() };
+        own.join_session(&client.session().unwrap_or_default());
+        Self::new(Servers::of(client), &own)
+    }
+
+    /// Makes the first connection to this node, without asking the source.
+    #[must_use]
+    pub fn starting_at(mut self, node: Endpoint) -> Self {
+        self.rotation.current = Some(node);
+        self
+    }
+
+    /// Sets what is watched, which takes a new connection. If there was a stream, the new one continues from its cursor.
+    pub fn watch(&mut self, query: ChangesQuery) {
+        self.query = Some(match self.cursor() {
+            None => query,
+            cursor => query.after(cursor),
+        });
+        // Nodes limit the streams of a caller.
+        self.watch = None;
+        self.disconnect();
+    }
+
+    /// As [`Self::watch`], for the values of a selection.
+    pub fn select(&mut self, selection: &Selection) {
+        let paths = selection.single_keys().chain(selection.outer_prefixes());
+        self.watch(ChangesQuery::new(paths).with_values(true));
+    }
+
+    /// From now on, refuses nodes of other stores, and accepts those that lack a part of the session.
+    pub const fn finish_start(&mut self) {
+        self.is_starting = false;
     }
 
     /// Waits for the next update. The wait can be dropped and loses nothing.
@@ -65,93 +149,191 @@ impl Follow {
     /// Only if a node refuses the stream, for example for a revoked token.
     pub async fn next(&mut self) -> Result<WatchUpdate, ClientError> {
         loop {
-            match self.step().await.inspect_err(|error| self.leave_node(error)) {
-                Ok(Some(update)) => return Ok(update),
-                Err(error) if Remedy::of(&error) == Remedy::GiveUp => return Err(error),
+            match self.next_event().await {
+                FollowEvent::Update(update) => return Ok(update),
+                FollowEvent::Failed(error) if error.class() == ErrorClass::Refused => {
+                    return Err(error);
+                }
                 _ => {}
+            }
+        }
+    }
+
+    /// As [`Self::next`], and also returns each change of the connection.
+    pub async fn next_event(&mut self) -> FollowEvent {
+        loop {
+            if let Some(event) = self.step().await {
+                return event;
             }
         }
     }
 
     /// The cursor with which another stream can continue.
     pub fn cursor(&self) -> Option<&str> {
-        self.watch.as_ref()?.cursor()
+        match &self.query {
+            Some(query) => query.after.as_deref(),
+            None => self.watch.as_ref()?.cursor(),
+        }
     }
 
-    /// Connects, or waits up to a second for an update. An error requires [`Self::leave_node`].
-    pub(super) async fn step(&mut self) -> Result<Option<WatchUpdate>, ClientError> {
-        let (Some(watch), Some(connected_at)) = (&mut self.watch, self.connected_at) else {
-            return self.connect().await.map(|()| None);
-        };
-        if self.cut_off.is_some() && connected_at.elapsed() > CUT_OFF_TURN {
-            return Err(retry::unavailable(CUT_OFF.to_owned()));
-        }
-        let Ok(update) = timeout(SECOND, watch.next_update()).await else { return Ok(None) };
-        let update =
-            update.ok_or_else(|| retry::unavailable("the stream has ended".to_owned()))??;
-        match update {
-            WatchUpdate::CutOff(time) => self.cut_off = Some((time, Instant::now())),
-            WatchUpdate::InContact => self.cut_off = None,
-            _ => {}
-        }
-        Ok(Some(update))
+    /// A client of the stream's node, while there is a connection.
+    pub fn client(&self) -> Option<Client> {
+        let client = self.client_of(self.rotation.current.as_ref()?);
+        // Otherwise, each read would wait for the session and delay the changes.
+        Some(if self.connection.as_ref()?.is_behind { client.with_session_wait(0) } else { client })
     }
 
-    pub(super) fn leave_node(&mut self, error: &ClientError) {
-        let was_healthy = self.connected_at.take().is_some_and(|at| at.elapsed() > CUT_OFF_TURN);
-        self.failures = if was_healthy { 1 } else { self.failures + 1 };
-        let servers = self.servers.urls.len();
-        self.node = (self.node + 1) % servers;
+    /// Waits for a request of [`Self::client`], and leaves the node if it fails or freezes.
+    pub async fn request<T>(
+        &mut self,
+        request: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        let result = timeout(self.patience, request).await.unwrap_or_else(|_elapsed| {
+            self.patience = self.patience.saturating_mul(2);
+            Err(self.no_response())
+        });
+        result.map_err(|error| self.leave(error))
+    }
+
+    /// For how long the node has reached no other member, if it is cut off.
+    pub fn cut_off(&self) -> Option<Duration> {
+        let (time, reported_at) = self.connection.as_ref()?.cut_off?;
+        Some(time.saturating_add(reported_at.elapsed()))
+    }
+
+    /// The number of failures since the last connection that lasted some seconds.
+    pub const fn failures(&self) -> usize {
+        self.rotation.failures
+    }
+
+    /// Connects, or waits up to a second for an event.
+    pub(super) async fn step(&mut self) -> Option<FollowEvent> {
+        let result =
+            if self.connection.is_some() { self.receive().await } else { self.connect().await };
+        result.unwrap_or_else(|error| Some(FollowEvent::Failed(self.leave(error))))
+    }
+
+    /// Leaves the node because of an error, and returns that.
+    pub(super) fn leave(&mut self, error: ClientError) -> ClientError {
+        self.disconnect();
         let retry_after = self.client.last_response().retry_after.take().unwrap_or_default();
-        let pause = retry::backoff(self.failures, servers, Remedy::of(error));
-        self.retry_at = Instant::now() + pause.map_or(Duration::ZERO, |pause| pause + retry_after);
+        self.rotation.note_failure(error.class(), retry_after);
+        error
     }
 
-    /// A client of the stream's node, without a session.
-    pub(super) fn node_client(&self) -> Client {
-        Client { sessions: Arc::default(), ..self.servers.at(self.node, &self.client) }
+    pub(super) fn forget_session(&self) {
+        self.client.sessions.clear();
     }
 
     /// Until then, the stream may still begin with a reset.
     pub(super) fn has_begun(&self) -> bool {
-        self.connected_at.is_some() && self.watch.as_ref().is_some_and(|watch| watch.has_begun)
-    }
-
-    pub(super) const fn is_cut_off(&self) -> bool {
-        self.cut_off.is_some()
+        self.connection.is_some() && self.watch.as_ref().is_some_and(|watch| watch.has_begun)
     }
 
     /// The time since the stream was last known to have the writes of all nodes.
     pub(super) fn age(&self) -> Duration {
-        match self.cut_off {
-            Some((time, at)) => time.saturating_add(at.elapsed()),
-            None => self.watch.as_ref().map_or(Duration::MAX, Watch::silence),
+        self.cut_off().unwrap_or_else(|| self.watch.as_ref().map_or(Duration::MAX, Watch::silence))
+    }
+
+    async fn receive(&mut self) -> Result<Option<FollowEvent>, ClientError> {
+        let Some(connection) = &mut self.connection else { return Ok(None) };
+        if connection.cut_off.is_some() && connection.search.is_none() {
+            connection.search = Some(self.rotation.search());
+        }
+        let update = tokio::select! {
+            // Events that were received come first: values that expire together share a cursor.
+            biased;
+            Some(update) = OptionFuture::from(self.watch.as_mut().map(Watch::next_update)) => update,
+            Some(better) = OptionFuture::from(connection.search.as_mut()) => {
+                self.rotation.current = Some(better);
+                self.disconnect();
+                return Ok(Some(FollowEvent::Leaving));
+            }
+            () = sleep(SECOND) => return Ok(None),
+        };
+        let update = match update {
+            Some(update) => update.map_err(|error| with_root_cause(&error)),
+            None => Err("the node has ended the stream of changes".to_owned()),
+        };
+        let update = update.map_err(retry::unavailable)?;
+        match update {
+            WatchUpdate::CutOff(time) => connection.note_contact(Some(time)),
+            WatchUpdate::InContact => connection.note_contact(None),
+            _ => {}
+        }
+        Ok(Some(FollowEvent::Update(update)))
+    }
+
+    async fn connect(&mut self) -> Result<Option<FollowEvent>, ClientError> {
+        // A live copy has to remove expired values during a long pause too.
+        if timeout(SECOND, sleep_until(self.rotation.retry_at)).await.is_err() {
+            return Ok(None);
+        }
+        // After the start, a node in contact is better than one that has the session and is cut off.
+        let session = self.client.session().filter(|_| self.is_starting).unwrap_or_default();
+        let Some(node) = self.rotation.choose(&session).await? else {
+            self.forget_session();
+            return Ok(Some(FollowEvent::StoreReplaced));
+        };
+        let client = self.client_of(&node);
+        let opened = timeout(MAX_SILENCE, self.open(&client, &node.name)).await;
+        opened.map_err(|_elapsed| self.no_response())??;
+        let connection = self.connection.insert(Connection::new());
+        connection.note_contact(client.cut_off().filter(|_| self.watch.is_some()));
+        // While the node is cut off, the search must not return to nodes of another store.
+        if connection.cut_off.is_none() {
+            self.rotation.forget_other_stores();
+        }
+        Ok(Some(FollowEvent::Connected(node)))
+    }
+
+    async fn open(&mut self, client: &Client, name: &str) -> Result<(), ClientError> {
+        if let Some(query) = self.query.clone() {
+            self.watch = Some(client.watch_with(query).await?);
+            self.query = None;
+        } else if let Some(watch) = &mut self.watch {
+            watch.reconnect_to(client).await?;
+        }
+        // A node that lacks a part of the session and does not know the cursor either has a store that was restored or founded
+        // apart. If that has the same cluster file, the node takes the session for one of its own.
+        if !self.is_starting && client.is_behind() && self.cursor().is_some() {
+            let query = ChangesQuery::new([""]).after(self.cursor());
+            let polled = client.poll_changes(&query, Some(1), 0).await;
+            if polled.is_err_and(|error| error.status() == Some(CURSOR_UNKNOWN)) {
+                return Err(retry::other_store(name));
+            }
+        }
+        Ok(())
+    }
+
+    fn client_of(&self, node: &Endpoint) -> Client {
+        let mut client = node.client_like(&self.client).with_session_wait(SESSION_WAIT);
+        // A node that was emptied and has founded a store of its own must not take the place of the others.
+        client.is_session_strict |= !self.is_starting;
+        // The node that has the missing writes may be lost for good, and this one may have newer changes.
+        let is_optional = !self.is_starting || client.is_behind.is_some();
+        if is_optional { client.with_optional_session() } else { client }
+    }
+
+    fn disconnect(&mut self) {
+        if self.connection.take().is_some_and(|ended| ended.since.elapsed() > STABLE_AFTER) {
+            self.rotation.forget_failures();
         }
     }
 
-    async fn connect(&mut self) -> Result<(), ClientError> {
-        // A live copy has to remove expired values during a long pause too.
-        if timeout(SECOND, sleep_until(self.retry_at)).await.is_err() {
-            return Ok(());
-        }
-        let client = self.node_client();
-        if let Some(watch) = &mut self.watch {
-            within(MAX_SILENCE, &client.base, watch.reconnect_to(&client)).await?;
-        } else {
-            let opening = client.watch_with(self.query.clone());
-            let watch = within(MAX_SILENCE, &client.base, opening).await?;
-            if client.cut_off().is_some()
-                && !std::mem::replace(&mut self.has_searched, true)
-                && let Some(other) =
-                    self.servers.find_in_contact(self.node, &self.client, SECOND).await
-            {
-                self.node = other;
-                return Ok(());
-            }
-            self.watch = Some(watch);
-        }
-        self.connected_at = Some(Instant::now());
-        self.cut_off = client.cut_off().zip(self.connected_at);
-        Ok(())
+    fn no_response(&self) -> ClientError {
+        let name = self.rotation.current.as_ref().map_or("the node", |node| &node.name);
+        retry::unavailable(format!("{name} does not respond"))
+    }
+}
+
+impl Connection {
+    fn new() -> Self {
+        Self { since: Instant::now(), is_behind: false, cut_off: None, search: None }
+    }
+
+    fn note_contact(&mut self, cut_off: Option<Duration>) {
+        self.cut_off = cut_off.map(|time| (time, Instant::now()));
+        self.search = self.search.take().filter(|_| cut_off.is_some());
     }
 }

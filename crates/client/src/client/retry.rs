@@ -9,7 +9,7 @@ use reqwest::{
 };
 use uuid::Uuid;
 
-use crate::{BatchItem, BatchRequest, ClientError, Problem};
+use crate::{BatchItem, BatchRequest, ClientError, Problem, SESSION_INVALID};
 
 /// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
 pub const UNAVAILABLE: &str = "urn:kvs:client:unavailable";
@@ -26,15 +26,22 @@ pub(super) enum Effect {
     Once,
 }
 
+/// What an error means for a client that can wait or change nodes. It does not show whether a write was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Remedy {
-    GiveUp,
+#[non_exhaustive]
+pub enum ErrorClass {
+    /// No node accepts the request with these credentials.
+    Refused,
     /// The same node will accept the request later.
-    Wait,
+    Busy,
     /// Another node may serve the request, or this one later.
-    AnyNode,
-    /// This node will keep refusing the request.
-    OtherNode,
+    Unavailable,
+    /// As [`Self::Unavailable`], because the node lacks something that the session has seen.
+    Behind,
+    /// This node will keep refusing the request, but another one may serve it.
+    NodeFault,
+    /// As [`Self::NodeFault`], because the node has another store than that of the session.
+    OtherStore,
 }
 
 impl Effect {
@@ -61,24 +68,25 @@ impl Effect {
     }
 }
 
-impl Remedy {
-    pub(super) fn of(error: &ClientError) -> Self {
-        let code = error.problem().and_then(|problem| problem.kind.rsplit(':').next());
-        match (error, error.status(), code) {
+impl ClientError {
+    /// Whether waiting or another node can help.
+    pub fn class(&self) -> ErrorClass {
+        let code = self.problem().and_then(|problem| problem.kind.rsplit(':').next());
+        match (self, self.status(), code) {
             // The HTTP client has no type for this error.
-            (ClientError::Connect { .. }, ..) if with_causes(error).contains("certificate") => {
-                Self::OtherNode
+            (Self::Connect { .. }, ..) if with_causes(self).contains("certificate") => {
+                ErrorClass::NodeFault
             }
-            (_, Some(500), _) | (.., Some("session-invalid" | "read-only" | "disk-full")) => {
-                Self::OtherNode
-            }
-            (_, Some(429), _) | (.., Some("contended")) => Self::Wait,
-            (ClientError::Interrupted { source, .. }, ..) if source.is_builder() => Self::GiveUp,
+            (.., Some("session-invalid")) => ErrorClass::OtherStore,
+            (.., Some("session-behind")) => ErrorClass::Behind,
+            (_, Some(500), _) | (.., Some("read-only" | "disk-full")) => ErrorClass::NodeFault,
+            (_, Some(429), _) | (.., Some("contended")) => ErrorClass::Busy,
+            (Self::Interrupted { source, .. }, ..) if source.is_builder() => ErrorClass::Refused,
             // A stream that fails has the status 200.
-            (ClientError::Connect { .. } | ClientError::Interrupted { .. }, ..)
+            (Self::Connect { .. } | Self::Interrupted { .. }, ..)
             | (_, Some(200 | 502..), _)
-            | (.., Some("too-slow" | "body-broke-off")) => Self::AnyNode,
-            _ => Self::GiveUp,
+            | (.., Some("too-slow" | "body-broke-off")) => ErrorClass::Unavailable,
+            _ => ErrorClass::Refused,
         }
     }
 }
@@ -99,11 +107,11 @@ pub(super) fn is_timeout(error: &ClientError) -> bool {
 }
 
 /// The pause after so many failures in a row. There is none until each server has been tried.
-pub(super) fn backoff(failures: usize, servers: usize, remedy: Remedy) -> Option<Duration> {
+pub(super) fn backoff(failures: usize, servers: usize, class: ErrorClass) -> Option<Duration> {
     // Clients that have lost the same node must not come back in step.
     let micros = 25_000 + u64::from(Uuid::new_v4().as_fields().0) % 25_000;
     let pause = Duration::from_micros(micros << (failures / servers).min(6));
-    (failures.is_multiple_of(servers) || remedy == Remedy::Wait).then_some(pause)
+    (failures.is_multiple_of(servers) || class == ErrorClass::Busy).then_some(pause)
 }
 
 pub(super) async fn within<T>(
@@ -117,6 +125,11 @@ pub(super) async fn within<T>(
 
 pub(super) fn unavailable(detail: String) -> ClientError {
     problem(UNAVAILABLE, 503, "No node could serve the request", detail)
+}
+
+pub(super) fn other_store(node: &str) -> ClientError {
+    let detail = format!("{node} has another store, or has lost writes");
+    problem(SESSION_INVALID, 400, "The session is of another store", detail)
 }
 
 pub(super) fn outcome_unknown(cause: &ClientError) -> ClientError {

@@ -5,28 +5,31 @@ mod call;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use reqwest::{Method, Request, Response, Url};
+use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use reqwest::{Request, Response, header::AUTHORIZATION};
 use tokio::time::{Instant, timeout};
 
 use self::call::Call;
 use super::Client;
-use super::settings::Credentials;
-use crate::{CUT_OFF_HEADER, ClientError};
+use super::settings::TokenFile;
+use crate::{CUT_OFF_HEADER, ClientError, Endpoint, Endpoints, Readiness};
 
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A node that takes longer for a read counts as frozen. The time doubles with each such attempt.
 pub(super) const FIRST_PATIENCE: Duration = Duration::from_secs(3);
-/// How long a node that is cut off is used before another one is tried.
-pub(super) const CUT_OFF_TURN: Duration = Duration::from_secs(5);
+/// The time between two searches for a better node than one that is cut off.
+const CUT_OFF_TURN: Duration = Duration::from_secs(5);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Servers {
     /// At least one.
-    pub(super) urls: Vec<Url>,
+    endpoints: Vec<Endpoint>,
     pub(super) timeout: Duration,
-    credentials: Credentials,
+    /// Takes precedence over the tokens of the endpoints.
+    pub(super) token_file: Option<TokenFile>,
+    /// Whether the error for a key without a value gets the name of the key.
+    pub(super) names_missing_keys: bool,
     choice: Mutex<Choice>,
 }
 
@@ -39,27 +42,60 @@ struct Choice {
     searches: Option<(Instant, Instant)>,
 }
 
+impl Client {
+    /// The same client, which continues at other nodes of its cluster as one [with settings](Client::with_settings) does.
+    /// `timeout` limits a request with all of its retries. Requests for administration still go only to this node, and only once.
+    #[must_use]
+    pub fn with_failover(&self, others: Vec<Endpoint>, timeout: Duration) -> Self {
+        let first = Endpoint::of(self.current_node());
+        let servers = Servers::new([vec![first], others].concat(), timeout);
+        Self { servers: Some(Arc::new(servers)), ..self.clone() }
+    }
+
+    /// The same client for only the node that it uses now, without retries.
+    #[must_use]
+    pub fn current_node(&self) -> Self {
+        let servers = self.servers.as_ref();
+        servers.map_or_else(|| self.clone(), |servers| servers.at(servers.current(), self))
+    }
+}
+
+impl Endpoints for Servers {
+    /// Begins with the node that gets the requests.
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Endpoint>, String>> {
+        let mut all: Vec<_> = (0..self.endpoints.len()).map(|node| self.endpoint(node)).collect();
+        all.rotate_left(self.current());
+        Box::pin(std::future::ready(Ok(all)))
+    }
+}
+
 impl Servers {
-    pub(super) fn new(urls: Vec<Url>, credentials: Credentials, timeout: Duration) -> Self {
-        Self { urls, timeout, credentials, choice: Mutex::default() }
+    pub(super) fn new(endpoints: Vec<Endpoint>, timeout: Duration) -> Self {
+        let choice = Mutex::default();
+        Self { endpoints, timeout, token_file: None, names_missing_keys: false, choice }
     }
 
     /// Those of a client, which may have been created with a single URL.
     pub(super) fn of(client: &Client) -> Arc<Self> {
-        client.servers.clone().unwrap_or_else(|| {
-            let credentials = Credentials::Fixed(client.authorization.clone());
-            Arc::new(Self::new(vec![client.base.clone()], credentials, DEFAULT_TIMEOUT))
-        })
+        let single = || Arc::new(Self::new(vec![Endpoint::of(client.clone())], DEFAULT_TIMEOUT));
+        client.servers.clone().unwrap_or_else(single)
     }
 
     pub(super) fn current(&self) -> usize {
         self.choice().node
     }
 
-    /// The client for one node, with the present token.
-    pub(super) fn at(&self, node: usize, client: &Client) -> Client {
-        let (base, authorization) = (self.urls[node].clone(), self.credentials.authorization());
-        Client { base, authorization, servers: None, ..client.clone() }
+    /// One node, with the present token.
+    pub(super) fn endpoint(&self, node: usize) -> Endpoint {
+        let mut endpoint = self.endpoints[node].clone();
+        if let Some(file) = &self.token_file {
+            endpoint.client.authorization = Some(file.authorization());
+        }
+        endpoint
+    }
+
+    fn at(&self, node: usize, client: &Client) -> Client {
+        self.endpoint(node).client_like(client)
     }
 
     /// Sends a request that was built for the first server.
@@ -77,25 +113,18 @@ impl Servers {
     }
 
     /// The first other node to report that it reaches other members and has what the session has seen.
-    pub(super) async fn find_in_contact(
+    async fn find_in_contact(
         &self,
         except: usize,
         client: &Client,
         limit: Duration,
     ) -> Option<usize> {
+        let session = &client.session().unwrap_or_default();
         let probe = |node| async move {
-            let other = Client {
-                last_response: Arc::default(),
-                ..self.at(node, client).with_strict_session()
-            };
-            // An empty batch waits for the session, and needs no permission.
-            let batch =
-                other.request(Method::POST, other.route("kv/_batch")).body(r#"{"items":[]}"#);
-            let response =
-                timeout(limit, other.execute_in_session(batch.build().ok()?)).await.ok()?.ok()?;
-            (response.status().is_success() && other.cut_off().is_none()).then_some(node)
+            let readiness = timeout(limit, self.endpoint(node).probe(session)).await;
+            (readiness == Ok(Readiness::Ready)).then_some(node)
         };
-        let others = (0..self.urls.len()).filter(|node| *node != except);
+        let others = (0..self.endpoints.len()).filter(|node| *node != except);
         let probes: FuturesUnordered<_> = others.map(probe).collect();
         probes.filter_map(std::future::ready).next().await
     }
@@ -113,7 +142,7 @@ impl Servers {
 
     /// Whether the current node has yet to respond, and another one could take its place.
     fn is_untried(&self) -> bool {
-        self.urls.len() > 1 && self.choice().heard_at.is_none()
+        self.endpoints.len() > 1 && self.choice().heard_at.is_none()
     }
 
     fn is_alive(&self) -> bool {
@@ -133,7 +162,7 @@ impl Servers {
     fn change(&self, from: usize, to: usize) {
         let mut choice = self.choice();
         if choice.node == from {
-            *choice = Choice { node: to % self.urls.len(), ..Choice::default() };
+            *choice = Choice { node: to % self.endpoints.len(), ..Choice::default() };
         }
     }
 
@@ -148,8 +177,7 @@ fn redirect(mut request: Request, from: &Client, to: &Client) -> Request {
     let mut url = to.route(path.strip_prefix(from.route("").path()).unwrap_or(path));
     url.set_query(request.url().query());
     *request.url_mut() = url;
-    if let Some(value) = &to.authorization {
-        request.headers_mut().insert(reqwest::header::AUTHORIZATION, value.clone());
-    }
+    request.headers_mut().remove(AUTHORIZATION);
+    request.headers_mut().extend(to.authorization.clone().map(|value| (AUTHORIZATION, value)));
     request
 }

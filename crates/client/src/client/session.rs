@@ -186,6 +186,10 @@ struct State {
 }
 
 impl Sessions {
+    pub(super) fn clear(&self) {
+        self.lock().tokens.clear();
+    }
+
     /// Replaces what was sent by the session of the response.
     fn update(&self, sent: &[HeaderValue], response: &Response) {
         // A node that is empty repeats all that were sent.

@@ -12,7 +12,7 @@ use reqwest::{Certificate, Identity, Url, header::HeaderValue};
 
 use super::servers::{DEFAULT_TIMEOUT, FIRST_PATIENCE, Servers};
 use super::{Client, bearer, http_builder, http_client, invalid_base, parse_base};
-use crate::ClientError;
+use crate::{ClientError, Endpoint};
 
 /// The port of an address that has neither scheme nor port.
 const DEFAULT_PORT: u16 = 8080;
@@ -77,18 +77,17 @@ impl Client {
             (token, token_file) = (variable("KVS_TOKEN"), variable("KVS_TOKEN_FILE"));
         }
         let token_file = token_file.or_else(|| mounted("token").filter(|_| cert.is_none()));
-        let credentials = match (token, token_file) {
-            (None, Some(file)) => Credentials::File {
-                last: read_token(&file)?.into(),
-                file,
-                is_failing: false.into(),
-            },
-            (token, _) => Credentials::Fixed(token.map(|text| bearer(text.trim())).transpose()?),
-        };
+        let token_file = token_file.filter(|_| token.is_none()).map(TokenFile::open).transpose()?;
+        let authorization = token.map(|text| bearer(text.trim())).transpose()?;
         let urls = urls(&servers)?;
         let http = http(&urls, ca.as_deref(), cert.as_deref())?;
         let client = Self::with_http(urls[0].as_str(), None, http)?;
-        let servers = Servers::new(urls, credentials, timeout.unwrap_or(DEFAULT_TIMEOUT));
+        let endpoint = |base| {
+            Endpoint::of(Self { base, authorization: authorization.clone(), ..client.clone() })
+        };
+        let endpoints = urls.into_iter().map(endpoint).collect();
+        let mut servers = Servers::new(endpoints, timeout.unwrap_or(DEFAULT_TIMEOUT));
+        (servers.token_file, servers.names_missing_keys) = (token_file, true);
         Ok(Self { servers: Some(Arc::new(servers)), ..client })
     }
 }
@@ -107,28 +106,28 @@ pub fn with_scheme(server: &str) -> Cow<'_, str> {
 }
 
 #[derive(Debug)]
-pub(super) enum Credentials {
-    Fixed(Option<HeaderValue>),
-    File { file: PathBuf, last: Mutex<HeaderValue>, is_failing: AtomicBool },
+pub(super) struct TokenFile {
+    path: PathBuf,
+    last: Mutex<HeaderValue>,
+    is_failing: AtomicBool,
 }
 
-impl Credentials {
+impl TokenFile {
+    fn open(path: PathBuf) -> Result<Self, SettingsError> {
+        Ok(Self { last: read_token(&path)?.into(), path, is_failing: false.into() })
+    }
+
     /// While the file is being replaced, this has the last token.
-    pub(super) fn authorization(&self) -> Option<HeaderValue> {
-        match self {
-            Self::Fixed(value) => value.clone(),
-            Self::File { file, last, is_failing } => {
-                let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-                let token = read_token(file);
-                let was_failing = is_failing.swap(token.is_err(), Ordering::Relaxed);
-                match token {
-                    Ok(value) => *last = value,
-                    Err(_) if was_failing => {}
-                    Err(error) => log::warn!("using the last token: {error}"),
-                }
-                Some(last.clone())
-            }
+    pub(super) fn authorization(&self) -> HeaderValue {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let token = read_token(&self.path);
+        let was_failing = self.is_failing.swap(token.is_err(), Ordering::Relaxed);
+        match token {
+            Ok(value) => *last = value,
+            Err(_) if was_failing => {}
+            Err(error) => log::warn!("using the last token: {error}"),
         }
+        last.clone()
     }
 }
 

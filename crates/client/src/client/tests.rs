@@ -14,6 +14,7 @@ use crate::*;
 
 mod changes;
 mod failover;
+mod follow;
 
 const UUID: Uuid = Uuid::from_u128(7);
 

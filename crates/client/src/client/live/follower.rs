@@ -1,32 +1,24 @@
 //! The task of a live copy. It feeds a [`Content`] with a stream and with reads, and publishes the result.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use futures_util::TryStreamExt as _;
 use kvs_types::causes::with_causes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::{Cache, State, is_expired, millis, now};
-use crate::client::follow::{CUT_OFF, MAX_SILENCE};
-use crate::client::retry::{self, Remedy, within};
+use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::{
-    ChangesQuery, Client, ClientError, Content, Follow, Selection, TreeItem, TreeOptions,
-    WatchUpdate,
+    Client, ClientError, Content, ErrorClass, Follow, FollowEvent, Selection, TreeItem, WatchUpdate,
 };
 
-/// The most time for a page of a read.
-const MAX_PATIENCE: Duration = Duration::from_mins(1);
+const CUT_OFF: &str = "the node reaches no other member";
 
 pub(super) struct Follower {
     prefix: String,
     stream: Follow,
     content: Content,
-    /// The session of the reads. It is the copy's own, since the application may use another node.
-    session: String,
-    patience: Duration,
     phase: Phase,
     state: watch::Sender<State>,
     cache: Option<Cache>,
@@ -50,12 +42,12 @@ impl Follower {
         state: watch::Sender<State>,
         cache: Option<Cache>,
     ) -> Self {
+        let (mut stream, content) = (Follow::of(client), empty(prefix));
+        stream.select(content.selection());
         Self {
             prefix: prefix.to_owned(),
-            stream: Follow::new(client, ChangesQuery::new([prefix]).with_values(true)),
-            content: empty(prefix),
-            session: client.session().unwrap_or_default(),
-            patience: MAX_SILENCE,
+            stream,
+            content,
             phase: Phase::Starting,
             state,
             cache,
@@ -76,8 +68,6 @@ impl Follower {
                 _ = &mut stopped => return self.tidy().await,
             };
             if let Err(error) = &result {
-                self.stream.leave_node(error);
-                self.content.note_reconnect();
                 self.report(error);
             }
             if started.is_some() || tidied_at.elapsed() > SECOND {
@@ -86,7 +76,7 @@ impl Follower {
             }
             let is_final = match &result {
                 Ok(()) => self.phase != Phase::Starting,
-                Err(error) => Remedy::of(error) == Remedy::GiveUp,
+                Err(error) => error.class() == ErrorClass::Refused,
             };
             if let Some(started) = started.take_if(|_| is_final) {
                 drop(started.send(result));
@@ -95,22 +85,26 @@ impl Follower {
     }
 
     async fn step(&mut self) -> Result<(), ClientError> {
-        if let Some(update) = self.stream.step().await? {
-            self.apply(&update);
+        match self.stream.step().await {
+            Some(FollowEvent::Update(update)) => self.apply(&update),
+            Some(FollowEvent::Connected(_)) => self.content.note_reconnect(),
+            Some(FollowEvent::Failed(error)) => return Err(error),
+            _ => {}
         }
         if !self.stream.has_begun() {
             return Ok(());
         }
+        let is_cut_off = self.stream.cut_off().is_some();
         // A node that is cut off may lack what the copy already has.
-        let is_held = self.phase == Phase::Reloading && self.stream.is_cut_off();
+        let is_held = self.phase == Phase::Reloading && is_cut_off;
         if self.content.until_read(now()).is_zero() && !is_held {
             self.read().await?;
         }
-        if self.stream.is_cut_off() {
+        if is_cut_off {
             self.report(&retry::unavailable(CUT_OFF.to_owned()));
         }
         self.state.send_modify(|state| {
-            state.error = self.stream.is_cut_off().then(|| CUT_OFF.to_owned());
+            state.error = is_cut_off.then(|| CUT_OFF.to_owned());
             if !is_held {
                 state.current_at = now().saturating_sub(millis(self.stream.age()));
             }
@@ -122,7 +116,7 @@ impl Follower {
     fn report(&mut self, error: &ClientError) {
         let (text, kind) =
             (with_causes(error), error.problem().map(|problem| problem.kind.clone()));
-        let is_new_refusal = Remedy::of(error) == Remedy::GiveUp && kind != self.logged_kind;
+        let is_new_refusal = error.class() == ErrorClass::Refused && kind != self.logged_kind;
         if is_new_refusal || self.state.borrow().error.is_none() {
             let suffix = kind.as_ref().map(|kind| format!(" [{kind}]")).unwrap_or_default();
             log::warn!("the live copy of {:?} is not current: {text}{suffix}", self.prefix);
@@ -135,7 +129,8 @@ impl Follower {
         if matches!(update, WatchUpdate::Reset(_)) {
             self.content = empty(&self.prefix);
             if self.phase == Phase::Following {
-                (self.phase, self.session) = (Phase::Reloading, String::new());
+                self.phase = Phase::Reloading;
+                self.stream.forget_session();
             }
         } else if self.content.apply(update, now())
             && self.phase == Phase::Following
@@ -148,23 +143,11 @@ impl Follower {
     }
 
     async fn read(&mut self) -> Result<(), ClientError> {
-        let mut client = self.stream.node_client().with_session_wait(1);
-        client.join_session(&self.session);
-        // The node that has the missing writes may be lost for good, and this one may have newer changes.
-        if self.phase != Phase::Starting {
-            client = client.with_optional_session();
-        }
-        let (mut tree, mut items) =
-            (client.tree_all(&self.prefix, TreeOptions::default()), Vec::new());
-        let patience = self.patience;
-        self.patience = MAX_PATIENCE.min(patience * 2);
-        while let Some(item) = within(patience, &client.base, tree.try_next()).await? {
-            items.push(item);
-        }
-        self.patience = MAX_SILENCE;
+        let client = self.stream.reader()?;
+        let (items, _) = self.stream.read(&client, self.content.selection()).await?;
         if self.phase == Phase::Starting && client.cut_off().is_some() && !self.covers_cache(&items)
         {
-            return Err(retry::unavailable(CUT_OFF.to_owned()));
+            return Err(self.stream.leave(retry::unavailable(CUT_OFF.to_owned())));
         }
         self.content.merge_items(items, &client, now());
         self.state.send_modify(|state| {
@@ -174,7 +157,7 @@ impl Follower {
                 state.set(&self.prefix, key, self.content.item(key));
             }
         });
-        self.session = client.session().unwrap_or_default();
+        self.stream.finish_start();
         (self.phase, self.is_unsaved) = (Phase::Following, true);
         Ok(())
     }

@@ -10,9 +10,9 @@ use reqwest::{Method, Request, Response, ResponseBuilderExt as _, StatusCode};
 use tokio::time::{Instant, sleep};
 
 use super::{FIRST_PATIENCE, SECOND, Servers, redirect};
-use crate::client::retry::{self, Effect, Remedy, within};
+use crate::client::retry::{self, Effect, within};
 use crate::client::{Client, failure, read_body, seconds, watch::EVENT_STREAM};
-use crate::{ClientError, SESSION_INVALID};
+use crate::{ClientError, ErrorClass};
 
 pub(super) struct Call<'a> {
     servers: &'a Servers,
@@ -88,7 +88,7 @@ impl<'a> Call<'a> {
             }
             failures += 1;
             if let Some(pause) =
-                retry::backoff(failures, self.servers.urls.len(), Remedy::of(&error))
+                retry::backoff(failures, self.servers.endpoints.len(), error.class())
             {
                 sleep(self.left().min(pause + self.retry_after)).await;
             }
@@ -108,6 +108,7 @@ impl<'a> Call<'a> {
     fn name_missing_key(&self, mut error: ClientError) -> ClientError {
         if let ClientError::Problem(problem) = &mut error
             && problem.absence.is_some()
+            && self.servers.names_missing_keys
             && let Some(key) =
                 self.request.url().path().strip_prefix(self.client.route("kv/").path())
         {
@@ -119,12 +120,11 @@ impl<'a> Call<'a> {
 
     fn may_repeat(&mut self, node: usize, error: &ClientError) -> bool {
         // The response to `HEAD` has no body that could name the problem.
-        let is_other_store = error.problem().map_or(
-            self.request.method() == Method::HEAD && error.status() == Some(400),
-            |problem| problem.kind == SESSION_INVALID,
-        );
-        let remedy = if is_other_store { Remedy::OtherNode } else { Remedy::of(error) };
-        if matches!(remedy, Remedy::AnyNode | Remedy::OtherNode) {
+        let is_bare_refusal = self.request.method() == Method::HEAD
+            && error.problem().is_none()
+            && error.status() == Some(400);
+        let class = if is_bare_refusal { ErrorClass::OtherStore } else { error.class() };
+        if !matches!(class, ErrorClass::Refused | ErrorClass::Busy) {
             self.servers.change(node, node + 1);
         }
         if self.is_sent && !retry::is_refusal(error) {
@@ -137,12 +137,12 @@ impl<'a> Call<'a> {
         if retry::is_timeout(error) {
             self.patience = self.patience.saturating_mul(2);
         }
-        if remedy != Remedy::OtherNode {
-            return remedy != Remedy::GiveUp;
+        if !matches!(class, ErrorClass::NodeFault | ErrorClass::OtherStore) {
+            return class != ErrorClass::Refused;
         }
         self.refusals.insert(node);
-        self.refusals.len() < self.servers.urls.len()
-            || (is_other_store && std::mem::take(&mut self.keeps_session))
+        self.refusals.len() < self.servers.endpoints.len()
+            || (class == ErrorClass::OtherStore && std::mem::take(&mut self.keeps_session))
     }
 
     /// Fails if the node is frozen, since a write cannot be taken back from it. Tries to leave the node if it is cut off,
@@ -154,7 +154,7 @@ impl<'a> Call<'a> {
             let probe = client.execute(Request::new(Method::GET, client.route("livez")));
             let probe = async { self.receive(node, probe.await?).await };
             match within(limit, &client.base, probe).await {
-                Err(error) if Remedy::of(&error) != Remedy::GiveUp => return Err(error),
+                Err(error) if error.class() != ErrorClass::Refused => return Err(error),
                 // A proxy may refuse this route, which shows nothing.
                 _ => {}
             }

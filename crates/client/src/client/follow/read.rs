@@ -1,0 +1,100 @@
+//! Reads a selection of keys from the node of a follower.
+
+use super::{Follow, MAX_SILENCE};
+use crate::client::retry;
+use crate::{
+    BatchItem, BatchOutcome, Client, ClientError, Content, PageOptions, Selection, Stored,
+    TreeItem, TreeOptions,
+};
+
+/// Keys that are read with one request.
+const BATCH: usize = 500;
+/// Values on a page of a tree: the most that a node returns.
+const PAGE: u32 = 5_000;
+/// How often to read while others write. The last result is then used as it is, and the next change follows soon.
+const ATTEMPTS: usize = 5;
+/// The status of an item that does not fit into the response to its batch.
+const TOO_LARGE: u16 = 413;
+
+impl Follow {
+    /// Reads the selection of `content` as one state, and merges it. `now` returns the time in Unix milliseconds.
+    ///
+    /// A single response is one state of the node. If several are needed, they are read until two results in a row are equal:
+    /// then nothing has changed between them.
+    ///
+    /// # Errors
+    /// There is no connection, or it has ended with this error.
+    pub async fn read_into(
+        &mut self,
+        content: &mut Content,
+        now: fn() -> u64,
+    ) -> Result<(), ClientError> {
+        let client = self.reader()?;
+        let (mut items, responses) = self.read(&client, content.selection()).await?;
+        let attempts = if responses > 1 { ATTEMPTS } else { 1 };
+        for _ in 1..attempts {
+            let (again, _) = self.read(&client, content.selection()).await?;
+            if std::mem::replace(&mut items, again) == items {
+                break;
+            }
+        }
+        content.merge_items(items, &client, now());
+        Ok(())
+    }
+
+    pub(in crate::client) fn reader(&self) -> Result<Client, ClientError> {
+        self.client().ok_or_else(|| retry::unavailable("there is no connection".to_owned()))
+    }
+
+    /// Reads each selected key once. Also returns the number of responses.
+    pub(in crate::client) async fn read(
+        &mut self,
+        client: &Client,
+        selection: &Selection,
+    ) -> Result<(Vec<TreeItem>, usize), ClientError> {
+        let (mut items, mut responses) = (Vec::new(), 0);
+        let keys: Vec<&str> = selection.single_keys().collect();
+        for keys in keys.chunks(BATCH) {
+            let batch = keys.iter().copied().map(BatchItem::get).collect();
+            let results = self.request(client.batch(batch)).await?;
+            responses += 1;
+            for (key, result) in keys.iter().zip(results) {
+                let Stored { uuid, timestamp, value } = match result.outcome {
+                    BatchOutcome::Read(stored) => stored,
+                    BatchOutcome::Failed { .. } if result.status == TOO_LARGE => {
+                        responses += 1;
+                        self.request(client.get(key)).await?
+                    }
+                    BatchOutcome::Failed { problem } if problem.absence.is_none() => {
+                        return Err(self.leave(ClientError::Problem(Box::new(problem))));
+                    }
+                    _ => continue,
+                };
+                let key = (*key).to_owned();
+                items.push(TreeItem { key, uuid, timestamp, expires: None, value });
+            }
+        }
+        let prefixes: Vec<&str> = selection.outer_prefixes().collect();
+        for prefix in prefixes {
+            let page = PageOptions { limit: Some(PAGE), after: None };
+            let mut options = TreeOptions { page, depth: None };
+            loop {
+                let tree = self.request(client.tree(prefix, &options)).await?;
+                responses += 1;
+                items.extend(tree.items);
+                options.page.after = tree.next;
+                if options.page.after.is_none() {
+                    break;
+                }
+            }
+        }
+        self.patience = MAX_SILENCE;
+        if let Some(connection) = &mut self.connection {
+            connection.is_behind = client.is_behind();
+            if self.watch.is_none() {
+                connection.note_contact(client.cut_off());
+            }
+        }
+        Ok((items, responses))
+    }
+}
