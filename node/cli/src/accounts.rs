@@ -146,8 +146,8 @@ pub(crate) struct ChangeTarget {
 }
 
 impl ChangeTarget {
-    pub(crate) fn client(&self, environment: &Environment) -> Result<Client, Failure> {
-        Ok(self.acks.apply(self.remote.client(environment)?))
+    pub(crate) async fn client(&self, environment: &Environment) -> Result<Client, Failure> {
+        Ok(self.acks.apply(self.remote.client(environment).await?))
     }
 }
 
@@ -156,19 +156,22 @@ impl Users {
         match self.action {
             UserAction::Create(NameAndScopes { name, scopes, target }) => {
                 let user = NewAccount { name, scopes };
-                print_user(&target.client(environment)?.create_user(&user).await?, &target.remote)
+                print_user(
+                    &target.client(environment).await?.create_user(&user).await?,
+                    &target.remote,
+                )
             }
             UserAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = UserPatch { scopes: Some(scopes), disabled: None };
                 print_user(
-                    &target.client(environment)?.update_user(&name, &patch).await?,
+                    &target.client(environment).await?.update_user(&name, &patch).await?,
                     &target.remote,
                 )
             }
             UserAction::Disable(name) => name.set_disabled(environment, true).await,
             UserAction::Enable(name) => name.set_disabled(environment, false).await,
             UserAction::Show(Name { name, remote }) => {
-                print_user(&remote.client(environment)?.user(&name).await?, &remote)
+                print_user(&remote.client(environment).await?.user(&name).await?, &remote)
             }
             UserAction::Delete { user: Changed { name, target }, yes } => {
                 // Scripts of earlier releases have no `--yes`, so nothing else requires it.
@@ -176,10 +179,10 @@ impl Users {
                 if name == ROOT_USER && !yes && terminal::ask(question) == Some(false) {
                     return Err(Failure::new("nothing was changed"));
                 }
-                Ok(target.client(environment)?.delete_user(&name).await?)
+                Ok(target.client(environment).await?.delete_user(&name).await?)
             }
             UserAction::List(All { remote }) => {
-                print_users(&remote.client(environment)?.users().await?, &remote)
+                print_users(&remote.client(environment).await?.users().await?, &remote)
             }
         }
     }
@@ -188,7 +191,7 @@ impl Users {
 impl Changed {
     async fn set_disabled(self, environment: &Environment, disabled: bool) -> CommandResult {
         let patch = UserPatch { disabled: Some(disabled), ..UserPatch::default() };
-        let client = self.target.client(environment)?;
+        let client = self.target.client(environment).await?;
         print_user(&client.update_user(&self.name, &patch).await?, &self.target.remote)
     }
 }
@@ -216,33 +219,33 @@ impl Groups {
             GroupAction::Create(NameAndScopes { name, scopes, target }) => {
                 let group = NewAccount { name, scopes };
                 print_groups(
-                    &[target.client(environment)?.create_group(&group).await?],
+                    &[target.client(environment).await?.create_group(&group).await?],
                     &target.remote,
                 )
             }
             GroupAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = GroupPatch { scopes: Some(scopes) };
-                let group = target.client(environment)?.update_group(&name, &patch).await?;
+                let group = target.client(environment).await?.update_group(&name, &patch).await?;
                 print_groups(&[group], &target.remote)
             }
             GroupAction::List(All { remote }) => {
-                print_groups(&remote.client(environment)?.groups().await?, &remote)
+                print_groups(&remote.client(environment).await?.groups().await?, &remote)
             }
             GroupAction::Delete(Changed { name, target }) => {
-                Ok(target.client(environment)?.delete_group(&name).await?)
+                Ok(target.client(environment).await?.delete_group(&name).await?)
             }
             GroupAction::Members(Name { name, remote }) => {
-                let members = remote.client(environment)?.group_members(&name).await?;
+                let members = remote.client(environment).await?.group_members(&name).await?;
                 if remote.json {
                     return members.iter().try_for_each(output::json);
                 }
                 members.iter().try_for_each(|member| output::line(&member.name))
             }
             GroupAction::Add(Membership { group, user, target }) => {
-                Ok(target.client(environment)?.add_member(&group, &user).await?)
+                Ok(target.client(environment).await?.add_member(&group, &user).await?)
             }
             GroupAction::Remove(Membership { group, user, target }) => {
-                Ok(target.client(environment)?.remove_member(&group, &user).await?)
+                Ok(target.client(environment).await?.remove_member(&group, &user).await?)
             }
         }
     }

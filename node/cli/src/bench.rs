@@ -66,11 +66,13 @@ impl Bench {
     }
 
     async fn measure(self, environment: &Environment) -> CommandResult {
+        let address = self.remote.address(environment).await?;
+        let connect = || self.remote.client_in_session(&address, environment);
         let clients: Result<Arc<[Client]>, Failure> =
-            (0..self.connections).map(|_| self.remote.client(environment)).collect();
+            (0..self.connections).map(|_| connect()).collect();
         let load = self.load(Node { clients: clients?, prefix: self.prefix.clone() });
         // Connections stay on the thread that opened them, so preparing the keys needs a client of its own.
-        let client = self.remote.client(environment)?;
+        let client = connect()?;
         if target::has_keys(&client, &self.prefix).await? {
             let prefix = &self.prefix;
             return Err(Failure::new(format!(

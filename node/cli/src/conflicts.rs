@@ -30,7 +30,7 @@ pub struct Conflicts {
 
 impl Conflicts {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let prefix = self.prefix.trim_end_matches('/');
         let mut conflicts = client.conflicts_all(prefix, PageOptions::default());
         if self.remote.json {

@@ -77,7 +77,7 @@ impl Move {
 impl Arguments {
     async fn run(self, environment: &Environment, moves: bool) -> CommandResult {
         let request = self.request()?;
-        let client = self.remote.client(environment)?;
+        let client = self.remote.fixed_client(environment).await?;
         let mut transfer = Transfer { client, request, moves, keys: 0 };
         let mut result = transfer.run().await;
         // Once keys were written, declining would not mean that nothing was changed.

@@ -54,7 +54,7 @@ impl Delete {
         if self.if_match.is_some() && self.keys.len() > 1 {
             return Err(Failure::usage("--if-match needs a single key"));
         }
-        let client = self.acks.apply(self.remote.client(environment)?);
+        let client = self.acks.apply(self.remote.client(environment).await?);
         if self.recursive {
             return self.delete_subtrees(&client).await;
         }

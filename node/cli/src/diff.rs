@@ -46,7 +46,7 @@ pub struct Diff {
 
 impl Diff {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.fixed_client(environment).await?;
         let key = &self.key;
         if let Some(at) = self.at {
             let print = async |key: &str| self.print_since(&client, key, at).await;

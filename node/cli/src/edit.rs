@@ -35,7 +35,7 @@ pub struct Edit {
 
 impl Edit {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let stored = match client.get(&self.key).await {
             Err(error) if error.absence().is_some() => None,
             stored => Some(stored?),

@@ -93,7 +93,7 @@ impl Env {
 
     async fn follow(&self, environment: &Environment) -> CommandResult {
         let mut signals = Signals::new(&FORWARDED)?;
-        let mut follower = Follower::new(&self.remote, environment, self.follow);
+        let mut follower = Follower::new(&self.remote, environment, self.follow)?;
         let mut selection = Selection::default();
         self.prefixes.iter().for_each(|prefix| selection.add_below(prefix));
         follower.select(selection);
@@ -114,7 +114,7 @@ impl Env {
     }
 
     /// Waits until there is a variable.
-    async fn first_variables(&self, follower: &mut Follower<'_>) -> Result<Variables, Failure> {
+    async fn first_variables(&self, follower: &mut Follower) -> Result<Variables, Failure> {
         loop {
             let snapshot = follower.next().await?;
             let variables = self.variables(&snapshot)?;
@@ -142,7 +142,7 @@ impl Env {
 
     async fn supervise(
         &self,
-        follower: Follower<'_>,
+        follower: Follower,
         mut variables: Variables,
         mut signals: Signals,
     ) -> CommandResult {

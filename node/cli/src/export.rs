@@ -92,7 +92,7 @@ enum Format {
 
 impl Export {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.fixed_client(environment).await?;
         past::read_at(&client, &self.prefix, self.at, async |client| self.write(client).await).await
     }
 

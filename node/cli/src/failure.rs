@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use kvs_client::{ClientError, Problem, SESSION_BEHIND};
+use kvs_client::{ClientError, OUTCOME_UNKNOWN, Problem, SESSION_BEHIND, UNAVAILABLE};
 use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
 use kvs_types::causes::with_root_cause;
@@ -93,6 +93,12 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
     let hint = match error {
         ClientError::UnexpectedAnswer { status: 202, detail, .. } => {
             return Failure::new(format!("202 Accepted: {detail}"));
+        }
+        ClientError::Problem(problem) if problem.kind == UNAVAILABLE => {
+            return Failure::not_running(&problem.detail);
+        }
+        ClientError::Problem(problem) if problem.kind == OUTCOME_UNKNOWN => {
+            return Failure::not_running(reason);
         }
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()

@@ -1,14 +1,10 @@
 //! Follows keys for commands that run for long: returns their values, and again after each change.
 //!
-//! The node may be away at the start or later, for any time, and may come back at another address. [`subscription`] deals with
-//! that, also for `kvs watch`.
+//! The node may be away at the start or later, for any time, and may come back at another address. The library's follower
+//! deals with that, and [`subscription`] reports it, also for `kvs watch`.
 
-mod nodes;
-mod outage;
-mod read;
 mod snapshot;
 mod subscription;
-mod trouble;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +12,13 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::{Stream, stream};
 pub(crate) use kvs_client::Selection;
-use kvs_client::{ChangesQuery, Content, WatchUpdate};
+use kvs_client::{ClientError, Content, FollowEvent, WatchUpdate};
 use kvs_system::config::Environment;
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 pub(crate) use self::snapshot::{Entry, Snapshot};
 pub(crate) use self::subscription::{Purpose, Subscription};
-pub(crate) use self::trouble::Trouble;
 use crate::failure::{FAILED, Failure};
 use crate::remote::Remote;
 use crate::{CommandResult, format, output};
@@ -47,14 +42,12 @@ pub(crate) struct FollowOptions {
 }
 
 /// Returns the values of a selection of keys whenever they have changed.
-pub(crate) struct Follower<'a> {
-    subscription: Subscription<'a>,
+pub(crate) struct Follower {
+    subscription: Subscription,
     options: FollowOptions,
     content: Content,
     /// Whether the content has been read since the selection has grown.
     is_complete: bool,
-    /// Whether the node lacked a part of the session at the last read.
-    is_node_behind: bool,
     /// What was returned last.
     last: Arc<Snapshot>,
     /// For the start.
@@ -63,33 +56,30 @@ pub(crate) struct Follower<'a> {
     awaited: Option<String>,
 }
 
-impl<'a> Follower<'a> {
+impl Follower {
     pub(crate) fn new(
-        remote: &'a Remote,
-        environment: &'a Environment,
+        remote: &Remote,
+        environment: &Environment,
         options: FollowOptions,
-    ) -> Self {
+    ) -> Result<Self, Failure> {
         let purpose = if options.once { Purpose::ValuesOnce } else { Purpose::Values };
-        Self {
-            subscription: Subscription::new(remote, environment, purpose),
+        Ok(Self {
+            subscription: Subscription::new(remote, environment, purpose)?,
             options,
             content: Content::default(),
             is_complete: false,
-            is_node_behind: false,
             last: Arc::default(),
             deadline: options.timeout.map(|timeout| Instant::now() + timeout.into()),
             awaited: None,
-        }
+        })
     }
 
     /// Changes what is followed.
     pub(crate) fn select(&mut self, selection: Selection) {
         if !self.content.selection().covers(&selection) {
             if !self.options.once {
-                let paths = selection.single_keys().chain(selection.outer_prefixes());
-                self.subscription.watch(ChangesQuery::new(paths).with_values(true));
+                self.subscription.follow.select(&selection);
             }
-            self.content.note_reconnect();
             self.is_complete = false;
         }
         self.content.select(selection);
@@ -132,80 +122,79 @@ impl<'a> Follower<'a> {
     }
 
     /// The results of [`Self::next`]. A wait for the next item can be dropped and loses nothing.
-    pub(crate) fn into_stream(self) -> impl Stream<Item = Result<Arc<Snapshot>, Failure>> + 'a {
+    pub(crate) fn into_stream(self) -> impl Stream<Item = Result<Arc<Snapshot>, Failure>> {
         stream::unfold(self, async |mut follower| Some((follower.next().await, follower)))
     }
 
     async fn advance(&mut self) -> Result<Arc<Snapshot>, Failure> {
         loop {
-            match self.attempt().await {
-                Ok(snapshot) if snapshot.is_same(&self.last) => {}
-                Ok(snapshot) => {
-                    self.last = snapshot.into();
-                    return Ok(self.last.clone());
-                }
-                Err(trouble) => {
-                    self.content.note_reconnect();
-                    self.subscription.endure(trouble).await?;
-                }
+            self.wait_for_change().await?;
+            // Nodes of another store are recognized by the session, which only a read of a key begins.
+            let has_session = self.subscription.session.session().is_some();
+            if (self.content.until_read(now()).is_zero() || !has_session)
+                && let Err(error) = self.read().await
+            {
+                self.subscription.endure(error)?;
+                continue;
+            }
+            let snapshot = Snapshot::new(self.content.selection().clone(), self.content.values());
+            if !snapshot.is_same(&self.last) {
+                self.last = snapshot.into();
+                return Ok(self.last.clone());
             }
         }
     }
 
-    async fn attempt(&mut self) -> Result<Snapshot, Trouble> {
-        if self.is_complete {
-            self.subscription.connect().await?;
-            self.wait_for_change().await?;
-        }
-        if self.content.until_read(now()).is_zero() || !self.subscription.has_session() {
-            self.read().await?;
-        }
-        Ok(Snapshot::new(self.content.selection().clone(), self.content.values()))
-    }
-
-    async fn read(&mut self) -> Result<(), Trouble> {
-        let mut client = self.subscription.connect().await?;
-        if self.is_node_behind {
-            // Changes would wait with each read.
-            client = client.with_session_wait(0);
-        }
-        let reading = Box::pin(read::read(&client, self.content.selection()));
-        let values = self.subscription.unless_frozen(&client, reading).await??;
-        if self.subscription.is_store_replaced() {
-            output::notice("the nodes have another store than before; using its values");
-            let earlier = std::mem::take(&mut self.content);
-            self.content.select(earlier.selection().clone());
-        }
-        self.subscription.confirm();
+    async fn read(&mut self) -> Result<(), ClientError> {
         let is_reported = !self.content.newer_than_node().is_empty();
-        self.content.merge(values, &client, now());
+        Box::pin(self.subscription.follow.read_into(&mut self.content, now)).await?;
+        self.subscription.confirm();
         if let Some(key) = self.content.newer_than_node().first().filter(|_| !is_reported) {
             output::notice(format_args!(
                 "the node lacks writes that another one had, such as of {}; keeping the newer state of each key",
                 format::key(key)
             ));
         }
-        (self.is_complete, self.is_node_behind) = (true, client.is_behind());
+        self.is_complete = true;
         Ok(())
     }
 
-    /// Applies changes until no other follows, or a read is due. After a new connection, the changes that were missed come
-    /// before the read.
-    async fn wait_for_change(&mut self) -> Result<(), Trouble> {
+    /// Connects, and applies changes until no other follows or a read is due. After a new connection, the changes that were
+    /// missed come before the read.
+    async fn wait_for_change(&mut self) -> CommandResult {
         let period: Duration = self.options.debounce.into();
         let mut due = Instant::now() + self.content.until_read(now()).max(period);
         let mut quiet = None;
         loop {
+            let is_connected = self.subscription.follow.client().is_some();
+            if is_connected && !self.is_complete {
+                return Ok(());
+            }
             let event = tokio::select! {
-                () = sleep_until(due) => return Ok(()),
+                () = sleep_until(due), if is_connected => return Ok(()),
                 event = self.subscription.next_event() => event?,
             };
-            if let WatchUpdate::Reset(reset) = &event {
-                output::notice(&reset.reason);
-            }
-            if self.content.apply(&event, now()) {
-                let changed = Instant::now();
-                due = quiet.get_or_insert_with(|| Quiet::new(changed, period)).after(changed);
+            match event {
+                Some(FollowEvent::Connected(_)) => {
+                    self.content.note_reconnect();
+                    (due, quiet) = (Instant::now() + period, None);
+                }
+                Some(FollowEvent::StoreReplaced) => {
+                    output::notice("the nodes have another store than before; using its values");
+                    let earlier = std::mem::take(&mut self.content);
+                    self.content.select(earlier.selection().clone());
+                }
+                Some(FollowEvent::Update(update)) => {
+                    if let WatchUpdate::Reset(reset) = &update {
+                        output::notice(&reset.reason);
+                    }
+                    if self.content.apply(&update, now()) {
+                        let changed = Instant::now();
+                        due =
+                            quiet.get_or_insert_with(|| Quiet::new(changed, period)).after(changed);
+                    }
+                }
+                _ => {}
             }
         }
     }

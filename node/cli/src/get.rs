@@ -52,7 +52,7 @@ pub struct Get {
 
 impl Get {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let stored = match (&self.revision, self.at) {
             (Some(version), _) => {
                 let version = version.version(&client, &self.remote, &self.key).await?;

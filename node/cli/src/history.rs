@@ -77,7 +77,7 @@ struct Entry {
 
 impl History {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         if self.recursive {
             return self.print_recent(&client).await;
         }
@@ -172,7 +172,7 @@ const fn superseded_by(superseded: Superseded) -> &'static str {
 
 impl Restore {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let version =
             version_or_previous(self.version.as_ref(), &client, &self.remote, &self.key).await?;
         let condition = match &self.if_match {

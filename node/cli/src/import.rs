@@ -204,7 +204,7 @@ impl Import {
             all_errors,
             remote,
         } = self;
-        let client = remote.client(environment)?;
+        let client = remote.fixed_client(environment).await?;
         let path = file.as_deref().and_then(|file| file.canonicalize().ok()).unwrap_or_default();
         let identity = format!("{}\n{under}\n{}", cluster(&client).await, path.display());
         let is_rescue_file =

@@ -57,5 +57,9 @@ pub type CommandResult = Result<(), Failure>;
 
 /// Runs a command that waits for the network, on this thread.
 pub fn block_on(command: impl Future<Output = CommandResult>) -> CommandResult {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(command)
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(command);
+    // The lookup of the name of a node that was not used may still run.
+    runtime.shutdown_background();
+    result
 }

@@ -65,7 +65,7 @@ pub struct Tree {
 
 impl Ls {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         past::read_at(&client, &self.prefix, self.at, async |client| self.print(client).await).await
     }
 
@@ -114,7 +114,7 @@ fn print_table(items: Vec<ListItem>) -> CommandResult {
 
 impl Tree {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         past::read_at(&client, &self.prefix, self.at, async |client| self.print(client).await).await
     }
 

@@ -103,7 +103,7 @@ pub struct Explain {
 
 impl Stat {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let key = self.key.trim_end_matches('/');
         let metadata = client.full_metadata(key).await?;
         if self.remote.json {
@@ -165,7 +165,8 @@ impl Chmod {
 
 impl Chown {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let (owner, group) = self.owner.resolve(&self.target.remote.client(environment)?).await?;
+        let (owner, group) =
+            self.owner.resolve(&self.target.remote.client(environment).await?).await?;
         let patch = MetadataPatch { owner, group, ..MetadataPatch::default() };
         self.target.patch(environment, patch).await
     }
@@ -173,7 +174,7 @@ impl Chown {
 
 impl Target {
     async fn patch(self, environment: &Environment, patch: MetadataPatch) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         self.patch_key(&client, &self.key, &patch).await?;
         if !self.recursive {
             return Ok(());
@@ -300,7 +301,7 @@ async fn look_up(
 
 impl Explain {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let decision = client.explain(&self.key, &self.action, self.user.as_deref()).await?;
         if self.remote.json {
             return output::json(&decision);

@@ -70,7 +70,7 @@ impl Put {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         self.check_arguments()?;
         let value = self.value()?;
-        let client = self.acks.apply(self.remote.client(environment)?);
+        let client = self.acks.apply(self.remote.client(environment).await?);
         let condition = match (&self.if_match, self.if_absent) {
             (Some(version), _) => {
                 Condition::Matches(version.version(&client, &self.remote, &self.key).await?)

@@ -1,12 +1,10 @@
 //! The options of client commands that select a node, and the connection to it.
 
-mod fitness;
+mod choice;
 
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::thread;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,7 +14,6 @@ use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
 use kvs_types::causes::with_root_cause;
 
-pub(crate) use self::fitness::Fitness;
 use crate::failure::Failure;
 use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::session::Saved;
@@ -72,10 +69,6 @@ pub struct Remote {
     /// Print JSON, one object a line
     #[arg(long)]
     pub json: bool,
-
-    /// The node of all requests of a command.
-    #[arg(skip)]
-    chosen: OnceLock<Address>,
 }
 
 /// Where a node listens for clients.
@@ -95,6 +88,14 @@ impl Address {
         };
         let path = Path::new(path);
         Ok(Self::Socket(kvs_config::expand(path, home)?.unwrap_or_else(|| path.to_owned())))
+    }
+
+    /// What messages call the node.
+    fn name(&self) -> String {
+        match self {
+            Self::Socket(path) => format!("the node at {UNIX}{}", path.display()),
+            Self::Url(url) => format!("the node at {url}"),
+        }
     }
 
     fn url(&self) -> Option<&str> {
@@ -128,11 +129,6 @@ impl Remote {
             ("cert", text(&self.cert)),
             ("token-file", text(&self.token_file)),
         ])
-    }
-
-    /// A client for data, of which every node has a copy. Of several nodes, it uses the fittest.
-    pub fn client(&self, environment: &Environment) -> Result<Client, Failure> {
-        self.client_in_session(&self.address(environment)?, environment)
     }
 
     /// A client for commands about the node itself. Of several nodes, it uses the first that accepts connections, whatever its
@@ -170,7 +166,7 @@ impl Remote {
         self.ca.as_deref().or(environment.ca.as_deref())
     }
 
-    fn client_in_session(
+    pub(crate) fn client_in_session(
         &self,
         address: &Address,
         environment: &Environment,
@@ -181,8 +177,8 @@ impl Remote {
     }
 
     /// The node that the web console is for, with the credentials of this user.
-    pub(crate) fn console(&self, environment: &Environment) -> Result<kvs_ui::Node, Failure> {
-        let (base, http, server) = match self.address(environment)? {
+    pub(crate) async fn console(&self, environment: &Environment) -> Result<kvs_ui::Node, Failure> {
+        let (base, http, server) = match self.address(environment).await? {
             Address::Socket(path) => {
                 let server = format!("{UNIX}{}", path.display());
                 (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?, server)
@@ -200,27 +196,6 @@ impl Remote {
         let authorization = authorization
             .map_err(|_invalid| Failure::usage("the token has characters that none has"))?;
         Ok(kvs_ui::Node { base, http, authorization, server })
-    }
-
-    /// The only address, or the fittest one for the saved session.
-    fn address(&self, environment: &Environment) -> Result<Address, Failure> {
-        let addresses = self.addresses(environment)?;
-        let first = addresses[0].clone();
-        if addresses.len() == 1 {
-            return Ok(first);
-        }
-        let session = self.saved_session(environment).text();
-        let ask = || {
-            let runtime =
-                tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-            let fittest = runtime.block_on(self.fittest(addresses, &session, environment));
-            // The lookup of a name may still run.
-            runtime.shutdown_background();
-            fittest.map(|(_, address)| address)
-        };
-        // The caller's thread may already run a runtime.
-        let choose = || thread::scope(|scope| scope.spawn(ask).join().ok().flatten());
-        Ok(self.chosen.get_or_init(|| choose().unwrap_or(first)).clone())
     }
 
     /// The session of the last commands to these servers. Nodes of this machine need none.
@@ -261,11 +236,7 @@ impl Remote {
     }
 
     /// A client for one of [`Self::addresses`], with the present token. Nothing is sent yet.
-    pub(crate) fn connect(
-        &self,
-        address: &Address,
-        environment: &Environment,
-    ) -> Result<Client, Failure> {
+    fn connect(&self, address: &Address, environment: &Environment) -> Result<Client, Failure> {
         let token = self.token(environment)?;
         let url = match address {
             Address::Socket(path) => return connect_socket(path, READ_TIMEOUT),
@@ -317,6 +288,11 @@ pub(crate) fn node_name(client: &Client) -> String {
         SOCKET_URL => "the node".to_owned(),
         url => format!("the node at {url}"),
     }
+}
+
+/// A client that only holds a session, before any node is known.
+pub(crate) fn unconnected() -> Result<Client, Failure> {
+    Ok(Client::with_http(SOCKET_URL, None, builder(READ_TIMEOUT).tls_certs_only([]).build()?)?)
 }
 
 /// Connects to an admin socket, which grants all rights.

@@ -72,7 +72,7 @@ impl Render {
 
     async fn write(&self, mut targets: Vec<Target>, environment: &Environment) -> CommandResult {
         let mut children = Children::new()?;
-        let mut follower = Follower::new(&self.remote, environment, self.follow);
+        let mut follower = Follower::new(&self.remote, environment, self.follow)?;
         let (mut snapshot, mut is_first) = (Arc::<Snapshot>::default(), true);
         loop {
             let (texts, reads) = render(&targets, &snapshot);

@@ -66,7 +66,7 @@ impl Retentions {
 }
 
 async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
-    let retentions = remote.client(environment)?.retentions("").await?;
+    let retentions = remote.client(environment).await?.retentions("").await?;
     if remote.json {
         return retentions.iter().try_for_each(output::json);
     }
@@ -80,7 +80,8 @@ async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
 
 impl Change {
     async fn run(self, period: Option<Duration>, environment: &Environment) -> CommandResult {
-        let (client, prefix) = (self.remote.client(environment)?, self.prefix.trim_matches('/'));
+        let (client, prefix) =
+            (self.remote.client(environment).await?, self.prefix.trim_matches('/'));
         let before =
             client.retentions(prefix).await?.into_iter().find(|found| found.prefix == prefix);
         if let Some(before) = before.filter(|before| before.period.parse().ok() > period) {

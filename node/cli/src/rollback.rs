@@ -87,7 +87,7 @@ struct MetadataOptions {
 
 impl Rollback {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.acks.apply(self.remote.client(environment)?);
+        let client = self.acks.apply(self.remote.fixed_client(environment).await?);
         let (target, option) = self.target();
         let mut options = RollbackOptions::preview(target);
         options.by_timestamp = self.by_timestamp;

@@ -89,7 +89,7 @@ impl Schemas {
             Action::Check(below) => below.check(environment).await,
             Action::Set(set) => set.run(environment).await,
             Action::Get(target) => {
-                let schema = target.remote.client(environment)?.schema(target.path()).await?;
+                let schema = target.remote.client(environment).await?.schema(target.path()).await?;
                 match (target.remote.json, output::is_terminal()) {
                     (true, _) => output::json(&schema),
                     (false, true) => output::line(escaped_lines(schema.get())),
@@ -97,7 +97,7 @@ impl Schemas {
                 }
             }
             Action::Delete(target) => {
-                Ok(target.remote.client(environment)?.delete_schema(target.path()).await?)
+                Ok(target.remote.client(environment).await?.delete_schema(target.path()).await?)
             }
         }
     }
@@ -112,7 +112,7 @@ impl Pattern {
 impl Below {
     async fn list(self, environment: &Environment) -> CommandResult {
         let schemas =
-            self.remote.client(environment)?.schemas(self.prefix.trim_matches('/')).await?;
+            self.remote.client(environment).await?.schemas(self.prefix.trim_matches('/')).await?;
         if self.remote.json {
             return schemas.iter().try_for_each(output::json);
         }
@@ -127,7 +127,8 @@ impl Below {
         if self.prefix.contains('*') {
             return Err(Failure::usage("give the prefix before the first *, not a pattern"));
         }
-        let (client, prefix) = (self.remote.client(environment)?, self.prefix.trim_matches('/'));
+        let (client, prefix) =
+            (self.remote.client(environment).await?, self.prefix.trim_matches('/'));
         let found =
             print_violations(&self.remote, async |after| client.violations(prefix, after).await)
                 .await?;
@@ -138,7 +139,7 @@ impl Below {
 impl Set {
     async fn run(self, environment: &Environment) -> CommandResult {
         let (schema, pattern) = (read(&self.file)?, self.target.path());
-        let client = self.acks.apply(self.target.remote.client(environment)?);
+        let client = self.acks.apply(self.target.remote.client(environment).await?);
         let printing = print_violations(&self.target.remote, async |after| match after {
             None if !self.dry_run => client.set_schema(pattern, &schema).await,
             after => client.try_schema(pattern, &schema, after).await,

@@ -94,7 +94,7 @@ pub(crate) fn lost_writes(members: &str) -> String {
 }
 
 pub(crate) fn cut_off_warning(client: &Client, seconds: u64) -> String {
-    let node = remote::node_name(client);
+    let node = remote::node_name(&client.current_node());
     format!("{node} has reached no other member for {seconds} s, so its data may be outdated")
 }
 

@@ -114,16 +114,17 @@ impl Tokens {
         match self.action {
             Action::Create(create) => create.run(environment).await,
             Action::Whoami(WhoAmIArguments { remote }) => {
-                let whoami = remote.client(environment)?.whoami().await?;
+                let whoami = remote.client(environment).await?.whoami().await?;
                 if remote.json { output::json(&whoami) } else { print_whoami(&whoami) }
             }
-            Action::List(List { user, remote }) => {
-                print_tokens(&remote.client(environment)?.tokens(user.as_deref()).await?, &remote)
-            }
+            Action::List(List { user, remote }) => print_tokens(
+                &remote.client(environment).await?.tokens(user.as_deref()).await?,
+                &remote,
+            ),
             Action::Revoke(revoke) => revoke.run(environment).await,
             Action::RotateKey(RotateKey { revoke_old, target }) => {
                 let rotate = RotateKeys { revoke_old };
-                let rotated = target.client(environment)?.rotate_keys(rotate).await?;
+                let rotated = target.client(environment).await?.rotate_keys(rotate).await?;
                 if target.remote.json {
                     return output::json(&rotated);
                 }
@@ -147,7 +148,7 @@ impl Create {
         }
         let Self { user, scopes, ttl, target, .. } = self;
         let scopes = (!scopes.is_empty()).then_some(scopes);
-        let client = target.client(environment)?;
+        let client = target.client(environment).await?;
         let has_user = user.is_some();
         let created = client.create_token(&NewToken { user, scopes, ttl }).await;
         let created = created.map_err(|error| match (error.status(), Failure::from(error)) {
@@ -176,7 +177,7 @@ impl Create {
 
 impl Revoke {
     async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.target.client(environment)?;
+        let client = self.target.client(environment).await?;
         let listed = client.tokens(None).await;
         let Some(id) = self.id.uuid() else {
             let id = self.id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?;

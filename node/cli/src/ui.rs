@@ -31,7 +31,7 @@ pub struct Ui {
 
 impl Ui {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let node = self.remote.console(environment)?;
+        let node = self.remote.console(environment).await?;
         let console = kvs_ui::Console::bind(self.port, node).await.map_err(|error| {
             Failure::new(format!("cannot listen on port {} of this machine: {error}", self.port))
         })?;

@@ -2,12 +2,12 @@
 
 use clap::Args;
 use kvs_client::{
-    Change, ChangeOp, ChangesQuery, ClientError, FullChange, Reset, Value, WatchUpdate,
+    Change, ChangeOp, ChangesQuery, ClientError, FollowEvent, FullChange, Reset, Value, WatchUpdate,
 };
 use kvs_system::config::Environment;
 use serde::Serialize;
 
-use crate::follow::{Purpose, Subscription, Trouble};
+use crate::follow::{Purpose, Subscription};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, format, output};
 
@@ -62,21 +62,24 @@ impl Watch {
         let on_terminal = output::is_terminal() && !self.remote.json;
         let has_values = self.values || on_terminal;
         let query = ChangesQuery::new(&prefixes).with_values(has_values);
-        let mut subscription = Subscription::new(&self.remote, environment, Purpose::Changes);
-        subscription.watch(query.after(self.after.as_deref()));
-        connect(&mut subscription).await?;
+        let mut subscription = Subscription::new(&self.remote, environment, Purpose::Changes)?;
+        subscription.follow.watch(query.after(self.after.as_deref()));
+        subscription.connect().await?;
         subscription.finish_start();
         if on_terminal {
             let names: Vec<_> = prefixes.iter().map(|prefix| format::prefix(prefix)).collect();
             output::notice(format_args!("watching {}; stop with Ctrl-C", names.join(" and ")));
         }
         loop {
-            match subscription.next_event().await {
-                Ok(WatchUpdate::Older(older)) if !self.resets => output::notice(format_args!(
+            let Some(FollowEvent::Update(update)) = subscription.next_event().await? else {
+                continue;
+            };
+            match update {
+                WatchUpdate::Older(older) if !self.resets => output::notice(format_args!(
                     "the node has an older state of {} than was shown; --resets shows it",
                     format::key(&older.change.key)
                 )),
-                Ok(WatchUpdate::Change(full) | WatchUpdate::Older(full)) => {
+                WatchUpdate::Change(full) | WatchUpdate::Older(full) => {
                     let FullChange { change, order, mut value, .. } = full;
                     // Nodes of earlier releases send no values.
                     if has_values && change.op == ChangeOp::Put && value.is_none() {
@@ -84,9 +87,8 @@ impl Watch {
                     }
                     self.print(&change, order, value)?;
                 }
-                Ok(WatchUpdate::Reset(reset)) => self.print_reset(&reset)?,
-                Ok(_) => {}
-                Err(trouble) => reconnect(&mut subscription, trouble).await?,
+                WatchUpdate::Reset(reset) => self.print_reset(&reset)?,
+                _ => {}
             }
         }
     }
@@ -111,46 +113,26 @@ impl Watch {
     }
 }
 
-async fn connect(subscription: &mut Subscription<'_>) -> CommandResult {
-    while let Err(trouble) = subscription.connect().await {
-        subscription.endure(trouble).await?;
-    }
-    subscription.confirm();
-    Ok(())
-}
-
-async fn reconnect(subscription: &mut Subscription<'_>, trouble: Trouble) -> CommandResult {
-    subscription.endure(trouble).await?;
-    connect(subscription).await
-}
-
 /// `None` if the node has removed that version since, or cannot return it.
 async fn written_value(
-    subscription: &mut Subscription<'_>,
+    subscription: &mut Subscription,
     change: &Change,
 ) -> Result<Option<Value>, Failure> {
     for _ in 0..VALUE_ATTEMPTS {
-        match read_value(subscription, change).await {
+        // The node has announced this version, whatever else it lacks.
+        let client = subscription.connect().await?.with_session_wait(0);
+        let reading = async {
+            match client.get_revision(&change.key, change.uuid).await {
+                Err(error) if needs_new_connection(&error) => Err(error),
+                result => Ok(result.ok().map(|stored| stored.value)),
+            }
+        };
+        match subscription.follow.request(reading).await {
             Ok(value) => return Ok(value),
-            Err(trouble) => reconnect(subscription, trouble).await?,
+            Err(error) => subscription.endure(error)?,
         }
     }
     Ok(None)
-}
-
-async fn read_value(
-    subscription: &mut Subscription<'_>,
-    change: &Change,
-) -> Result<Option<Value>, Trouble> {
-    let client = subscription.connect().await?;
-    // The node has announced this version, whatever else it lacks.
-    let client = client.with_session_wait(0);
-    let reading = client.get_revision(&change.key, change.uuid);
-    match subscription.unless_frozen(&client, reading).await? {
-        Ok(stored) => Ok(Some(stored.value)),
-        Err(error) if needs_new_connection(&error) => Err(error.into()),
-        Err(_) => Ok(None),
-    }
 }
 
 /// Whether another node or a new token may help.

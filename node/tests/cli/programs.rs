@@ -264,3 +264,20 @@ fn a_template_waits_for_its_keys_unless_it_is_rendered_once() {
     let failed = node.kvs(failed).assert().code(1);
     assert!(stderr(&failed).contains("exit code 3"), "{}", stderr(&failed));
 }
+
+#[test]
+fn a_program_follows_a_node_of_this_machine_by_its_socket() {
+    let machine = Machine::new();
+    machine.config_with_seeds("node1", &[]);
+    let arguments = ["env", "app", "--local", "node1.yaml", "--", "sh", "-c", SHOW];
+    let mut run = Following::new(&machine, arguments);
+    run.wait_for_message("does the node run?; waiting for the node");
+    let url = machine.start_configured("node1");
+    machine.put(&url, "app/value", "1");
+    assert_eq!(run.line(), "1");
+    machine.run(["stop", "node1"]);
+    run.wait_for_message("keeping the last values");
+    machine.run(["start", "node1"]);
+    machine.put(&url, "app/value", "2");
+    assert_eq!(run.line(), "2");
+}

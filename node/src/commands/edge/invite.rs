@@ -75,7 +75,7 @@ impl Invite {
             *url = with_scheme(url).into_owned();
             Client::new(url, None)?;
         }
-        let client = self.remote.client(environment)?;
+        let client = self.remote.client(environment).await?;
         let members = if hub.is_empty() { member_addresses(&client).await? } else { Vec::new() };
         let path = format!("api/edges/{}", utf8_percent_encode(&self.name, NON_ALPHANUMERIC));
         let InvitedEdge { token, tls } = client.call_route(Method::PUT, &path, &grant).await?;

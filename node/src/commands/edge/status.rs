@@ -84,7 +84,8 @@ pub(super) struct List {
 
 impl List {
     pub(super) async fn run(self, environment: &Environment) -> CommandResult {
-        let edges: Vec<Edge> = self.remote.client(environment)?.list_route("api/edges").await?;
+        let edges: Vec<Edge> =
+            self.remote.client(environment).await?.list_route("api/edges").await?;
         if self.remote.json {
             return edges.iter().try_for_each(output::json);
         }
