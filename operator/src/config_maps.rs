@@ -3,7 +3,7 @@
 
 mod connections;
 mod copies;
-mod node_choice;
+mod pods;
 mod tls;
 mod values;
 
@@ -144,7 +144,7 @@ impl ConfigMapReconciler<'_> {
         let source = self.connections.source(self.ctx, self.map).await?;
         if self.map.spec.source == ConfigSource::ConfigMap {
             // Writes are decided by what the node has now, with the last ones of the operator.
-            let client = source.client.with_optional_session();
+            let client = source.client().with_optional_session();
             let keys = Keys::new(self.map, &values::read(&client, self.map).await?)?;
             let copied =
                 self.update_keys(&client, source.site.as_ref(), &keys.values, live).await?;

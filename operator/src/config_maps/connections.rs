@@ -2,22 +2,17 @@
 //! the streams of a caller.
 
 use std::collections::{HashMap, HashSet};
-use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, stream};
-use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::{Api, ResourceExt as _};
-use kvs_client::{ChangesQuery, Client, ClientError, Watch, WatchUpdate, http_client};
+use kvs_client::{ChangesQuery, Client, ClientError, Follow, FollowEvent, WatchUpdate};
 use kvs_operator_core::config_map::{self, Timestamps, USER};
-use kvs_operator_core::crd::{KvsConfigMap, Site, TlsMode};
-use kvs_operator_core::names::CLIENT_PORT;
+use kvs_operator_core::crd::{KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
-use reqwest::redirect::Policy;
-use rustls::ClientConfig;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
@@ -26,8 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::copies::{Copies, Current, SESSION_WAIT};
-use super::{SyncError, node_choice, tls};
+use super::SyncError;
+use super::copies::{Copies, Current};
+use super::pods::{self, Pods};
 use crate::context::Context;
 use crate::nodes::{AUTH_DISABLED, ApiError, NodeApi};
 use crate::observe::{ClusterHandle, find_cluster};
@@ -42,9 +38,6 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(4);
 /// How often to check whether the cluster still has a `KvsConfigMap`.
 const IDLE_CHECK: Duration = Duration::from_mins(1);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Streams send heartbeats more often.
-const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 type Maps = Store<MaybeReadable<KvsConfigMap>>;
 type Trigger = ObjectRef<MaybeReadable<KvsConfigMap>>;
@@ -87,8 +80,8 @@ struct Connection {
 /// The node that the `KvsConfigMap`s of a cluster use.
 #[derive(Clone)]
 pub(super) struct Source {
-    /// It has the rights that all of them need.
-    pub(super) client: Client,
+    /// It has the rights that all of them need, and is replaced when the stream leaves a node that is cut off.
+    client: watch::Receiver<Client>,
     pub(super) store: config_map::Store,
     pub(super) site: Option<Site>,
     /// Changes wait while one of the copies is read.
@@ -98,9 +91,17 @@ pub(super) struct Source {
 }
 
 impl Source {
+    pub(super) fn client(&self) -> Client {
+        self.client.borrow().clone()
+    }
+
     /// The values of a `KvsConfigMap` whose source is the cluster.
     pub(super) async fn current(&self, map: &KvsConfigMap) -> Result<Current, SyncError> {
-        let current = Box::pin(async { self.copies.lock().await.current(&self.client, map).await });
+        let current = Box::pin(async {
+            // The node does not change while this is held.
+            let mut copies = self.copies.lock().await;
+            copies.current(&self.client(), map).await
+        });
         // A read from a frozen node must not delay the next connection.
         self.end.run_until_cancelled(current).await.unwrap_or_else(|| {
             let text = format!("the connection to {} has ended", map.spec.cluster);
@@ -200,8 +201,8 @@ impl Connections {
             let text = format!("there is no KvsCluster {name} in this namespace");
             ReadyCondition::not_ready("ClusterAbsent", text)
         })?;
-        let best = node_choice::best(&found.snapshot.observed.members);
-        let (ordinal, node) = best.and_then(|at| Some((at, found.api(at)?))).ok_or_else(|| {
+        let issuer = pods::issuer(&found.snapshot.observed.members);
+        let node = issuer.and_then(|ordinal| found.api(ordinal)).ok_or_else(|| {
             ReadyCondition::not_ready("ClusterUnreachable", format!("no node of {name} answers"))
         })?;
         let (user, site) = (found.names.at_site(USER), found.cluster.spec.site.clone());
@@ -209,37 +210,38 @@ impl Connections {
             let reason = if error.problem().is_some() { "Refused" } else { "ClusterUnreachable" };
             ReadyCondition::not_ready(reason, format!("{name}: {error}"))
         })?;
-        let failed = |error: ClientError| super::unavailable(name, &error);
-        let mut client = client(ctx, &found, node.ip(), token.as_deref()).await?;
+        let (namespace, issuer) = (namespace.clone(), node.id());
+        let pods = Pods { ctx: ctx.clone(), namespace, cluster: name.clone(), issuer, token };
+        let first = pods.endpoint(&found, &node).await?;
+        let mut client = first.client.clone();
         let store = store(&found, node.id());
         let mut copies: Arc<AsyncMutex<Copies>> = Arc::default();
         // The values of an earlier store must not pass for those of this one.
         if let Some(last) = last.filter(|last| store.members.contains(&last.store.node)) {
-            (client, copies) = (client.with_session_of(&last.client), last.copies);
+            (client, copies) = (client.with_session_of(&last.client()), last.copies);
         }
         // Everything that changes after this is reported, and everything before it is read. The scopes of the token
         // limit the stream to the prefixes of the `KvsConfigMap`s.
         let query = ChangesQuery::new([""]).with_values(true).after(copies.lock().await.cursor());
-        let watcher = client.with_session_wait(SESSION_WAIT).with_optional_session();
-        let stream = watcher.watch_with(query).await.map_err(failed)?;
+        let mut follow =
+            Follow::new(Arc::new(pods), &client.with_optional_session()).starting_at(first);
+        follow.watch(query);
+        if let FollowEvent::Failed(error) = follow.next_event().await {
+            return Err(super::unavailable(name, &error).into());
+        }
+        follow.finish_start();
         copies.lock().await.note_reconnect();
-        let (end, (is_cut_off, contact)) = (CancellationToken::new(), watch::channel(false));
+        let (end, (sender, client)) = (CancellationToken::new(), watch::channel(client));
         let follower = Follower {
             cluster: cluster.clone(),
             maps: self.maps.clone(),
             copies: copies.clone(),
             changed: self.changed.clone(),
-            is_cut_off,
+            client: sender,
             end: end.clone(),
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(follower.run(events(stream)));
-        let (ctx, outdone) = (ctx.clone(), end.clone());
-        tasks.spawn(async move {
-            let until = Box::pin(node_choice::until_outdone(&ctx, &found, ordinal, contact));
-            outdone.run_until_cancelled(until).await;
-            outdone.cancel();
-        });
+        tasks.spawn(follower.run(events(follow)));
         Ok(Connection {
             source: Source { client, store, site, copies, end },
             scopes,
@@ -282,57 +284,13 @@ async fn authenticate(
     Ok(Some(account::issue(node, name, None).await?.token))
 }
 
-/// A client of one node. The host name is that of the Service.
-async fn client(
-    ctx: &Context,
-    cluster: &ClusterHandle,
-    ip: IpAddr,
-    token: Option<&str>,
-) -> Result<Client, SyncError> {
-    let names = &cluster.names;
-    let tls = tls_config(ctx, cluster).await?;
-    let url = names.endpoint(if tls.is_some() { TlsMode::Secret } else { TlsMode::Off });
-    let builder = || {
-        let builder = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(READ_TIMEOUT)
-            .resolve(&names.host(), SocketAddr::new(ip, CLIENT_PORT));
-        match &tls {
-            Some(tls) => builder.tls_backend_preconfigured(tls.clone()),
-            None => builder,
-        }
-    };
-    let http = http_client(&url, builder)
-        .map_err(|error| ReadyCondition::not_ready("Refused", error.to_string()))?;
-    Ok(Client::with_http(&url, token, http)?)
-}
+/// An event with the cursor after it.
+type Event = (FollowEvent, Option<String>);
 
-async fn tls_config(
-    ctx: &Context,
-    cluster: &ClusterHandle,
-) -> Result<Option<ClientConfig>, SyncError> {
-    let spec = &cluster.cluster.spec.tls;
-    let Some(name) = spec.secret_name.as_ref().filter(|_| spec.mode == TlsMode::Secret) else {
-        return Ok(None);
-    };
-    let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &cluster.names.namespace);
-    let data = secrets.get_opt(name).await?.and_then(|secret| secret.data).unwrap_or_default();
-    let config = tls::client_config(&data).map_err(|error| {
-        let text = format!("the certificate in Secret {name} cannot be used: {error}");
-        ReadyCondition::not_ready("Refused", text)
-    })?;
-    Ok(Some(config))
-}
-
-/// An update, or `None` at the end of the stream, with the cursor after it.
-type Event = (Option<WatchUpdate>, Option<String>);
-
-fn events(watch: Watch) -> impl Stream<Item = Event> + Send {
-    stream::unfold(watch, async |mut watch| {
-        let update = watch.next_update().await.and_then(Result::ok);
-        Some(((update, watch.cursor().map(str::to_owned)), watch))
+fn events(follow: Follow) -> impl Stream<Item = Event> + Send {
+    stream::unfold(follow, async |mut follow| {
+        let event = follow.next_event().await;
+        Some(((event, follow.cursor().map(str::to_owned)), follow))
     })
 }
 
@@ -342,7 +300,7 @@ struct Follower {
     maps: Maps,
     copies: Arc<AsyncMutex<Copies>>,
     changed: UnboundedSender<Trigger>,
-    is_cut_off: watch::Sender<bool>,
+    client: watch::Sender<Client>,
     end: CancellationToken,
 }
 
@@ -355,13 +313,12 @@ impl Follower {
         let mut idle_check = tokio::time::interval(IDLE_CHECK);
         loop {
             tokio::select! {
-                Some((update, cursor)) = events.next() => {
-                    self.copies.lock().await.apply(update.as_ref(), cursor);
-                    let Some(update) = update else { break };
+                Some((event, cursor)) = events.next() => {
+                    let Some(concerned) = self.apply(event, cursor).await else { break };
                     if due.is_empty() {
                         next = next.max(Instant::now() + BATCH_TIME);
                     }
-                    due.extend(self.note(&update));
+                    due.extend(concerned);
                 }
                 () = sleep_until(next), if !due.is_empty() => {
                     self.trigger(due.drain());
@@ -383,19 +340,25 @@ impl Follower {
         self.trigger(self.select(|_map| true));
     }
 
-    /// Returns the `KvsConfigMap`s that an update concerns.
-    fn note(&self, update: &WatchUpdate) -> Vec<Trigger> {
-        match update {
-            WatchUpdate::Change(full) | WatchUpdate::Older(full) => {
+    /// Returns the `KvsConfigMap`s that an event concerns, or `None` after a failure. The next connection then finds the
+    /// nodes anew, and gets a new token.
+    async fn apply(&self, event: FollowEvent, cursor: Option<String>) -> Option<Vec<Trigger>> {
+        let mut copies = self.copies.lock().await;
+        let update = if let FollowEvent::Update(update) = &event { Some(update) } else { None };
+        copies.apply(update, cursor);
+        Some(match event {
+            FollowEvent::Update(WatchUpdate::Change(full) | WatchUpdate::Older(full)) => {
                 self.select(|map| config_map::includes(map, &full.change.key)).collect()
             }
-            WatchUpdate::Reset(_) => self.select(|_map| true).collect(),
-            WatchUpdate::CutOff(_) | WatchUpdate::InContact => {
-                self.is_cut_off.send_replace(matches!(update, WatchUpdate::CutOff(_)));
-                Vec::new()
+            FollowEvent::Update(WatchUpdate::Reset(_)) => self.select(|_map| true).collect(),
+            FollowEvent::Update(_) | FollowEvent::Leaving => Vec::new(),
+            FollowEvent::Connected(node) => {
+                self.client.send_modify(|client| *client = node.client.with_session_of(client));
+                copies.note_reconnect();
+                self.select(|_map| true).collect()
             }
-            _ => Vec::new(),
-        }
+            _ => return None,
+        })
     }
 
     fn select(&self, is_it: impl Fn(&KvsConfigMap) -> bool) -> impl Iterator<Item = Trigger> {
@@ -416,12 +379,20 @@ impl Follower {
 mod tests {
     use http::StatusCode;
     use kube::runtime::{reflector, watcher};
-    use kvs_client::{Change, ChangeOp, Reset};
+    use kvs_client::{Change, ChangeOp, Endpoint, Reset};
     use serde_json::json;
     use tokio::sync::mpsc::UnboundedReceiver;
 
     use super::*;
     use crate::context::tests::{answer, test_context};
+
+    // No request is sent to these.
+    const FIRST: &str = "http://127.0.0.1:9/";
+    const SECOND: &str = "http://127.0.0.1:9/second";
+
+    fn client(url: &str) -> Client {
+        Client::new(url, None).unwrap()
+    }
 
     /// A store with `KvsConfigMap`s of clusters and prefixes, each named after its prefix.
     fn maps(all: &[(&str, &str)]) -> Maps {
@@ -441,9 +412,9 @@ mod tests {
     fn follower(maps: Maps) -> (Follower, UnboundedReceiver<Trigger>) {
         let (changed, receiver) = unbounded_channel();
         let cluster = ClusterName { namespace: "a".into(), name: "db".into() };
-        let (copies, is_cut_off) = (Arc::default(), watch::Sender::new(false));
+        let (copies, client) = (Arc::default(), watch::Sender::new(client(FIRST)));
         let end = CancellationToken::new();
-        (Follower { cluster, maps, copies, changed, is_cut_off, end }, receiver)
+        (Follower { cluster, maps, copies, changed, client, end }, receiver)
     }
 
     fn change(key: &str) -> Event {
@@ -456,7 +427,7 @@ mod tests {
             expires: None,
             cursor: String::new(),
         };
-        (Some(WatchUpdate::Change(change.into())), Some(key.to_owned()))
+        (FollowEvent::Update(WatchUpdate::Change(change.into())), Some(key.to_owned()))
     }
 
     async fn receive(receiver: &mut UnboundedReceiver<Trigger>, count: usize) -> Vec<String> {
@@ -475,7 +446,8 @@ mod tests {
         let (sender, mut changes) = unbounded_channel();
         let events = stream::poll_fn(move |context| changes.poll_recv(context));
         let (end, copies) = (follower.end.clone(), follower.copies.clone());
-        let is_cut_off = follower.is_cut_off.subscribe();
+        let current = follower.client.subscribe();
+        current.borrow().join_session("seen");
         let mut tasks = JoinSet::new();
         tasks.spawn(follower.run(events));
         // A new connection may have missed changes.
@@ -488,13 +460,19 @@ mod tests {
         assert!(began.elapsed() <= INTERVAL, "{:?}", began.elapsed());
         sender.send(change("home/a")).unwrap();
         assert_eq!(receive(&mut triggered, 1).await, ["home"]);
-        sender.send((Some(WatchUpdate::CutOff(Duration::ZERO)), None)).unwrap();
+        sender.send((FollowEvent::Update(WatchUpdate::CutOff(Duration::ZERO)), None)).unwrap();
         // After an unknown cursor, as after the end of the stream, everything is read again.
         let reset = Reset { reason: String::new(), cursor: String::new() };
-        sender.send((Some(WatchUpdate::Reset(reset)), None)).unwrap();
+        sender.send((FollowEvent::Update(WatchUpdate::Reset(reset)), None)).unwrap();
         assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
-        assert!(*is_cut_off.borrow() && !end.is_cancelled());
-        sender.send((None, Some("last".to_owned()))).unwrap();
+        // Reads follow the stream to a better node, in the same session and without a new connection.
+        sender.send((FollowEvent::Leaving, None)).unwrap();
+        sender.send((FollowEvent::Connected(Endpoint::new("", client(SECOND))), None)).unwrap();
+        assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
+        assert_eq!(current.borrow().base_url().as_str(), SECOND);
+        assert_eq!(current.borrow().session().as_deref(), Some("seen"));
+        assert!(!end.is_cancelled());
+        sender.send((FollowEvent::Failed(ClientError::Token), Some("last".to_owned()))).unwrap();
         assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
         tasks.join_all().await;
         assert_eq!(copies.lock().await.cursor(), Some("last"));
@@ -514,7 +492,7 @@ mod tests {
         let end = CancellationToken::new();
         end.cancel();
         let source = Source {
-            client: Client::new("http://127.0.0.1:9", None).unwrap(),
+            client: watch::channel(client(FIRST)).1,
             store: config_map::Store {
                 node: Uuid::nil(),
                 members: [].into(),

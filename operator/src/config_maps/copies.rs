@@ -13,7 +13,7 @@ use super::values::{self, Keys};
 use crate::context;
 
 /// Seconds for which a node may wait for what was read before. Between nodes in contact, that takes milliseconds.
-pub(super) const SESSION_WAIT: u32 = 1;
+const SESSION_WAIT: u32 = 1;
 
 #[derive(Default)]
 pub(super) struct Copies {

@@ -1,0 +1,165 @@
+//! Discovers the nodes that the `KvsConfigMap`s of a cluster can read, and creates their clients.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, TryFutureExt as _};
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use kvs_client::{Client, Endpoint, Endpoints, http_client};
+use kvs_operator_core::crd::TlsMode;
+use kvs_operator_core::names::CLIENT_PORT;
+use kvs_operator_core::observed::{ObservedMember, Ordinal};
+use kvs_operator_core::ready::ReadyCondition;
+use reqwest::redirect::Policy;
+use rustls::ClientConfig;
+use uuid::Uuid;
+
+use super::{SyncError, tls};
+use crate::context::Context;
+use crate::nodes::NodeApi;
+use crate::observe::{ClusterHandle, find_cluster};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Streams send heartbeats more often.
+const READ_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The nodes to which a connection can change while its own is cut off. Only then is the API server asked.
+pub(super) struct Pods {
+    pub(super) ctx: Context,
+    pub(super) namespace: String,
+    pub(super) cluster: String,
+    /// The node that has issued the token.
+    pub(super) issuer: Uuid,
+    pub(super) token: Option<String>,
+}
+
+impl Endpoints for Pods {
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Endpoint>, String>> {
+        Box::pin(self.discover().map_err(|error| error.to_string()))
+    }
+}
+
+impl Pods {
+    /// The host name is that of the Service.
+    pub(super) async fn endpoint(
+        &self,
+        cluster: &ClusterHandle,
+        node: &NodeApi<'_>,
+    ) -> Result<Endpoint, SyncError> {
+        let names = &cluster.names;
+        let tls = tls_config(&self.ctx, cluster).await?;
+        let url = names.endpoint(if tls.is_some() { TlsMode::Secret } else { TlsMode::Off });
+        let builder = || {
+            let builder = reqwest::Client::builder()
+                .no_proxy()
+                .redirect(Policy::none())
+                .connect_timeout(CONNECT_TIMEOUT)
+                .read_timeout(READ_TIMEOUT)
+                .resolve(&names.host(), SocketAddr::new(node.ip(), CLIENT_PORT));
+            match &tls {
+                Some(tls) => builder.tls_backend_preconfigured(tls.clone()),
+                None => builder,
+            }
+        };
+        let http = http_client(&url, builder)
+            .map_err(|error| ReadyCondition::not_ready("Refused", error.to_string()))?;
+        let client = Client::with_http(&url, self.token.as_deref(), http)?;
+        Ok(Endpoint::new(format!("the node at {}", node.ip()), client))
+    }
+
+    async fn discover(&self) -> Result<Vec<Endpoint>, SyncError> {
+        let mut endpoints = Vec::new();
+        if let Some(found) = find_cluster(&self.ctx, &self.namespace, &self.cluster).await? {
+            for ordinal in in_contact(&found.snapshot.observed.members, self.issuer) {
+                let Some(node) = found.api(ordinal) else { continue };
+                endpoints.push(self.endpoint(&found, &node).await?);
+            }
+        }
+        Ok(endpoints)
+    }
+}
+
+/// The serving node that reaches the most members, and so passes a new token on to them.
+pub(super) fn issuer(members: &BTreeMap<Ordinal, ObservedMember>) -> Option<Ordinal> {
+    let serving = members.iter().filter(|(_, member)| member.is_serving());
+    serving.max_by_key(|(_, member)| reached(member)).map(|(ordinal, _)| *ordinal)
+}
+
+/// The serving nodes of the issuer's store that reach another member. One that reaches none may lack the token.
+fn in_contact(members: &BTreeMap<Ordinal, ObservedMember>, issuer: Uuid) -> Vec<Ordinal> {
+    let serving = members.iter().filter(|(_, member)| member.is_serving());
+    let found = serving.filter(|(_, member)| member.has_known(issuer) && reached(member) > 0);
+    found.map(|(ordinal, _)| *ordinal).collect()
+}
+
+fn reached(member: &ObservedMember) -> usize {
+    let others = member.peers.values().filter(|peer| peer.is_local_member());
+    others.filter(|peer| peer.reachable).count()
+}
+
+async fn tls_config(
+    ctx: &Context,
+    cluster: &ClusterHandle,
+) -> Result<Option<ClientConfig>, SyncError> {
+    let spec = &cluster.cluster.spec.tls;
+    let Some(name) = spec.secret_name.as_ref().filter(|_| spec.mode == TlsMode::Secret) else {
+        return Ok(None);
+    };
+    let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &cluster.names.namespace);
+    let data = secrets.get_opt(name).await?.and_then(|secret| secret.data).unwrap_or_default();
+    let config = tls::client_config(&data).map_err(|error| {
+        let text = format!("the certificate in Secret {name} cannot be used: {error}");
+        ReadyCondition::not_ready("Refused", text)
+    })?;
+    Ok(Some(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_operator_core::observed::{Membership, NodePhase, ObservedPeer, ObservedSites};
+    use kvs_types::UnixMillis;
+
+    use super::*;
+
+    /// Nodes that each reach so many of the two others.
+    fn members(reached: &[u128]) -> BTreeMap<Ordinal, ObservedMember> {
+        let member = |reached: &u128| {
+            let joined = ObservedPeer::new(String::new(), Membership::Joined);
+            let peer = |at| {
+                (Uuid::from_u128(at), ObservedPeer { reachable: at < *reached, ..joined.clone() })
+            };
+            ObservedMember {
+                node: Uuid::nil(),
+                version: None,
+                phase: NodePhase::Serving,
+                draining: false,
+                departure: None,
+                now: UnixMillis(0),
+                peers: (0..2).map(peer).collect(),
+                secrets: Vec::new(),
+                rescue: false,
+                supports_join: true,
+                uptime: None,
+                sites: ObservedSites::default(),
+            }
+        };
+        (0..).zip(reached.iter().map(member)).collect()
+    }
+
+    #[test]
+    fn a_node_that_is_cut_off_is_left_only_for_a_better_one() {
+        let cut = members(&[1, 1, 0]);
+        assert_eq!(issuer(&cut), Some(1));
+        assert_eq!(in_contact(&cut, Uuid::nil()), [0, 1]);
+        assert!(in_contact(&members(&[0, 0, 0]), Uuid::nil()).is_empty());
+        // The third one does not answer.
+        assert_eq!(in_contact(&members(&[1, 1]), Uuid::nil()), [0, 1]);
+    }
+
+    #[test]
+    fn nodes_of_another_store_are_not_listed() {
+        assert!(in_contact(&members(&[2, 2, 2]), Uuid::from_u128(9)).is_empty());
+    }
+}
