@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvs_client::{Client, ClientError, SESSION_BEHIND, SESSION_INVALID};
+use kvs_client::{Client, ClientError, ErrorClass};
 use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
@@ -224,8 +224,8 @@ fn fault(error: &ClientError) -> Fault {
     };
     let text = format!("the hub answers: {}", problem.detail);
     match (problem.status, problem.kind.rsplit(':').next().unwrap_or_default()) {
-        _ if problem.kind == SESSION_INVALID => Fault::OtherStore,
-        _ if problem.kind == SESSION_BEHIND => Fault::Unavailable(
+        _ if error.class() == ErrorClass::OtherStore => Fault::OtherStore,
+        _ if error.class() == ErrorClass::Behind => Fault::Unavailable(
             "the hub lacks writes that this edge has seen at another of its nodes or sites; the edge waits \
              until they arrive, or until the hub forgets that node or site"
                 .to_owned(),
