@@ -3,6 +3,7 @@
 use kube::Error;
 use kube::core::Status;
 use kvs_operator_core::text::with_advice;
+use kvs_types::causes::with_causes;
 
 use crate::lease_guard::LeaseExpired;
 
@@ -64,17 +65,9 @@ pub fn owner_is_unknown_yet(status: &Status) -> bool {
     status.message.contains("cannot find RESTMapping")
 }
 
-/// An error with its causes. Causes that are part of a message already are left out.
-pub fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let (mut text, mut cause) = (error.to_string(), error.source());
-    while let Some(one) = cause {
-        let said = one.to_string();
-        if !text.contains(&said) {
-            text = format!("{text}: {said}");
-        }
-        cause = one.source();
-    }
-    with_advice(&text)
+/// An error with its causes, and with advice if it is a known one.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    with_advice(&with_causes(error))
 }
 
 #[cfg(test)]

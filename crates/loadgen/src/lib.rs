@@ -11,7 +11,8 @@ pub mod schedule;
 mod target;
 pub mod workload;
 
-pub use run::{Figures, Load, LoadError, fill, in_full, run, write_each};
+pub use kvs_types::causes::with_causes as in_full;
+pub use run::{Figures, Load, LoadError, fill, run, write_each};
 pub use target::{Connection, ErrorOf, Target};
 
 // Makes Cargo build this crate again for another clone: see `.cargo/config.toml`.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{io, mem};
 
 use bytes::Bytes;
+use kvs_types::causes::with_causes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
@@ -183,7 +184,7 @@ async fn work<T: Target>(
                 (Ok(()), _) => tally.writes.add(now - due),
                 (Err(error), _) => {
                     tally.errors += 1;
-                    tally.first_error.get_or_insert_with(|| in_full(error));
+                    tally.first_error.get_or_insert_with(|| with_causes(error));
                 }
             }
         }
@@ -229,12 +230,6 @@ impl Tally {
             given_up,
         }
     }
-}
-
-/// Formats an error with all its causes in one line.
-pub fn in_full(error: &dyn Error) -> String {
-    let causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 /// The number of connections of [`fill`].
