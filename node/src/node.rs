@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+pub use kvs_client::full::HealthMode;
 use kvs_core::engine::{DiskFault, LastContact, Phase, ReplicationStatus};
 use kvs_network::peer::PeerHandler;
 use thiserror::Error;
@@ -27,25 +28,6 @@ use crate::database::Database;
 
 /// Interval for checking whether an empty node has received the cluster file.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-
-/// `mode` in the response of `/health`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HealthMode {
-    Normal,
-    /// The node has not synced with its cluster since it started.
-    Syncing,
-    ReadOnly,
-}
-
-impl HealthMode {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Normal => "normal",
-            Self::Syncing => "syncing",
-            Self::ReadOnly => "read_only",
-        }
-    }
-}
 
 /// Writes of clients are refused, because other nodes would not accept them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

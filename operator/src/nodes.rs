@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_client::ClusterFile;
-use kvs_client::full::{ClusterStatus, Duties, DutyOrder, DutyRequest, PeerStatus};
+use kvs_client::full::{self, ClusterStatus, Duties, DutyOrder, DutyRequest, PeerStatus, Phase};
 use kvs_operator_core::names::{Names, PEER_PORT};
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, NodeProblem, ObservedMember, ObservedPeer, Ordinal,
@@ -128,18 +128,19 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
     if status.name != name || status.node != duties.node {
         return Err(NodeError::WrongNode(status.name));
     }
+    let departure = duties.departure();
     Ok(ObservedMember {
         sites: sites::of_node(&status),
         node: status.node,
         version: Some(duties.version),
-        phase: match status.life.as_str() {
-            "serving" => NodePhase::Serving,
-            "filling" | "catching-up" => NodePhase::Bootstrapping,
+        phase: match status.phase() {
+            Phase::Serving => NodePhase::Serving,
+            Phase::Bootstrapping | Phase::Syncing => NodePhase::Bootstrapping,
             _ => NodePhase::Uninitialized,
         },
         draining: duties.draining,
-        departure: match duties.departure.as_deref() {
-            Some("left") => Some(Departure::Left),
+        departure: match departure {
+            Some(full::Departure::Left) => Some(Departure::Left),
             Some(_) => Some(Departure::Leaving),
             None => None,
         },
@@ -153,10 +154,10 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
 }
 
 fn peer(status: &PeerStatus, remote: bool) -> (Uuid, ObservedPeer) {
-    let membership = match status.standing.as_deref() {
-        Some("joined") => Membership::Joined,
-        Some("left") => Membership::Left,
-        Some("forgotten") => Membership::Forgotten,
+    let membership = match status.membership() {
+        Some(full::Membership::Joined) => Membership::Joined,
+        Some(full::Membership::Left) => Membership::Left,
+        Some(full::Membership::Forgotten) => Membership::Forgotten,
         _ => Membership::NonMember,
     };
     let PeerStatus { id, reachable, founded_apart, agreed, .. } = *status;

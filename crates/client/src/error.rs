@@ -3,7 +3,7 @@
 use kvs_types::KeyError;
 use reqwest::Url;
 
-use crate::types::{Absence, Problem};
+use crate::types::{Absence, ErrorCode, Problem};
 
 /// Why a request failed, and whether the node may have changed something.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +77,11 @@ impl ClientError {
             Self::Problem(problem) => Some(problem),
             _ => None,
         }
+    }
+
+    /// The code of the error that the node returned.
+    pub fn code(&self) -> Option<ErrorCode> {
+        self.problem().map(Problem::code)
     }
 
     /// The HTTP status code of the response.

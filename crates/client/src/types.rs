@@ -10,16 +10,20 @@ mod batch;
 mod change;
 mod cluster;
 mod conflict;
+mod error_code;
 mod list;
 mod metadata;
+mod names;
 mod node_problem;
 mod operator;
 mod past;
 mod problem;
+mod problem_code;
 mod released;
 #[cfg(feature = "openapi")]
 mod schema;
 mod site;
+mod state;
 mod transfer;
 mod validation;
 mod value;
@@ -42,6 +46,7 @@ pub use self::{
         Member, Members, MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, Repair,
     },
     conflict::{Conflict, ConflictVersion},
+    error_code::ErrorCode,
     list::{
         Change, ChangeOp, HEARTBEAT_HEADER, ItemMetadata, ListItem, More, NestedTree, Page, Reset,
         Revision, RevisionOp, Superseded, TreeItem,
@@ -67,5 +72,9 @@ pub mod full {
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
+    pub use super::problem_code::{ProblemCode, Severity, Stops};
     pub use super::site::{ForgetSiteRequest, LinkStatus, SiteDeparture, SiteStatus};
+    pub use super::state::{
+        Departure, HealthMode, Liveness, Membership, Phase, SiteConnection, StreamState,
+    };
 }

@@ -19,9 +19,13 @@ use http::header::{
     LOCATION, ORIGIN, REFERER, TRANSFER_ENCODING,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use kvs_client::{ErrorCode, PROBLEM_CONTENT_TYPE};
 use reqwest::Url;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::net::TcpListener;
+
+/// The problem type if the node cannot be reached.
+const BAD_GATEWAY: &str = "urn:kvs:problem:bad-gateway";
 
 // Makes Cargo build this crate again for another clone: see `.cargo/config.toml`.
 const _: Option<&str> = option_env!("KVS_CLONE");
@@ -132,8 +136,7 @@ async fn answer(State(gate): State<Arc<Gate>>, request: Request) -> Response<Bod
         SIGN_IN if request.method() == Method::POST => gate.sign_in(request).await,
         _ => gate.forward(request).await,
     };
-    result
-        .unwrap_or_else(|error| problem(StatusCode::BAD_GATEWAY, "bad-gateway", &error.to_string()))
+    result.unwrap_or_else(|error| problem(StatusCode::BAD_GATEWAY, BAD_GATEWAY, &error.to_string()))
 }
 
 fn to_console() -> Response<Body> {
@@ -150,7 +153,8 @@ impl Gate {
     async fn sign_in(&self, request: Request) -> Answer {
         let body = axum::body::to_bytes(request.into_body(), MAX_BODY).await?;
         if !self.is_token(body.strip_prefix(b"token=").unwrap_or_default()) {
-            return Ok(problem(StatusCode::UNAUTHORIZED, "token-signature", "run `kvs ui` again"));
+            let kind = ErrorCode::TokenSignature.kind();
+            return Ok(problem(StatusCode::UNAUTHORIZED, kind, "run `kvs ui` again"));
         }
         let nonce = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>());
         let token = &self.token;
@@ -176,7 +180,8 @@ impl Gate {
         let is_signed_in = bearer(&parts.headers).is_some_and(|token| self.is_token(token));
         if !is_of_console && !is_signed_in {
             let advice = "sign in with the token that `kvs ui` has printed";
-            return Ok(problem(StatusCode::UNAUTHORIZED, "credentials-missing", advice));
+            let kind = ErrorCode::CredentialsMissing.kind();
+            return Ok(problem(StatusCode::UNAUTHORIZED, kind, advice));
         }
         let mut url = self.node.base.clone();
         url.set_path(&format!("{}{}", url.path(), path.trim_start_matches('/')));
@@ -213,13 +218,13 @@ fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
 fn problem(status: StatusCode, kind: &str, detail: &str) -> Response<Body> {
     let detail = detail.replace(['"', '\\'], "'");
     let text = format!(
-        "{{\"type\":\"urn:kvs:problem:{kind}\",\"title\":\"This request was not passed on\",\"status\":{},\
+        "{{\"type\":\"{kind}\",\"title\":\"This request was not passed on\",\"status\":{},\
          \"detail\":\"{detail}\"}}",
         status.as_u16()
     );
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
-    let kind = HeaderValue::from_static("application/problem+json");
+    let kind = HeaderValue::from_static(PROBLEM_CONTENT_TYPE);
     response.headers_mut().insert(CONTENT_TYPE, kind);
     response
 }

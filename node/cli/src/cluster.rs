@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use kvs_client::NodeMode;
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{ClusterStatus, HealthMode};
 use kvs_system::config::Environment;
 
-use self::status::is_joined;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -81,10 +80,12 @@ impl Mode {
         if self.remote.json {
             return output::json(&health);
         }
-        output::line(match (health.mode.as_str(), mode) {
-            ("syncing", _) => "The mode takes effect when the node has synced with its cluster",
+        output::line(match (HealthMode::from_name(&health.mode), mode) {
+            (HealthMode::Syncing, _) => {
+                "The mode takes effect when the node has synced with its cluster"
+            }
             (_, NodeMode::ReadOnly) => "The node refuses writes",
-            ("read_only", NodeMode::Normal) => {
+            (HealthMode::ReadOnly, NodeMode::Normal) => {
                 return Err(Failure::new(
                     "the node still refuses writes; `kvs cluster status` tells whether it is leaving",
                 ));
@@ -103,7 +104,7 @@ impl Leave {
         terminal::confirm(self.yes || before.departure.is_some(), &question)?;
         let mut status = client.full().leave().await?;
         let mut last_progress = String::new();
-        while status.departure.as_deref() != Some("left") {
+        while !status.has_left() {
             let progress = leave_progress(&status);
             if progress != last_progress && !self.remote.json {
                 output::notice(&progress);
@@ -122,7 +123,7 @@ impl Leave {
 }
 
 fn leave_progress(status: &ClusterStatus) -> String {
-    let peers = status.peers.iter().filter(|peer| is_joined(peer) && peer.reachable);
+    let peers = status.other_members().filter(|peer| peer.reachable);
     let names: Vec<String> = peers.map(|peer| status.called(peer.id)).collect();
     match names.as_slice() {
         [] => "waiting: no other member is reachable".to_owned(),

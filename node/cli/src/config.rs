@@ -5,7 +5,7 @@ pub mod edit;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use kvs_client::full::NodeProblem;
+use kvs_client::full::{NodeProblem, Severity};
 use kvs_config::{Effective, POD_FILE, POD_LIVE_FILE, Settings, effective_listing};
 use kvs_system::config::{DEFAULT_FILE, Environment, LoadError, PACKAGED_FILE, Sources, existing};
 use serde_json::Value;
@@ -100,7 +100,7 @@ fn check(file: &Path, environment: Environment, check_files: FileCheck) -> Comma
     problems::print(None, &found.iter().map(ToString::to_string).collect::<Vec<_>>())?;
     let result = format!("{} is valid, but files that it names have problems", file.display());
     // Files that cannot be read are no failure, since the configuration may be for another machine or user.
-    if found.iter().any(|problem| problem.severity == "critical") {
+    if found.iter().any(|problem| problem.severity() == Severity::Critical) {
         return Err(Failure::new(result));
     }
     output::line(result)

@@ -3,7 +3,7 @@
 use clap::Args;
 use futures_util::TryStreamExt as _;
 use kvs_client::{
-    BatchItem, BatchOutcome, Client, Condition, ListOptions, PageOptions, TreeOptions,
+    BatchItem, BatchOutcome, Client, Condition, ErrorCode, ListOptions, PageOptions, TreeOptions,
 };
 use kvs_system::config::Environment;
 
@@ -134,7 +134,7 @@ async fn subtree(client: &Client, key: &str) -> Result<Vec<BatchItem>, Failure> 
 async fn delete_unchanged(client: &Client, items: &[BatchItem]) -> Result<Vec<String>, Failure> {
     let results = client.batch(items.to_vec()).await?;
     let mirrored = results.iter().find_map(|result| match &result.outcome {
-        BatchOutcome::Failed { problem } if problem.kind.ends_with(":mirrored") => {
+        BatchOutcome::Failed { problem } if problem.code() == ErrorCode::Mirrored => {
             Some(&problem.detail)
         }
         _ => None,

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use kvs_client::{ClientError, OUTCOME_UNKNOWN, Problem, SESSION_BEHIND, UNAVAILABLE};
+use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, UNAVAILABLE};
 use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
 use kvs_types::causes::with_root_cause;
@@ -104,7 +104,7 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }
         error if error.status() == Some(401) => credentials_hint(),
-        error if error.problem().is_some_and(|problem| problem.kind == SESSION_BEHIND) => {
+        error if error.code() == Some(ErrorCode::SessionBehind) => {
             "; to accept earlier data, remove ~/.kvs/sessions".to_owned()
         }
         ClientError::Problem(problem) if is_unknown_request(problem) => {
@@ -117,13 +117,14 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
     Failure::with_code(reason + &hint, if unanswered { NOT_RUNNING } else { FAILED })
 }
 
-/// Whether the node lacks a route or a parameter that this program uses.
-fn is_unknown_request(Problem { kind, detail, .. }: &Problem) -> bool {
-    match kind.rsplit(':').next().unwrap_or_default() {
+/// Whether the node lacks a route or a parameter that this program uses. Released nodes give an unknown name the same
+/// code as an invalid value, so only the text of their error tells the two apart.
+fn is_unknown_request(problem: &Problem) -> bool {
+    match problem.code() {
         // The client checks keys itself, so the reserved name is that of a route.
-        "key-malformed" => detail.contains("is \"_"),
-        "query-malformed" => detail.contains("is unknown"),
-        kind => kind == "no-route",
+        ErrorCode::KeyMalformed => problem.detail.contains("is \"_"),
+        ErrorCode::QueryMalformed => problem.detail.contains("is unknown"),
+        code => code == ErrorCode::NoRoute,
     }
 }
 

@@ -1,10 +1,10 @@
 //! `kvs member`.
 
 use clap::{Args, Subcommand};
+use kvs_client::full::Liveness;
 use kvs_client::{Client, Member};
 use kvs_system::config::Environment;
 
-use crate::cluster::status::is_joined;
 use crate::id_prefix::IdPrefix;
 use crate::output::{self, Table};
 use crate::remote::Remote;
@@ -93,11 +93,11 @@ impl Forget {
 async fn all_members(client: &Client) -> Result<Vec<Member>, Failure> {
     let mut members = client.members().await?.members;
     let peers = client.full().cluster().await.map(|status| status.peers).unwrap_or_default();
-    let remote = peers.into_iter().filter(|peer| peer.remote && is_joined(peer));
+    let remote = peers.into_iter().filter(|peer| peer.remote && peer.is_joined());
     members.extend(remote.map(|peer| Member {
         id: peer.id,
         name: peer.name.unwrap_or_default(),
-        state: if peer.reachable { "alive" } else { "down" }.to_owned(),
+        state: if peer.reachable { Liveness::Alive } else { Liveness::Down }.name().to_owned(),
         address: String::new(),
         joined: 0,
         last_seen: 0,

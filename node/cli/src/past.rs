@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use kvs_client::{
-    Client, RollbackAction, RollbackItem, RollbackOptions, RollbackPage, RollbackTarget,
+    Client, ErrorCode, RollbackAction, RollbackItem, RollbackOptions, RollbackPage, RollbackTarget,
 };
 use kvs_system::time::{Clock as _, SystemClock};
 
@@ -54,14 +54,10 @@ pub(crate) async fn each_difference(
     let mut has_waited = false;
     loop {
         let result = client.rollback(prefix, options).await;
-        let passes = |kind: &str| {
-            [":too-many-requests", ":backup-unpacking", ":queue-full"]
-                .iter()
-                .any(|end| kind.ends_with(end))
-        };
         if let Err(error) = &result
             && let Some(problem) = error.problem()
-            && passes(&problem.kind)
+            && let ErrorCode::TooManyRequests | ErrorCode::BackupUnpacking | ErrorCode::QueueFull =
+                problem.code()
         {
             if !std::mem::replace(&mut has_waited, true) {
                 output::notice(format_args!(

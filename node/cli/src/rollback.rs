@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use kvs_client::full::ProblemCode;
 use kvs_client::{
     Client, PageOptions, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackPage,
     RollbackTarget,
@@ -20,7 +21,7 @@ use crate::{CommandResult, Failure, output, terminal};
 const SHOWN: u64 = 10;
 const FORMAT_WITH_LINEAGE: u8 = 4;
 /// The problems during which the timestamps of a node are not dates.
-const MISDATING: [&str; 2] = ["clock-jumped", "timestamps-ahead"];
+const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::TimestampsAhead];
 
 /// Return a key and all keys below it to an earlier time, or to a backup.
 ///
@@ -124,7 +125,7 @@ impl Rollback {
                     .problems
                     .iter()
                     .flatten()
-                    .any(|problem| MISDATING.contains(&problem.code.as_str()));
+                    .any(|problem| MISDATING.contains(&problem.code()));
                 let undo = self.command(&format!("--to {until}"), self.by_timestamp || misdates);
                 self.print(&format!("To undo: {undo}"))?;
             }

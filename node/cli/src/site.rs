@@ -129,7 +129,7 @@ impl Leave {
 fn leave_progress(name: &str, status: &ClusterStatus) -> String {
     let waiting = format!("waiting for {name} to hand its data over");
     // A node that has left gets no reports of links.
-    if status.departure.as_deref() == Some("left") {
+    if status.has_left() {
         return format!("{waiting}; `kvs site list` on that node shows whether a link is down");
     }
     match status.why_unlinked() {

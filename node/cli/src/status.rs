@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use clap::Args;
 use kvs_client::Client;
-use kvs_client::full::{ClusterStatus, NodeProblem};
+use kvs_client::full::{ClusterStatus, NodeProblem, StreamState};
 use kvs_system::config::Environment;
 use kvs_system::daemon::{InstanceName, InstanceRecord, Registry, State};
 use kvs_system::data_dir::SOCKET;
 use serde::Serialize;
 
 use crate::background::{Target, registry, uptime};
-use crate::cluster::status::{is_joined, is_lag_known, lag};
+use crate::cluster::status::{is_lag_known, lag};
 use crate::failure::NOT_RUNNING;
 use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::output::{self, Table};
@@ -190,13 +190,14 @@ fn client(record: &InstanceRecord) -> Result<Client, Failure> {
 
 impl ClusterSummary {
     fn new(status: &ClusterStatus) -> Self {
-        let joined = || status.peers.iter().filter(|peer| is_joined(peer));
-        let furthest_behind = joined()
-            .max_by_key(|peer| (peer.versions_behind, peer.stream != "open", peer.complete_age));
+        let furthest_behind = status.other_members().max_by_key(|peer| {
+            (peer.versions_behind, peer.stream() != StreamState::Open, peer.complete_age)
+        });
         let late_site = status.sites.iter().find_map(report::unusual_lag);
         Self {
-            members: Some(joined().count() + 1),
-            versions_behind: joined()
+            members: Some(status.other_members().count() + 1),
+            versions_behind: status
+                .other_members()
                 .map(|peer| is_lag_known(peer).then_some(peer.versions_behind))
                 .sum(),
             lag: Some(late_site.or(furthest_behind.map(lag)).unwrap_or_else(|| "none".to_owned())),

@@ -27,6 +27,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use kvs_client::ErrorCode;
 use kvs_core::NodeId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -127,6 +128,11 @@ pub struct ErrorReply {
 impl ErrorReply {
     pub fn new(status: u16, code: &str, text: impl Into<String>) -> Self {
         Self { status, code: code.to_owned(), text: text.into() }
+    }
+
+    /// An error that the API has too.
+    pub fn of(code: ErrorCode, text: impl Into<String>) -> Self {
+        Self::new(code.status(), code.name(), text)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvs_client::ClusterFile;
+use kvs_client::{ClusterFile, ErrorCode};
 use kvs_core::NodeId;
 use kvs_core::engine::{self, needs_engine};
 use kvs_core::failure_detector::NodeInfo;
@@ -163,9 +163,9 @@ impl PeerApi {
         let reading = tokio::task::spawn_blocking(move || audit.answer(peer, request));
         match reading.await {
             Ok(Ok(Some(head))) => Ok(json(&head)),
-            Ok(Ok(None)) => Err(ErrorReply::new(404, "switched-off", "it keeps no audit log")),
+            Ok(Ok(None)) => Err(ErrorReply::of(ErrorCode::SwitchedOff, "it keeps no audit log")),
             Ok(Err(error @ ProofError::NoArchive(_))) => {
-                Err(ErrorReply::new(404, "archive-absent", error.to_string()))
+                Err(ErrorReply::of(ErrorCode::ArchiveAbsent, error.to_string()))
             }
             Ok(Err(ProofError::Store(error))) => {
                 tracing::error!(%error, "the head of the audit log cannot be proven");
@@ -206,7 +206,7 @@ async fn serve_from_store(
 }
 
 fn stopping() -> ErrorReply {
-    ErrorReply::new(503, "stopping", "the node is stopping")
+    ErrorReply::of(ErrorCode::Stopping, "the node is stopping")
 }
 
 fn json(body: &impl serde::Serialize) -> PeerReply {

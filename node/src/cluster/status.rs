@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::full::{self as api, ClusterStatus, Membership, PeerStatus, StreamState};
 use kvs_client::{Convergence, KeptStore};
 use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
@@ -192,9 +192,9 @@ fn millis(span: Duration) -> u64 {
 fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, now: Now) -> PeerStatus {
     let activity = metrics.peer(peer.node);
     let (stream, suspended) = match &peer.stream {
-        LogStream::Off => ("off", None),
-        LogStream::Open => ("open", None),
-        LogStream::Suspended(refusal) => ("held", Some(refusal.to_string())),
+        LogStream::Off => (StreamState::Off, None),
+        LogStream::Open => (StreamState::Open, None),
+        LogStream::Suspended(refusal) => (StreamState::Suspended, Some(refusal.to_string())),
     };
     PeerStatus {
         id: peer.node.uuid(),
@@ -203,7 +203,7 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, now: Now) -> P
         reachable: peer.reachable,
         life: peer.phase.map(|phase| phase_name(phase).to_owned()),
         newest_format: peer.newest_format,
-        stream: stream.to_owned(),
+        stream: stream.name().to_owned(),
         refusal: peer.refusal.as_ref().map(ToString::to_string).or(suspended),
         note: None,
         versions_behind: peer.positions_behind,
@@ -231,7 +231,7 @@ fn unmet_member(member: &Member) -> PeerStatus {
         reachable: false,
         life: None,
         newest_format: None,
-        stream: "off".to_owned(),
+        stream: StreamState::Off.name().to_owned(),
         refusal: None,
         note: None,
         versions_behind: 0,
@@ -251,17 +251,17 @@ fn unmet_member(member: &Member) -> PeerStatus {
 
 pub const fn phase_name(phase: Phase) -> &'static str {
     match phase {
-        Phase::Uninitialized => "unborn",
-        Phase::Bootstrapping => "filling",
-        Phase::Syncing => "catching-up",
-        Phase::Serving => "serving",
+        Phase::Uninitialized => api::Phase::Uninitialized.name(),
+        Phase::Bootstrapping => api::Phase::Bootstrapping.name(),
+        Phase::Syncing => api::Phase::Syncing.name(),
+        Phase::Serving => api::Phase::Serving.name(),
     }
 }
 
 const fn member_state_name(state: MemberState) -> &'static str {
     match state {
-        MemberState::Joined => "joined",
-        MemberState::Left => "left",
-        MemberState::Forgotten => "forgotten",
+        MemberState::Joined => Membership::Joined.name(),
+        MemberState::Left => Membership::Left.name(),
+        MemberState::Forgotten => Membership::Forgotten.name(),
     }
 }

@@ -2,27 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub use kvs_client::full::Departure;
 use thiserror::Error;
 use tokio::sync::watch;
-
-/// The progress of a node that leaves its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Departure {
-    /// Other nodes do not have all of its data yet.
-    Leaving,
-    /// It is no longer a member.
-    Left,
-}
-
-impl Departure {
-    /// The name in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Leaving => "leaving",
-            Self::Left => "left",
-        }
-    }
-}
 
 /// The setting `read_only` takes precedence over requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

@@ -6,7 +6,7 @@ mod conversions;
 use axum::body::Body;
 use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
-use kvs_client::{Absence as AbsenceView, Problem as ProblemView};
+use kvs_client::{Absence as AbsenceView, ErrorCode, Problem as ProblemView};
 use kvs_core::engine::{ForgetError, UpgradeError};
 use kvs_core::json::JsonError;
 use kvs_core::session::InvalidSession;
@@ -21,7 +21,6 @@ use crate::database::admin::ReadOnlyByConfiguration;
 use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
 use crate::node::sessions::Behind;
-use crate::operations::denial::DenialKind;
 use crate::operations::{Denial, Error};
 
 /// Why a request fails: in its operation, or for a reason that only a route knows.
@@ -146,89 +145,75 @@ pub enum NotForgotten {
     Site(ForgetError),
 }
 
-/// What identifies a problem to clients: its status, the last part of `type`, which never changes, and its title.
-type ProblemInfo = (StatusCode, &'static str, &'static str);
-
-fn operation_info(error: &Error) -> ProblemInfo {
-    use StatusCode as S;
+const fn operation_code(error: &Error) -> ErrorCode {
+    use ErrorCode as C;
     match error {
-        Error::Key(KeyError::System) => (S::FORBIDDEN, "system-key", "Reserved key"),
-        Error::Key(_) => (S::BAD_REQUEST, "key-malformed", "Malformed key"),
-        Error::Cursor(_) => (S::BAD_REQUEST, "cursor-malformed", "Malformed cursor"),
-        Error::Json(_) => (S::BAD_REQUEST, "json-malformed", "Malformed JSON"),
-        Error::ContentType(_) => {
-            (S::UNSUPPORTED_MEDIA_TYPE, "content-type-malformed", "Malformed content type")
-        }
-        Error::Content(_) => (S::UNPROCESSABLE_ENTITY, "content-wrong", "Invalid content"),
-        Error::Patch(_) => (S::UNPROCESSABLE_ENTITY, "patch-impossible", "Impossible patch"),
-        Error::TooLarge { .. } => (S::PAYLOAD_TOO_LARGE, "too-large", "Too large"),
-        Error::Absent(_) => (S::NOT_FOUND, "key-absent", "No such key"),
-        Error::NoRevision(_) => (S::NOT_FOUND, "revision-absent", "No such revision"),
-        Error::PastUnknown(_) => (S::CONFLICT, "past-unknown", "Past not known"),
-        Error::SchemaViolated(_) => (S::UNPROCESSABLE_ENTITY, "schema-violated", "Schema violated"),
-        Error::NoRule(_) => (S::NOT_FOUND, "rule-absent", "No such rule"),
-        Error::NeedsUpgrade(_) => (S::CONFLICT, "upgrade-needed", "Upgrade needed"),
-        Error::OwnedElsewhere(_) => (S::FORBIDDEN, "mirrored", "Owned by another store"),
-        Error::NotCopied(_) => (S::SERVICE_UNAVAILABLE, "not-copied", "Not copied yet"),
-        Error::NotGranted(_) => (S::CONFLICT, "not-invited", "Not invited"),
-        Error::HubBusy => (S::SERVICE_UNAVAILABLE, "hub-busy", "Hub busy"),
-        Error::Unpacking => (S::SERVICE_UNAVAILABLE, "backup-unpacking", "Backup being unpacked"),
-        Error::NoBackup(_) => (S::NOT_FOUND, "backup-absent", "No such backup"),
-        Error::SwitchedOff { .. } => (S::NOT_FOUND, "switched-off", "Switched off"),
-        Error::Precondition(_) => (S::PRECONDITION_FAILED, "condition-failed", "Condition failed"),
-        Error::TargetExists(_) => (S::PRECONDITION_FAILED, "target-exists", "Key exists"),
-        Error::Incomplete(_) => (S::CONFLICT, "incomplete", "Done only in part"),
-        Error::Contended => (S::CONFLICT, "contended", "Contended key"),
-        Error::ReadOnly => (S::FORBIDDEN, "read-only", "Read-only mode"),
-        Error::Departing(_) => (S::SERVICE_UNAVAILABLE, "departing", "Leaving the cluster"),
-        Error::NotLocal => (S::FORBIDDEN, "not-here", "Only from the local machine"),
-        Error::Denied(denial) => match denial.kind() {
-            DenialKind::Credentials(kind) => (S::UNAUTHORIZED, kind, "Credentials required"),
-            DenialKind::Permission(kind) => (S::FORBIDDEN, kind, "Not allowed"),
-        },
-        Error::TooManyRequests(_) => {
-            (S::TOO_MANY_REQUESTS, "too-many-requests", "Too many requests")
-        }
-        Error::AccountsNotLoaded => {
-            (S::SERVICE_UNAVAILABLE, "accounts-not-known", "Accounts not loaded yet")
-        }
-        Error::Account(error) => account_info(error),
-        Error::NotInSync(_) => (S::SERVICE_UNAVAILABLE, "not-in-sync", "Not in sync"),
-        Error::Syncing => (S::SERVICE_UNAVAILABLE, "syncing", "Not caught up"),
-        Error::Unwritable(Unwritable::DuplicateNode) => {
-            (S::SERVICE_UNAVAILABLE, "twin", "Two processes of one node")
-        }
-        Error::SessionAhead => (S::SERVICE_UNAVAILABLE, "session-behind", "Behind this session"),
-        Error::TooFewNodes { .. } => (S::SERVICE_UNAVAILABLE, "too-few-nodes", "Too few nodes"),
-        Error::TooFewSites { .. } => (S::SERVICE_UNAVAILABLE, "too-few-sites", "Too few sites"),
-        Error::QueueFull => (S::SERVICE_UNAVAILABLE, "queue-full", "Queue full"),
-        Error::Stopping => (S::SERVICE_UNAVAILABLE, "stopping", "Stopping"),
-        Error::NotReady(_) => (S::SERVICE_UNAVAILABLE, "not-ready", "Not ready"),
-        Error::DiskFull => (S::INSUFFICIENT_STORAGE, "disk-full", "Disk full"),
-        Error::Damaged(_) => (S::INTERNAL_SERVER_ERROR, "damaged", "Damaged data"),
-        Error::Internal(_) => (S::INTERNAL_SERVER_ERROR, "internal", "Internal error"),
+        Error::Key(KeyError::System) => C::SystemKey,
+        Error::Key(_) => C::KeyMalformed,
+        Error::Cursor(_) => C::CursorMalformed,
+        Error::Json(_) => C::JsonMalformed,
+        Error::ContentType(_) => C::ContentTypeMalformed,
+        Error::Content(_) => C::ContentWrong,
+        Error::Patch(_) => C::PatchImpossible,
+        Error::TooLarge { .. } => C::TooLarge,
+        Error::Absent(_) => C::KeyAbsent,
+        Error::NoRevision(_) => C::RevisionAbsent,
+        Error::PastUnknown(_) => C::PastUnknown,
+        Error::SchemaViolated(_) => C::SchemaViolated,
+        Error::NoRule(_) => C::RuleAbsent,
+        Error::NeedsUpgrade(_) => C::UpgradeNeeded,
+        Error::OwnedElsewhere(_) => C::Mirrored,
+        Error::NotCopied(_) => C::NotCopied,
+        Error::NotGranted(_) => C::NotInvited,
+        Error::HubBusy => C::HubBusy,
+        Error::Unpacking => C::BackupUnpacking,
+        Error::NoBackup(_) => C::BackupAbsent,
+        Error::SwitchedOff { .. } => C::SwitchedOff,
+        Error::Precondition(_) => C::ConditionFailed,
+        Error::TargetExists(_) => C::TargetExists,
+        Error::Incomplete(_) => C::Incomplete,
+        Error::Contended => C::Contended,
+        Error::ReadOnly => C::ReadOnly,
+        Error::Departing(_) => C::Departing,
+        Error::NotLocal => C::NotHere,
+        Error::Denied(denial) => denial.code(),
+        Error::TooManyRequests(_) => C::TooManyRequests,
+        Error::AccountsNotLoaded => C::AccountsNotKnown,
+        Error::Account(error) => account_code(error),
+        Error::NotInSync(_) => C::NotInSync,
+        Error::Syncing => C::Syncing,
+        Error::Unwritable(Unwritable::DuplicateNode) => C::Twin,
+        Error::SessionAhead => C::SessionBehind,
+        Error::TooFewNodes { .. } => C::TooFewNodes,
+        Error::TooFewSites { .. } => C::TooFewSites,
+        Error::QueueFull => C::QueueFull,
+        Error::Stopping => C::Stopping,
+        Error::NotReady(_) => C::NotReady,
+        Error::DiskFull => C::DiskFull,
+        Error::Damaged(_) => C::Damaged,
+        Error::Internal(_) => C::Internal,
     }
 }
 
-fn account_info(error: &AccountError) -> ProblemInfo {
-    use StatusCode as S;
+const fn account_code(error: &AccountError) -> ErrorCode {
+    use ErrorCode as C;
     match error {
-        AccountError::Exists { .. } => (S::CONFLICT, "account-exists", "Name in use"),
+        AccountError::Exists { .. } => C::AccountExists,
         AccountError::Unknown { .. }
         | AccountError::NoToken(_)
         | AccountError::UnknownToken(_)
-        | AccountError::NotMember { .. } => (S::NOT_FOUND, "account-unknown", "No such account"),
+        | AccountError::NotMember { .. } => C::AccountUnknown,
         AccountError::UserMissing | AccountError::Ttl(_) | AccountError::Disabled(_) => {
-            (S::UNPROCESSABLE_ENTITY, "content-wrong", "Invalid content")
+            C::ContentWrong
         }
-        AccountError::NoKey => (S::SERVICE_UNAVAILABLE, "no-signing-key", "No signing key"),
-        AccountError::Contended => (S::CONFLICT, "contended", "Contended account"),
+        AccountError::NoKey => C::NoSigningKey,
+        AccountError::Contended => C::Contended,
         // `From<AccountError>` converts these to other problems.
         AccountError::MissingScope(_)
         | AccountError::Read(_)
         | AccountError::Record(_)
         | AccountError::Submit(_)
-        | AccountError::Refused(_) => (S::INTERNAL_SERVER_ERROR, "internal", "Internal error"),
+        | AccountError::Refused(_) => C::Internal,
     }
 }
 
@@ -243,70 +228,54 @@ impl Problem {
     }
 
     pub fn status(&self) -> StatusCode {
-        self.info().0
+        match self {
+            Self::Consul(error) => error.status(),
+            _ => StatusCode::from_u16(self.code().status())
+                .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+        }
     }
 
-    fn info(&self) -> ProblemInfo {
-        use StatusCode as S;
+    fn code(&self) -> ErrorCode {
+        use ErrorCode as C;
         match self {
             Self::Operation(error) => {
-                let info = operation_info(error);
-                debug_assert_eq!(error.is_of_node(), info.0.is_server_error(), "{error}");
-                info
+                let code = operation_code(error);
+                debug_assert_eq!(error.is_of_node(), code.status() >= 500, "{error}");
+                code
             }
-            Self::Query { .. } => (S::BAD_REQUEST, "query-malformed", "Malformed query"),
-            Self::Header { .. } => (S::BAD_REQUEST, "header-malformed", "Malformed header"),
-            Self::CursorUnknown => (S::CONFLICT, "cursor-unknown", "Unknown cursor"),
-            Self::HeadersTooLarge(_) => {
-                (S::REQUEST_HEADER_FIELDS_TOO_LARGE, "headers-too-large", "Headers too large")
-            }
-            Self::JsonValue(_) => (S::BAD_REQUEST, "json-malformed", "Malformed JSON"),
-            Self::IncompleteBody => (S::BAD_REQUEST, "body-broke-off", "Incomplete body"),
-            Self::MediaType { .. } => {
-                (S::UNSUPPORTED_MEDIA_TYPE, "content-type-not-taken", "Unsupported content type")
-            }
-            Self::TooSlow(_) => (S::REQUEST_TIMEOUT, "too-slow", "Too slow"),
-            Self::NoEdge => (S::NOT_FOUND, "not-an-edge", "Not an edge"),
-            Self::StillInvited => (S::CONFLICT, "still-invited", "Still an edge"),
-            Self::NoArchive(_) => (S::NOT_FOUND, "archive-absent", "No such archive"),
-            Self::Backup(BeginError::Busy(_)) => {
-                (S::CONFLICT, "backup-running", "Backup being made")
-            }
-            Self::Backup(BeginError::NotCaughtUp) => {
-                (S::SERVICE_UNAVAILABLE, "syncing", "Not caught up")
-            }
-            Self::Backup(BeginError::NotOnDisk) => (S::NOT_FOUND, "switched-off", "Switched off"),
-            Self::BackupStorage(_) => (S::BAD_GATEWAY, "backup-place", "Backup storage failed"),
-            Self::NoRoute => (S::NOT_FOUND, "no-route", "No such route"),
-            Self::Method(_) => (S::METHOD_NOT_ALLOWED, "method-not-allowed", "Method not allowed"),
-            Self::WeakTag => (S::PRECONDITION_FAILED, "condition-failed", "Condition failed"),
-            Self::IssuerUnreachable(_) | Self::SignInFailed(_) => {
-                (S::SERVICE_UNAVAILABLE, "issuer-unreachable", "Issuer not reachable")
-            }
-            Self::CrossOrigin => (S::FORBIDDEN, "foreign-page", "Cross-origin request"),
-            Self::ReadOnlyByConfiguration(_) => {
-                (S::CONFLICT, "read-only-configured", "Read-only by configuration")
-            }
-            Self::OnlyMember => (S::CONFLICT, "only-member", "Only member"),
-            Self::NotMember => (S::CONFLICT, "not-a-member", "Not a member"),
-            Self::NothingToRejoin | Self::SiteKeepsStore(_) => {
-                (S::CONFLICT, "nothing-to-rejoin", "Nothing to join")
-            }
-            Self::NotForgotten(NotForgotten::Unknown(_)) => {
-                (S::NOT_FOUND, "member-unknown", "No such member")
-            }
-            Self::NotForgotten(NotForgotten::Site(ForgetError::UnknownSite)) => {
-                (S::NOT_FOUND, "site-unknown", "No such site")
-            }
-            Self::NotForgotten(_) => (S::CONFLICT, "member-kept", "Not forgotten"),
-            Self::SiteStays(_) => (S::CONFLICT, "site-stays", "Site cannot leave"),
-            Self::NotUpgraded(_) => (S::CONFLICT, "not-upgraded", "Not upgraded"),
-            Self::Session(_) => (S::BAD_REQUEST, "session-invalid", "Invalid session"),
-            Self::Behind(_) => (S::SERVICE_UNAVAILABLE, "session-behind", "Behind this session"),
-            Self::TooManyStreams { .. } => {
-                (S::SERVICE_UNAVAILABLE, "too-many-streams", "Too many streams")
-            }
-            Self::Consul(error) => (error.status(), "consul", "Refused"),
+            Self::Query { .. } => C::QueryMalformed,
+            Self::Header { .. } => C::HeaderMalformed,
+            Self::CursorUnknown => C::CursorUnknown,
+            Self::HeadersTooLarge(_) => C::HeadersTooLarge,
+            Self::JsonValue(_) => C::JsonMalformed,
+            Self::IncompleteBody => C::BodyBrokeOff,
+            Self::MediaType { .. } => C::ContentTypeNotTaken,
+            Self::TooSlow(_) => C::TooSlow,
+            Self::NoEdge => C::NotAnEdge,
+            Self::StillInvited => C::StillInvited,
+            Self::NoArchive(_) => C::ArchiveAbsent,
+            Self::Backup(BeginError::Busy(_)) => C::BackupRunning,
+            Self::Backup(BeginError::NotCaughtUp) => C::Syncing,
+            Self::Backup(BeginError::NotOnDisk) => C::SwitchedOff,
+            Self::BackupStorage(_) => C::BackupPlace,
+            Self::NoRoute => C::NoRoute,
+            Self::Method(_) => C::MethodNotAllowed,
+            Self::WeakTag => C::ConditionFailed,
+            Self::IssuerUnreachable(_) | Self::SignInFailed(_) => C::IssuerUnreachable,
+            Self::CrossOrigin => C::ForeignPage,
+            Self::ReadOnlyByConfiguration(_) => C::ReadOnlyConfigured,
+            Self::OnlyMember => C::OnlyMember,
+            Self::NotMember => C::NotAMember,
+            Self::NothingToRejoin | Self::SiteKeepsStore(_) => C::NothingToRejoin,
+            Self::NotForgotten(NotForgotten::Unknown(_)) => C::MemberUnknown,
+            Self::NotForgotten(NotForgotten::Site(ForgetError::UnknownSite)) => C::SiteUnknown,
+            Self::NotForgotten(_) => C::MemberKept,
+            Self::SiteStays(_) => C::SiteStays,
+            Self::NotUpgraded(_) => C::NotUpgraded,
+            Self::Session(_) => C::SessionInvalid,
+            Self::Behind(_) => C::SessionBehind,
+            Self::TooManyStreams { .. } => C::TooManyStreams,
+            Self::Consul(_) => C::Consul,
         }
     }
 
@@ -320,15 +289,18 @@ impl Problem {
 
     /// The problem document.
     pub fn view(&self, request_id: Option<String>) -> ProblemView {
-        let (status, slug, title) = self.info();
+        let title = match self {
+            Self::Operation(Error::Account(AccountError::Contended)) => "Contended account",
+            _ => self.code().title(),
+        };
         let (absence, since) = match self {
             Self::Operation(Error::Absent(absence)) => absence_view(*absence),
             _ => (None, None),
         };
         ProblemView {
-            kind: format!("urn:kvs:problem:{slug}"),
+            kind: self.code().kind().to_owned(),
             title: title.to_owned(),
-            status: status.as_u16(),
+            status: self.status().as_u16(),
             detail: self.to_string(),
             request_id,
             absence,

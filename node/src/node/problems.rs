@@ -1,13 +1,13 @@
 //! The list of the node's current problems. The log, `/health`, the status commands, the console, the metric
 //! `kvs_problems` and the operator all show this list.
 //!
-//! It is computed from the state of the node whenever it is requested. To add a problem, add a line to `problems/code.rs`
-//! and a row to the table in `docs/troubleshooting.md`, and return it from one of the [`AREAS`].
+//! It is computed from the state of the node whenever it is requested. To add a problem, add a line to
+//! `crates/client/src/types/problem_code.rs` and a row to the table in `docs/troubleshooting.md`, and return it from one of
+//! the [`AREAS`].
 
 mod audit;
 mod backups;
 mod clock;
-mod code;
 pub(crate) mod credentials;
 mod disk;
 mod edges;
@@ -20,10 +20,10 @@ mod progress;
 mod sites;
 
 use kvs_client::full::NodeProblem;
+pub use kvs_client::full::{ProblemCode as Code, Severity, Stops};
 use kvs_core::NodeId;
 
 pub(crate) use self::clock::describe_lead;
-pub use self::code::{Code, Severity, Stops};
 use self::facts::Facts;
 pub(super) use self::facts::Probes;
 pub(super) use self::log::log_changes;
@@ -99,10 +99,11 @@ impl Problem {
             Subject::Node(node) => (Some(node.uuid()), None),
             Subject::Site(site) => (None, Some(site.clone())),
         };
+        let stops = self.code.stops();
         NodeProblem {
             code: self.code.name().to_owned(),
             severity: self.code.severity().name().to_owned(),
-            stops: self.code.stops().name().map(str::to_owned),
+            stops: (stops != Stops::Nothing).then(|| stops.name().to_owned()),
             cause: self.full_cause(),
             next_step: self.next_step.clone(),
             node,

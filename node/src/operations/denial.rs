@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use kvs_client::ErrorCode;
 use kvs_core::access::Reason;
 use kvs_core::account::MissingScope;
 use kvs_core::audit::{Event, Subject};
@@ -45,31 +46,22 @@ pub enum Denial {
     HiddenKey,
 }
 
-/// What a denied caller lacks, with the code that identifies the reason to clients.
-pub(crate) enum DenialKind {
-    /// Other credentials might help.
-    Credentials(&'static str),
-    Permission(&'static str),
-}
-
 impl Denial {
-    pub(crate) const fn kind(&self) -> DenialKind {
-        use DenialKind::{Credentials, Permission};
+    pub(crate) const fn code(&self) -> ErrorCode {
+        use ErrorCode as C;
         match self {
-            Self::MissingCredentials => Credentials("credentials-missing"),
-            Self::MalformedCredentials => Credentials("credentials-malformed"),
-            Self::UnmappedCertificate => Credentials("certificate-unmapped"),
-            Self::Token(error) => Credentials(token_code(error)),
-            Self::Scope(_) | Self::ScopeOn(..) => Permission("scope-missing"),
-            Self::ScopeNotHeld(_) => Permission("scope-not-held"),
-            Self::HiddenKey => Permission("mode-denies"),
+            Self::MissingCredentials => C::CredentialsMissing,
+            Self::MalformedCredentials => C::CredentialsMalformed,
+            Self::UnmappedCertificate => C::CertificateUnmapped,
+            Self::Token(error) => token_code(error),
+            Self::Scope(_) | Self::ScopeOn(..) => C::ScopeMissing,
+            Self::ScopeNotHeld(_) => C::ScopeNotHeld,
+            Self::HiddenKey => C::ModeDenies,
             Self::Rule(reason) => match reason {
-                Reason::Expired(_) => Credentials("token-expired"),
-                Reason::NeverAnonymous(_) | Reason::AnonymousOff(_) => {
-                    Credentials("credentials-missing")
-                }
-                Reason::LacksScope(_) => Permission("scope-missing"),
-                _ => Permission("mode-denies"),
+                Reason::Expired(_) => C::TokenExpired,
+                Reason::NeverAnonymous(_) | Reason::AnonymousOff(_) => C::CredentialsMissing,
+                Reason::LacksScope(_) => C::ScopeMissing,
+                _ => C::ModeDenies,
             },
         }
     }
@@ -103,20 +95,21 @@ fn describe_rule(reason: &Reason) -> String {
     reason.to_string()
 }
 
-const fn token_code(error: &TokenError) -> &'static str {
+const fn token_code(error: &TokenError) -> ErrorCode {
+    use ErrorCode as C;
     match error {
-        TokenError::Malformed(_) | TokenError::SignInRefused(_) => "token-malformed",
-        TokenError::Algorithm { .. } => "token-algorithm",
-        TokenError::Issuer(_) => "token-issuer",
-        TokenError::UnknownKey(_) => "token-key",
-        TokenError::Signature => "token-signature",
-        TokenError::Audience { .. } => "token-audience",
-        TokenError::Expired(_) => "token-expired",
-        TokenError::NotYetValid(_) => "token-not-yet-valid",
-        TokenError::Revoked => "token-revoked",
-        TokenError::Disowned => "token-disowned",
-        TokenError::Unmapped(_) => "identity-unmapped",
-        TokenError::User => "token-user",
+        TokenError::Malformed(_) | TokenError::SignInRefused(_) => C::TokenMalformed,
+        TokenError::Algorithm { .. } => C::TokenAlgorithm,
+        TokenError::Issuer(_) => C::TokenIssuer,
+        TokenError::UnknownKey(_) => C::TokenKey,
+        TokenError::Signature => C::TokenSignature,
+        TokenError::Audience { .. } => C::TokenAudience,
+        TokenError::Expired(_) => C::TokenExpired,
+        TokenError::NotYetValid(_) => C::TokenNotYetValid,
+        TokenError::Revoked => C::TokenRevoked,
+        TokenError::Disowned => C::TokenDisowned,
+        TokenError::Unmapped(_) => C::IdentityUnmapped,
+        TokenError::User => C::TokenUser,
     }
 }
 
@@ -142,10 +135,11 @@ pub(crate) fn record(node: &Node, denied: DeniedRequest<'_>, error: &Error) -> b
 }
 
 fn record_denial(node: &Node, denied: DeniedRequest<'_>, denial: &Denial) {
-    let (DenialKind::Credentials(kind) | DenialKind::Permission(kind)) = denial.kind();
+    let code = denial.code();
     // Without the key and the caller, which only the audit log may have.
-    tracing::debug!(kind, client = ?denied.client, "request denied");
-    if let DenialKind::Credentials(_) = denial.kind() {
+    tracing::debug!(kind = code.name(), client = ?denied.client, "request denied");
+    // With this status, other credentials might help.
+    if code.status() == 401 {
         node.denials.credentials.fetch_add(1, Ordering::Relaxed);
         node.database().audit().login_failed(denied.client.ip());
     } else {

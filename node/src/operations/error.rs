@@ -164,8 +164,8 @@ impl Error {
 
 fn describe_departure(departure: Departure) -> &'static str {
     match departure {
-        Departure::Leaving => "this node refuses writes of clients: it is leaving its cluster",
         Departure::Left => "this node serves no data: it has left its cluster",
+        _ => "this node refuses writes of clients: it is leaving its cluster",
     }
 }
 

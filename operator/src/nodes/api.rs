@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use kvs_client::full::{DutyOrder, DutyRequest};
-use kvs_client::{Problem, RelayAnswer, RelayRequest};
+use kvs_client::{ErrorCode, Problem, RelayAnswer, RelayRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -146,4 +146,4 @@ fn is_not_found(problem: &Problem) -> bool {
 }
 
 /// Problem type of requests about accounts where authentication is disabled.
-pub const AUTH_DISABLED: &str = "urn:kvs:problem:switched-off";
+pub const AUTH_DISABLED: &str = ErrorCode::SwitchedOff.kind();

@@ -1,6 +1,8 @@
 //! What is wrong with a node, in its own words.
 
-use kvs_client::full::{self, ClusterStatus, Duties, PeerStatus};
+use kvs_client::full::{
+    self, ClusterStatus, Duties, PeerStatus, Phase, ProblemCode, Severity, Stops,
+};
 use kvs_operator_core::observed::{Effect, NodeProblem};
 use kvs_operator_core::text::truncate;
 
@@ -10,7 +12,12 @@ use super::NodeError;
 pub(super) const MAX_LENGTH: usize = 600;
 
 /// The codes of the problems for which a node leaves its clients to healthier nodes.
-const DISK_FAULTS: [&str; 4] = ["disk-full", "disk-failing", "disk-hung", "store-damaged"];
+const DISK_FAULTS: [ProblemCode; 4] = [
+    ProblemCode::DiskFull,
+    ProblemCode::DiskFailing,
+    ProblemCode::DiskHung,
+    ProblemCode::StoreDamaged,
+];
 
 pub(super) fn no_answer(error: &NodeError) -> NodeProblem {
     match error {
@@ -41,19 +48,19 @@ pub(super) fn of_node(status: &ClusterStatus, duties: &Duties) -> Option<NodePro
 /// A node that leaves is out of service on purpose, and a restart would cancel that.
 fn has_disk_fault(duties: &Duties) -> bool {
     let mut all = duties.problems.iter().flatten();
-    duties.departure.is_none() && all.any(|one| DISK_FAULTS.contains(&one.code.as_str()))
+    duties.departure.is_none() && all.any(|one| DISK_FAULTS.contains(&one.code()))
 }
 
 /// The worst of a node's own problems that a person has to solve.
 fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
-    let needs_person = |one: &&full::NodeProblem| match one.code.as_str() {
+    let needs_person = |one: &&full::NodeProblem| match one.code() {
         // Restarts and scaling cause the first two, and a `KvsBackup` reports its own failure.
-        "waiting" | "cut-off" | "backup-failed" => false,
+        ProblemCode::Waiting | ProblemCode::CutOff | ProblemCode::BackupFailed => false,
         // The mirror pauses while half of the nodes restart.
-        "mirror-failing" => !lacks_peer,
-        _ => one.is_own() && one.severity != "note",
+        ProblemCode::MirrorFailing => !lacks_peer,
+        _ => one.is_own() && one.severity() != Severity::Note,
     };
     all.iter().find(needs_person).map(ToString::to_string)
 }
@@ -66,14 +73,16 @@ fn problem(effect: Effect, text: &str) -> NodeProblem {
 fn not_ready(status: &ClusterStatus, duties: &Duties) -> Option<String> {
     let waiting = status.waiting.as_ref().filter(|_| duties.departure.is_none());
     let waiting = waiting.map(|what| format!("it waits for {what}"));
-    let syncing = || (status.life != "serving").then(|| "it has not caught up yet".to_owned());
+    let syncing =
+        || (status.phase() != Phase::Serving).then(|| "it has not caught up yet".to_owned());
     waiting.or_else(|| duties.not_ready.clone()).or_else(syncing)
 }
 
 /// Only members of the same site count.
 fn not_replicating(status: &ClusterStatus, duties: &Duties) -> Option<String> {
     let listed = |all: &[full::NodeProblem], peer: &PeerStatus| {
-        let found = all.iter().find(|one| one.node == Some(peer.id) && one.stops.is_some());
+        let found =
+            all.iter().find(|one| one.node == Some(peer.id) && one.stops() != Stops::Nothing);
         found.map(|one| one.cause.clone())
     };
     let describe = |peer: &PeerStatus| {
@@ -88,7 +97,7 @@ fn not_replicating(status: &ClusterStatus, duties: &Duties) -> Option<String> {
             (None, None) => (!peer.reachable).then(|| format!("it cannot reach {name}")),
         }
     };
-    let members = status.peers.iter().filter(|peer| peer.standing.as_deref() == Some("joined"));
+    let members = status.other_members();
     let all: Vec<String> = members.filter(|peer| !peer.remote).filter_map(describe).collect();
     (!all.is_empty()).then(|| all.join("; "))
 }

@@ -1,6 +1,6 @@
 //! Sites and links in the status of a node.
 
-use kvs_client::full::{ClusterStatus, LinkStatus, PeerStatus, SiteStatus};
+use kvs_client::full::{ClusterStatus, LinkStatus, PeerStatus, Phase, SiteStatus};
 use kvs_operator_core::crd::{Link, OtherSite};
 use kvs_operator_core::observed::ObservedSites;
 use kvs_operator_core::text::truncate;
@@ -11,7 +11,7 @@ pub(super) fn of_node(status: &ClusterStatus) -> ObservedSites {
     let other = |site: &SiteStatus| OtherSite {
         name: site.name.clone(),
         members: i32::try_from(site.members).unwrap_or(i32::MAX),
-        connected: site.connection != "none",
+        connected: site.is_connected(),
     };
     let link = |link: &LinkStatus| Link {
         site: link.site.clone(),
@@ -21,14 +21,17 @@ pub(super) fn of_node(status: &ClusterStatus) -> ObservedSites {
         error: link.error.as_ref().map(|error| truncate(error, MAX_LENGTH)),
     };
     ObservedSites {
-        others: status.sites.iter().filter(|site| site.connection != "local").map(other).collect(),
+        others: status.sites.iter().filter(|site| !site.is_local()).map(other).collect(),
         links: status.links.iter().map(link).collect(),
     }
 }
 
 /// During its initial sync, a node may learn of a member before it learns that member's site.
 pub(super) fn is_remote(status: &ClusterStatus, peer: &PeerStatus) -> bool {
-    peer.remote || (status.life == "filling" && status.site.is_some() && peer.site != status.site)
+    peer.remote
+        || (status.phase() == Phase::Bootstrapping
+            && status.site.is_some()
+            && peer.site != status.site)
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::problem_code::{ProblemCode, Severity, Stops};
+
 /// A current problem of a node, or one that the node sees at another node or site.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -29,6 +31,21 @@ pub struct NodeProblem {
 }
 
 impl NodeProblem {
+    /// The field `code`.
+    pub fn code(&self) -> ProblemCode {
+        ProblemCode::from_name(&self.code)
+    }
+
+    /// The field `severity`.
+    pub fn severity(&self) -> Severity {
+        Severity::from_name(&self.severity)
+    }
+
+    /// The field `stops`.
+    pub fn stops(&self) -> Stops {
+        self.stops.as_deref().map_or(Stops::Nothing, Stops::from_name)
+    }
+
     /// Whether it is about the node that reports it.
     pub const fn is_own(&self) -> bool {
         self.node.is_none() && self.site.is_none()

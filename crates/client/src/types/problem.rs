@@ -4,12 +4,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::ErrorCode;
+
 /// The content type of a [`Problem`].
 pub const PROBLEM_CONTENT_TYPE: &str = "application/problem+json";
 /// The [`Problem::kind`] of a node that lacks something that the session has seen.
-pub const SESSION_BEHIND: &str = "urn:kvs:problem:session-behind";
+pub const SESSION_BEHIND: &str = ErrorCode::SessionBehind.kind();
 /// The [`Problem::kind`] of a session that is not of the node's store.
-pub const SESSION_INVALID: &str = "urn:kvs:problem:session-invalid";
+pub const SESSION_INVALID: &str = ErrorCode::SessionInvalid.kind();
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,14 @@ pub struct Problem {
     /// When the key was deleted or expired, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+}
+
+impl Problem {
+    /// The field `kind`. It is `Unknown` for errors that no node has sent, such as [`UNAVAILABLE`](crate::UNAVAILABLE).
+    pub fn code(&self) -> ErrorCode {
+        let known = ErrorCode::ALL.into_iter().find(|code| code.kind() == self.kind);
+        known.unwrap_or(ErrorCode::Unknown)
+    }
 }
 
 impl fmt::Display for Problem {

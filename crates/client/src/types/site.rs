@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::full::ClusterStatus;
+use super::full::{ClusterStatus, SiteConnection};
 
 /// A site, as seen by this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,12 +30,12 @@ pub struct SiteStatus {
 impl SiteStatus {
     /// Whether it is the site of this node.
     pub fn is_local(&self) -> bool {
-        self.connection == "local"
+        self.connection() == SiteConnection::Local
     }
 
     /// Whether its writes can reach this node.
     pub fn is_connected(&self) -> bool {
-        self.connection != "none"
+        self.connection() != SiteConnection::None
     }
 }
 

@@ -354,3 +354,31 @@ mod openapi {
         assert_eq!(page["properties"]["next"]["type"], json!(["string", "null"]), "{page}");
     }
 }
+
+#[test]
+fn each_code_has_its_own_name_and_other_names_are_unknown() {
+    let code_of = |kind: &str| {
+        let problem = serde_json::json!({ "type": kind, "title": "", "status": 400 });
+        serde_json::from_value::<Problem>(problem).unwrap().code()
+    };
+    for code in ErrorCode::ALL {
+        assert_eq!(code_of(&format!("urn:kvs:problem:{}", code.name())), code);
+    }
+    for kind in ["urn:kvs:problem:new", "urn:other:problem:internal", crate::UNAVAILABLE, ""] {
+        assert_eq!(code_of(kind), ErrorCode::Unknown, "{kind}");
+    }
+    for code in full::ProblemCode::ALL {
+        assert_eq!(full::ProblemCode::from_name(code.name()), code);
+    }
+}
+
+#[test]
+fn a_state_of_a_later_release_is_kept_and_taken_for_no_known_one() {
+    let peer = r#"{"id":ID,"standing":"new","reachable":true,"life":"new","stream":"new","versions_behind":0,"bytes_behind":0}"#;
+    let read: full::PeerStatus = serde_json::from_str(&peer.replace("ID", ID)).unwrap();
+    check(&read, peer);
+    assert_eq!(read.membership(), Some(full::Membership::Unknown));
+    assert_eq!(read.phase(), Some(full::Phase::Unknown));
+    assert_eq!(read.stream(), full::StreamState::Unknown);
+    assert!(!read.is_joined());
+}

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use kvs_client::Client;
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
 use kvs_system::time::monotonic;
 
 use super::POLL_INTERVAL;
-use super::status::{founded_apart, is_joined, own_phase};
+use super::status::{founded_apart, own_phase};
 use crate::{CommandResult, Failure, output};
 
 /// How long a node that joins may show no progress. Its seeds get as long to answer.
@@ -23,11 +23,14 @@ pub async fn until_joined(
     loop {
         let progress = match client.full().cluster().await {
             Ok(status) if !has_restarted(&status) => "waiting for a member that serves".to_owned(),
-            Ok(status) if status.life == "serving" && status.peers.iter().any(is_joined) => {
+            Ok(status)
+                if status.phase() == Phase::Serving
+                    && status.peers.iter().any(PeerStatus::is_joined) =>
+            {
                 return Ok(status);
             }
             Ok(ClusterStatus { waiting: Some(waiting), .. }) => format!("waiting for {waiting}"),
-            Ok(status) if status.life == "serving" => {
+            Ok(status) if status.phase() == Phase::Serving => {
                 check_not_apart(&status)?;
                 own_phase(&status)
             }
@@ -63,7 +66,7 @@ pub fn check_not_apart(status: &ClusterStatus) -> CommandResult {
 
 pub fn print_joined(status: &ClusterStatus) -> CommandResult {
     let ClusterStatus { name, cluster, .. } = status;
-    let members = status.peers.iter().filter(|peer| is_joined(peer)).count() + 1;
+    let members = status.other_members().count() + 1;
     output::line(format_args!("{name} has joined cluster {cluster}, which has {members} members"))?;
     if status.kept_stores.is_empty() {
         return Ok(());

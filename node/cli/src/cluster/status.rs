@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::full::{ClusterStatus, Membership, PeerStatus, Phase, StreamState};
 use kvs_system::config::Environment;
 
 use crate::format::counted;
@@ -64,7 +64,7 @@ impl Status {
 
 fn summary(status: &ClusterStatus) -> Vec<String> {
     let ClusterStatus { cluster, name, node, .. } = status;
-    let is_alone = !status.peers.iter().any(is_joined);
+    let is_alone = !status.peers.iter().any(PeerStatus::is_joined);
     let records = status.records.map(|count| format!(", {}", counted(count, "record")));
     let digest = status.root.as_ref().map(|root| format!(", digest {root}"));
     let mut lines = vec![
@@ -91,7 +91,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             status.format, status.newest_format
         ));
     }
-    if status.departure.as_deref() != Some("left") {
+    if !status.has_left() {
         lines.extend(report::secrets(status));
     }
     lines
@@ -106,7 +106,7 @@ pub fn founded_apart(status: &ClusterStatus) -> Option<String> {
 
 pub(super) fn own_phase(status: &ClusterStatus) -> String {
     match (&status.departure, status.filled) {
-        (Some(departure), _) if departure == "left" => "not a member: it left".to_owned(),
+        _ if status.has_left() => "not a member: it left".to_owned(),
         (Some(departure), _) => departure.clone(),
         (None, Some(share)) => format!("bootstrapping: {:.0} % of the data copied", share * 100.0),
         (None, None) => phase(&status.life).to_owned(),
@@ -115,11 +115,11 @@ pub(super) fn own_phase(status: &ClusterStatus) -> String {
 
 /// The API has names from earlier releases.
 fn phase(life: &str) -> &str {
-    match life {
-        "unborn" => "uninitialized",
-        "filling" => "bootstrapping",
-        "catching-up" => "syncing",
-        life => life,
+    match Phase::from_name(life) {
+        Phase::Uninitialized => "uninitialized",
+        Phase::Bootstrapping => "bootstrapping",
+        Phase::Syncing => "syncing",
+        _ => life,
     }
 }
 
@@ -147,7 +147,7 @@ fn table(status: &ClusterStatus) -> Table {
 
 fn row(name: String, peer: &PeerStatus) -> [String; 7] {
     let none = || "-".to_owned();
-    let is_gone = matches!(peer.standing.as_deref(), Some("left" | "forgotten"));
+    let is_gone = matches!(peer.membership(), Some(Membership::Left | Membership::Forgotten));
     let clock_offset = peer.clock_offset.filter(|_| peer.reachable);
     [
         name,
@@ -164,18 +164,13 @@ fn row(name: String, peer: &PeerStatus) -> [String; 7] {
 fn state(peer: &PeerStatus) -> String {
     let state = if peer.reachable { "up" } else { "unreachable" };
     match peer.standing.as_deref() {
-        Some("joined") => match peer.site.as_ref().filter(|_| peer.remote) {
+        _ if peer.is_joined() => match peer.site.as_ref().filter(|_| peer.remote) {
             Some(site) => format!("{state}, at {site}"),
             None => state.to_owned(),
         },
         Some(standing) => standing.to_owned(),
         None => format!("{state}, not a member"),
     }
-}
-
-/// Whether a peer is a member now: it has neither left nor been forgotten.
-pub fn is_joined(peer: &PeerStatus) -> bool {
-    peer.standing.as_deref() == Some("joined")
 }
 
 /// The writes of a peer that have not been replicated here, as far as this node knows.
@@ -186,8 +181,8 @@ pub fn lag(peer: &PeerStatus) -> String {
         bytes @ 1..1_024 => format!(" of {bytes} B or more"),
         bytes => format!(" of {} KiB or more", bytes / 1_024),
     };
-    match (peer.versions_behind, peer.stream.as_str(), since) {
-        (0, "open", _) => "none".to_owned(),
+    match (peer.versions_behind, peer.stream(), since) {
+        (0, StreamState::Open, _) => "none".to_owned(),
         (0, _, Some(since)) => format!("unknown for {since}"),
         (0, _, None) => "unknown".to_owned(),
         (count, _, Some(since)) => format!("{}{size}, {since}", counted(count, "write")),
@@ -201,7 +196,7 @@ fn ago(millis: u64) -> String {
 
 /// While the log of a peer does not arrive, a count of zero missing versions means nothing.
 pub fn is_lag_known(peer: &PeerStatus) -> bool {
-    peer.stream == "open" || peer.versions_behind > 0
+    peer.stream() == StreamState::Open || peer.versions_behind > 0
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::POLL_INTERVAL;
-use super::status::is_joined;
 use crate::format::counted;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
@@ -64,8 +63,7 @@ impl Sync {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
         let first = client.full().sync().await?;
-        let mut pending: BTreeSet<Uuid> =
-            first.peers.iter().filter(|peer| is_joined(peer)).map(|peer| peer.id).collect();
+        let mut pending: BTreeSet<Uuid> = first.other_members().map(|peer| peer.id).collect();
         if pending.is_empty() {
             output::notice("there is no other member to compare with");
             return Ok(());
@@ -77,7 +75,7 @@ impl Sync {
         while !pending.is_empty() {
             let status = client.full().cluster().await?;
             // Members that left meanwhile are not compared.
-            pending.retain(|id| status.peers.iter().any(|peer| peer.id == *id && is_joined(peer)));
+            pending.retain(|id| status.other_members().any(|peer| peer.id == *id));
             for peer in &status.peers {
                 if pending.contains(&peer.id)
                     && let Some(result) = self.comparison(&status, peer, times)

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use kvs_client::full::{ClusterStatus, SiteStatus};
 
-use crate::cluster::status::is_joined;
 use crate::output::{self, Table};
 use crate::{CommandResult, format};
 
@@ -60,8 +59,7 @@ pub fn unusual_lag(site: &SiteStatus) -> Option<String> {
 
 /// During a rotation: which members have which secrets.
 pub(crate) fn secrets(status: &ClusterStatus) -> Vec<String> {
-    let peers =
-        status.peers.iter().filter(|peer| is_joined(peer)).map(|peer| (peer.id, &peer.secrets));
+    let peers = status.other_members().map(|peer| (peer.id, &peer.secrets));
     let mut holders = BTreeMap::<_, Vec<String>>::new();
     for (id, secrets) in peers.chain([(status.node, &status.secrets)]) {
         holders.entry(secrets).or_default().push(status.called(id));

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
+use kvs_client::ErrorCode;
 use kvs_core::engine::{Input, MESSAGE_BYTES};
 use kvs_core::wire::{
     EncodedVersion, Forwarded, Frame, PeerResponse, Refusal, StreamRequest, VersionBatch,
@@ -285,7 +286,7 @@ impl LogSender {
                 tracing::error!(%error, "this node's log cannot be read");
                 Err(ErrorReply::new(500, "failed", "its log cannot be read"))
             }
-            Err(_cancelled) => Err(ErrorReply::new(503, "stopping", "the node is stopping")),
+            Err(_cancelled) => Err(ErrorReply::of(ErrorCode::Stopping, "the node is stopping")),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Whether a site can leave without losing data or separating other sites, and in which order its members do.
 
-use kvs_client::full::{ClusterStatus, PeerStatus, SiteStatus};
+use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus};
 use kvs_core::NodeId;
 use thiserror::Error;
 
@@ -31,14 +31,14 @@ pub(super) fn order_of_leaving(status: &ClusterStatus) -> Result<Vec<NodeId>, Le
     if status.site.is_none() {
         return Err(LeaveSiteError::NoSite);
     }
-    if status.departure.is_some() || status.life != "serving" {
+    if status.departure.is_some() || status.phase() != Phase::Serving {
         return Err(LeaveSiteError::NotServing);
     }
     let others: Vec<&SiteStatus> = status.sites.iter().filter(|site| !site.is_local()).collect();
     if others.is_empty() {
         return Err(LeaveSiteError::OnlySite);
     }
-    let is_local = |peer: &&PeerStatus| !peer.remote && peer.standing.as_deref() == Some("joined");
+    let is_local = |peer: &&PeerStatus| !peer.remote && peer.is_joined();
     let local = status.peers.iter().filter(is_local);
     if let Some(down) = local.clone().find(|peer| !peer.reachable) {
         return Err(LeaveSiteError::MemberDown(status.called(down.id)));

@@ -1,6 +1,6 @@
 //! Sites and links as the API shows them.
 
-use kvs_client::full::{LinkStatus, PeerStatus, SiteStatus};
+use kvs_client::full::{self as api, LinkStatus, PeerStatus, SiteStatus};
 use kvs_core::NodeId;
 use kvs_core::engine::{SiteConnection, SiteReplication};
 use kvs_core::members::MemberRecords;
@@ -10,14 +10,14 @@ use super::millis;
 
 pub(super) fn site(site: &SiteReplication) -> SiteStatus {
     let connection = match site.connection {
-        SiteConnection::Local => "local",
-        SiteConnection::Direct => "direct",
-        SiteConnection::Relayed => "relayed",
-        SiteConnection::None => "none",
+        SiteConnection::Local => api::SiteConnection::Local,
+        SiteConnection::Direct => api::SiteConnection::Direct,
+        SiteConnection::Relayed => api::SiteConnection::Relayed,
+        SiteConnection::None => api::SiteConnection::None,
     };
     SiteStatus {
         name: site.name.to_string(),
-        connection: connection.to_owned(),
+        connection: connection.name().to_owned(),
         members: site.members as u64,
         reachable: site.reachable as u64,
         lag: site.lag.map(millis),

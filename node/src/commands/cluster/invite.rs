@@ -8,6 +8,7 @@ use kvs_cli::cluster::file::protect_redirected_output;
 use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::cluster_file::Invitation;
+use kvs_client::full::Phase;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, Settings};
 use kvs_core::SiteName;
@@ -181,6 +182,6 @@ async fn serves_at(client: &Client, address: IpAddr, site: Option<&SiteName>) ->
         .full()
         .cluster()
         .await
-        .is_ok_and(|status| status.life == "serving" && status.site.as_deref() == site)
+        .is_ok_and(|status| status.phase() == Phase::Serving && status.site.as_deref() == site)
         && own_address(client).await.is_ok_and(|own| own == Some(address))
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
-use kvs_cli::cluster::status::is_joined;
 use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
@@ -281,8 +280,7 @@ impl FoundStore {
 
 async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {
     let before = client.full().cluster().await.ok();
-    let has_left =
-        before.as_ref().is_some_and(|status| status.departure.as_deref() == Some("left"));
+    let has_left = before.as_ref().is_some_and(ClusterStatus::has_left);
     let is_same_node =
         |status: &ClusterStatus| before.as_ref().is_some_and(|before| before.node == status.node);
     client.restart().await?;
@@ -301,7 +299,7 @@ async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -
 
 /// Without seeds, the second machine of a site joins over a link of its own, and never meets the first.
 fn check_site_is_reached(status: &ClusterStatus) -> CommandResult {
-    let mut local = status.peers.iter().filter(|peer| is_joined(peer) && !peer.remote).peekable();
+    let mut local = status.other_members().filter(|peer| !peer.remote).peekable();
     if status.links.is_empty() || local.peek().is_none() || local.any(|peer| peer.reachable) {
         return Ok(());
     }

@@ -173,8 +173,7 @@ impl Merging {
             status => Some(status?),
         };
         let peers = status.iter().flat_map(|status| &status.peers);
-        let joined =
-            peers.filter(|peer| peer.standing.as_deref() == Some("joined")).map(|peer| peer.id);
+        let joined = peers.filter(|peer| peer.is_joined()).map(|peer| peer.id);
         let members: Vec<NodeId> =
             joined.chain(client.health().await?.node_id).map(NodeId::new).collect();
         let empty_batch = MergeBatch {

@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 
 use clap::Args;
 use kvs_cli::Failure;
-use kvs_cli::cluster::status::is_joined;
 use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{LinkAddressError, Settings, check_link};
@@ -56,7 +55,7 @@ impl NewSite {
         let own = present.or_else(|| self.own_site.clone());
         if self.is_wanted() {
             let peers = status.iter().flat_map(|status| &status.peers);
-            let unnamed = peers.filter(|peer| is_joined(peer) && peer.site.is_none()).count();
+            let unnamed = peers.filter(|peer| peer.is_joined() && peer.site.is_none()).count();
             self.check(own.as_ref(), unnamed, settings)?;
         }
         let is_missing = settings.site.is_none() && (self.is_wanted() || self.own_site.is_some());
@@ -119,7 +118,7 @@ async fn member_addresses(
     let own = host.parse().map_or_else(|_name| format!("{host}:{port}"), at);
     let peers = client.full().cluster().await?.peers;
     let is_local_peer =
-        |id| peers.iter().any(|peer| peer.id == id && is_joined(peer) && !peer.remote);
+        |id| peers.iter().any(|peer| peer.id == id && peer.is_joined() && !peer.remote);
     let members = client.members().await?.members;
     let others = members
         .iter()

@@ -7,7 +7,7 @@ pub(crate) mod upgrade;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{self as api, ClusterStatus};
 use kvs_client::{Member, Members};
 use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
@@ -98,7 +98,7 @@ fn this_node(call: &Call) -> Member {
     Member {
         id: identity.node.uuid(),
         name: call.database().name(),
-        state: "alive".to_owned(),
+        state: api::Liveness::Alive.name().to_owned(),
         address: address.to_string(),
         joined: identity.first_started.0,
         last_seen: call.database().now().0,
@@ -115,7 +115,9 @@ fn other_node(known: &KnownNode, status: Option<&ReplicationStatus>) -> Member {
     Member {
         id: info.node.uuid(),
         name: info.name.clone(),
-        state: if has_left { "left" } else { state_name(known.liveness) }.to_owned(),
+        state: if has_left { api::Liveness::Left } else { liveness(known.liveness) }
+            .name()
+            .to_owned(),
         address: info.client.to_string(),
         joined: info.first_started.0,
         last_seen: known.last_seen.0,
@@ -125,10 +127,10 @@ fn other_node(known: &KnownNode, status: Option<&ReplicationStatus>) -> Member {
     }
 }
 
-const fn state_name(state: Liveness) -> &'static str {
+const fn liveness(state: Liveness) -> api::Liveness {
     match state {
-        Liveness::Alive => "alive",
-        Liveness::Suspect => "suspect",
-        Liveness::Down => "down",
+        Liveness::Alive => api::Liveness::Alive,
+        Liveness::Suspect => api::Liveness::Suspect,
+        Liveness::Down => api::Liveness::Down,
     }
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Method, Request, Response, Uri};
 use kvs_client::full::{Duties, DutyOrder, DutyRequest};
-use kvs_client::{RelayAnswer, RelayRequest};
+use kvs_client::{ErrorCode, RelayAnswer, RelayRequest};
 use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::{NodeId, Right};
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
@@ -54,7 +54,7 @@ impl PeerHandler for OperatorApi {
         body: Bytes,
     ) -> BoxFuture<'_, PeerReply> {
         Box::pin(async move {
-            let stopping = || ErrorReply::new(503, "stopping", "it is stopping");
+            let stopping = || ErrorReply::of(ErrorCode::Stopping, "it is stopping");
             let Some(node) = self.node.upgrade() else { return PeerReply::Error(stopping()) };
             if route == PeerRoute::Relay
                 && node.database().lifecycle().finishing_requests().is_cancelled()
@@ -167,7 +167,7 @@ async fn record(node: &Node, done: bool) {
 
 async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply> {
     let Some(cluster) = node.cluster() else {
-        return Err(ErrorReply::new(503, "stopping", "it is no member of a cluster yet"));
+        return Err(ErrorReply::of(ErrorCode::Stopping, "it is no member of a cluster yet"));
     };
     match order {
         DutyOrder::Drain => admin::begin_drain(node),
@@ -199,9 +199,9 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
 fn refusal(problem: &Problem) -> ErrorReply {
     let code = match problem {
         Problem::Operation(Error::Stopping) => {
-            return ErrorReply::new(503, "stopping", problem.to_string());
+            return ErrorReply::of(ErrorCode::Stopping, problem.to_string());
         }
-        Problem::OnlyMember => "only-member",
+        Problem::OnlyMember => ErrorCode::OnlyMember.name(),
         Problem::NotMember => "not-member",
         Problem::NotForgotten(NotForgotten::Reachable(_)) => "reachable",
         _ => "not-forgotten",
@@ -256,7 +256,8 @@ async fn relay_response(response: Response<Body>) -> Result<RelayAnswer, ErrorRe
     let status = response.status().as_u16();
     let limit = PeerRoute::Relay.response_limit() - FRAME_SIZE;
     let bytes = to_bytes(response.into_body(), limit).await;
-    let too_large = |_error| ErrorReply::new(500, "too-large", "the response is too large");
+    let too_large =
+        |_error| ErrorReply::new(500, ErrorCode::TooLarge.name(), "the response is too large");
     let bytes = bytes.map_err(too_large)?;
     let body = if bytes.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&bytes) };
     let body =

@@ -46,10 +46,8 @@ fn log_beginning(problem: &Problem) {
         Severity::Critical if problem.code.stops() != Stops::Replication => {
             tracing::error!(code, cause, next_step, "a problem began");
         }
-        Severity::Critical | Severity::Warning => {
-            tracing::warn!(code, cause, next_step, "a problem began");
-        }
         Severity::Note => tracing::info!(code, cause, next_step, "a problem began"),
+        _ => tracing::warn!(code, cause, next_step, "a problem began"),
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_cli::cluster::status::is_joined;
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
 use kvs_core::NodeId;
 use kvs_core::engine::ROUND_INTERVALS;
 
@@ -35,7 +34,7 @@ fn of_peer(status: &ClusterStatus, peer: &PeerStatus, max_age: Duration) -> Opti
     let is_newcomer = peer.standing.is_none() && peer.reachable;
     let problem = if peer.founded_apart {
         founded_apart(&name)
-    } else if is_at_lost_site || !(is_joined(peer) || is_newcomer) {
+    } else if is_at_lost_site || !(peer.is_joined() || is_newcomer) {
         return None;
     } else if peer.reachable {
         of_reachable(&name, peer, max_age)?
@@ -66,7 +65,7 @@ fn unreachable(name: &str, peer: &PeerStatus) -> Problem {
 }
 
 fn of_reachable(name: &str, peer: &PeerStatus, max_age: Duration) -> Option<Problem> {
-    let is_syncing = peer.life.as_deref().is_some_and(|life| life != "serving");
+    let is_syncing = peer.phase().is_some_and(|phase| phase != Phase::Serving);
     // The delay of remote members is that of their site.
     let is_late = !peer.remote && peer.agreed_age.map(Duration::from_millis) > Some(max_age);
     let look_there =

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use kvs_cli::cluster::status::is_joined;
 use kvs_cli::site::report::unusual_lag;
 use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
 
@@ -33,7 +32,8 @@ fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
 }
 
 fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
-    // A site that refuses this one is not lost, and this one may be the one that has to give way.
+    // A site that refuses this one is not lost, and this one may be the one that has to give way. Nodes of all
+    // releases tell each other the error of a link only as text.
     let mut errors = links.iter().filter_map(|link| link.error.as_ref());
     if errors.any(|error| error.contains("join again")) {
         return "follow the errors of the links in `kvs site list`".to_owned();
@@ -63,7 +63,7 @@ fn of_links(links: &[LinkStatus]) -> impl Iterator<Item = Problem> {
 
 /// Only members with a site report their secrets.
 fn different_secrets(status: &ClusterStatus) -> Option<Problem> {
-    let mut members = status.peers.iter().filter(|peer| is_joined(peer));
+    let mut members = status.other_members();
     let own = &status.secrets;
     members.any(|peer| peer.secrets != *own && peer.secrets.len() + own.len() > 1).then(|| {
         Problem::new(

@@ -1,6 +1,7 @@
 //! One request on the peer port: checks whether the caller may use the route, reads the body, calls
 //! the handler and sends its reply.
 
+use kvs_client::ErrorCode;
 use std::convert::Infallible;
 use std::future::ready;
 
@@ -192,7 +193,7 @@ fn until_error(
 fn not_allowed_reply(route: PeerRoute, reply: &PeerReply) -> ErrorReply {
     let name = route.name();
     tracing::error!(route = name, ?reply, "a reply is not allowed on its route");
-    ErrorReply::new(500, "internal", format!("the reply is not allowed on the route {name}"))
+    ErrorReply::of(ErrorCode::Internal, format!("the reply is not allowed on the route {name}"))
 }
 
 fn check_caller(route: PeerRoute, caller: &PeerCaller) -> Result<(), Rejection> {

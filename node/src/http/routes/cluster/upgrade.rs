@@ -1,6 +1,6 @@
 //! `POST /cluster/upgrade`: switches to a newer data format.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::full::{ClusterStatus, Phase};
 use kvs_core::engine::UpgradeError;
 use kvs_core::{Body, Command, ContentType, Format, Value};
 
@@ -41,7 +41,7 @@ async fn upgrade_standalone(database: &Database) -> Result<ClusterStatus, Proble
     Ok(ClusterStatus {
         node: node.uuid(),
         name: database.name(),
-        life: "serving".to_owned(),
+        life: Phase::Serving.name().to_owned(),
         now: database.now().0,
         format: newest.number(),
         newest_format: newest.number(),

@@ -17,6 +17,9 @@ use crate::node::{Node, Unwritable};
 use crate::operations::Error;
 use crate::operations::write::check_disk;
 
+/// The `status` of a node that is in service.
+const OK: &str = "ok";
+
 /// How long to wait for the state of replication. Without it, the response leaves it out.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -122,12 +125,12 @@ fn status(node: &Node) -> &'static str {
         return "stopping";
     }
     let draining = node.database().admin().is_draining().then_some("draining");
-    node.database().admin().departure().map(Departure::name).or(draining).unwrap_or("ok")
+    node.database().admin().departure().map(Departure::name).or(draining).unwrap_or(OK)
 }
 
 fn health(node: &Node) -> Health {
     Health {
-        status: "ok".to_owned(),
+        status: OK.to_owned(),
         mode: node.health_mode().name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         format: None,

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kvs_cli::cluster::status::is_lag_known;
-use kvs_client::full::{ClusterStatus, PeerStatus, SiteStatus};
-use kvs_core::engine::Phase;
+use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus, StreamState};
 use kvs_network::failure_detector;
 use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
 
@@ -28,11 +27,10 @@ struct PeerLabels {
 impl Scrape {
     pub(super) fn cluster(&self, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::Result {
         let Some(current) = self.node.phase() else { return Ok(()) };
-        let phases = [Phase::Uninitialized, Phase::Bootstrapping, Phase::Syncing, Phase::Serving];
         encoder.state(
             "life",
             "1 for the current phase of the node: initial sync, catching up or serving",
-            phases.map(phase_name),
+            Phase::ALL.map(Phase::name),
             phase_name(current),
         )?;
         if let Some(status) = &self.cluster {
@@ -66,11 +64,11 @@ impl Scrape {
                 encoder.gauge(name, help, SECONDS, &seconds(now.saturating_sub(timestamp)))?;
             }
         }
-        let joined = status.peers.iter().filter(|peer| is_member(peer)).count() as u64;
+        let joined = status.other_members().count() as u64;
         let help = "Members of the cluster, including this node and unreachable ones";
         encoder.gauge("members", help, None, &(joined + 1))?;
         let help = "Completed share of the initial sync";
-        let whole = if status.life == phase_name(Phase::Uninitialized) { 0.0 } else { 1.0 };
+        let whole = if status.phase() == Phase::Uninitialized { 0.0 } else { 1.0 };
         encoder.gauge("bootstrap_ratio", help, None, &status.filled.unwrap_or(whole))?;
         if let Some(records) = status.records {
             let help = "Records in the digest tree, including tombstones";
@@ -94,7 +92,7 @@ fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
     let shown = status
         .peers
         .iter()
-        .filter(|peer| !peer.remote && (peer.reachable || is_member(peer)))
+        .filter(|peer| !peer.remote && (peer.reachable || peer.is_joined()))
         .take(MAX_PEERS);
     let all: Vec<(PeerLabels, &PeerStatus)> =
         shown.map(|peer| (PeerLabels::of(peer), peer)).collect();
@@ -118,7 +116,8 @@ fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
     let help = "1 while this node and a peer refuse to replicate";
     encoder.gauges("peer_refused", help, None, refused)?;
     let streams = all.iter().flat_map(|(of, peer)| {
-        ["off", "open", "held"].map(|state| (of.and_state(state), u64::from(peer.stream == state)))
+        StreamState::ALL
+            .map(|state| (of.and_state(state.name()), u64::from(peer.stream() == state)))
     });
     encoder.gauges(
         "peer_stream",
@@ -254,10 +253,6 @@ impl PeerLabels {
         let [peer, name] = self.set();
         [peer, name, ("state", state)]
     }
-}
-
-pub(super) fn is_member(peer: &PeerStatus) -> bool {
-    peer.standing.as_deref() == Some("joined")
 }
 
 const fn directions<T>(came: T, went: T) -> [([(&'static str, &'static str); 1], T); 2] {

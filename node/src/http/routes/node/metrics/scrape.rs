@@ -12,7 +12,6 @@ use kvs_edge::status::EdgeStatus;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::cluster::is_member;
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use crate::audit::PeerLogMetrics;
 use crate::http::app::SharedState;
@@ -47,8 +46,7 @@ impl Scrape {
         encoder.info("build", "The version of this program", &build)?;
         let started = i64::try_from(self.node.database().started().0 / 1_000).unwrap_or(i64::MAX);
         encoder.gauge("start_time", "Unix time at which the node started", SECONDS, &started)?;
-        let modes =
-            [HealthMode::Normal, HealthMode::Syncing, HealthMode::ReadOnly].map(HealthMode::name);
+        let modes = HealthMode::ALL.map(HealthMode::name);
         let help = "1 for the current mode of the node";
         encoder.state("mode", help, modes, self.node.health_mode().name())?;
         match resident_bytes() {
@@ -178,7 +176,7 @@ impl Scrape {
         }
         let peers = self.cluster.iter().flat_map(|status| &status.peers);
         let members =
-            peers.filter(|peer| is_member(peer)).map(|peer| NodeId::new(peer.id)).collect();
+            peers.filter(|peer| peer.is_joined()).map(|peer| NodeId::new(peer.id)).collect();
         let PeerLogMetrics { consistent, rewritten, silent } =
             self.node.database().audit().peer_metrics(&members);
         let states = [("consistent", consistent), ("rewritten", rewritten), ("silent", silent)];

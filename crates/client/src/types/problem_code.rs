@@ -1,26 +1,23 @@
-//! The kinds of problems. `docs/troubleshooting.md` explains each of them.
+//! The kinds of problems of a node. `docs/troubleshooting.md` explains each of them.
+
+use super::names::names;
 
 macro_rules! codes {
     ($($code:ident = $name:literal, $severity:ident, $stops:ident;)*) => {
-        /// Problems of the same severity are listed in this order.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Code {
-            $($code,)*
+        names! {
+            /// What is wrong with a node. Problems of the same severity are listed in this order.
+            ProblemCode { $($code = $name,)* }
         }
 
-        impl Code {
-            pub const ALL: &[Self] = &[$(Self::$code,)*];
-
-            pub const fn name(self) -> &'static str {
-                match self { $(Self::$code => $name,)* }
-            }
-
+        impl ProblemCode {
+            /// The severity that nodes of this release report.
             pub const fn severity(self) -> Severity {
-                match self { $(Self::$code => Severity::$severity,)* }
+                match self { $(Self::$code => Severity::$severity,)* Self::Unknown => Severity::Unknown }
             }
 
+            /// What the problem stops in nodes of this release.
             pub const fn stops(self) -> Stops {
-                match self { $(Self::$code => Stops::$stops,)* }
+                match self { $(Self::$code => Stops::$stops,)* Self::Unknown => Stops::Unknown }
             }
         }
     };
@@ -89,43 +86,26 @@ codes! {
     AuditIncomplete = "audit-incomplete", Note, Nothing;
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    /// Requires action now.
-    Critical,
-    /// Can wait until working hours.
-    Warning,
-    /// Part of normal operation. It fires no alert, and does not degrade a `KvsCluster`.
-    Note,
-}
-
-impl Severity {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Critical => "critical",
-            Self::Warning => "warning",
-            Self::Note => "note",
-        }
+names! {
+    /// How urgent a problem is, worst first.
+    Severity {
+        /// Requires action now.
+        Critical = "critical",
+        /// Can wait until working hours.
+        Warning = "warning",
+        /// Part of normal operation. It fires no alert, and does not degrade a `KvsCluster`.
+        Note = "note",
     }
 }
 
-/// What does not work because of a problem, although no administrator has turned it off. This only describes the problem:
-/// the list itself stops nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stops {
-    Serving,
-    Writes,
-    Replication,
-    Nothing,
-}
-
-impl Stops {
-    pub const fn name(self) -> Option<&'static str> {
-        match self {
-            Self::Serving => Some("serving"),
-            Self::Writes => Some("writes"),
-            Self::Replication => Some("replication"),
-            Self::Nothing => None,
-        }
+names! {
+    /// What does not work because of a problem, although no administrator has turned it off. This only describes the problem:
+    /// the list itself stops nothing.
+    Stops {
+        Serving = "serving",
+        Writes = "writes",
+        Replication = "replication",
+        /// Nodes omit the field instead.
+        Nothing = "nothing",
     }
 }
