@@ -18,6 +18,10 @@ pub(crate) const NOT_RUNNING: u8 = 3;
 /// `EX_USAGE` of `sysexits.h`.
 const INVALID_CONFIGURATION: u8 = 64;
 
+/// The node gives no advice, since it does not know its caller: an edge, for example, needs a new invitation.
+const EXPIRED_TOKEN_HINT: &str = "; if this store issued it, `kvs token create` on a node's machine makes a new one, with \
+                                  `--root` or `--user NAME`";
+
 /// Why a command ends without success.
 #[derive(Debug)]
 pub enum Failure {
@@ -103,6 +107,7 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }
+        error if error.code() == Some(ErrorCode::TokenExpired) => EXPIRED_TOKEN_HINT.to_owned(),
         error if error.status() == Some(401) => credentials_hint(),
         error if error.code() == Some(ErrorCode::SessionBehind) => {
             "; to accept earlier data, remove ~/.kvs/sessions".to_owned()

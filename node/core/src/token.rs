@@ -28,9 +28,7 @@ pub enum TokenError {
     /// The token was issued for another cluster.
     #[error("the token is for {found:?}; this cluster is {expected:?}")]
     Audience { found: String, expected: String },
-    #[error(
-        "the token expired at {0} (Unix time); if this store issued it, `kvs token create` on a node's machine makes a new one, with `--root` or `--user NAME`"
-    )]
+    #[error("the token expired at {0} (Unix time)")]
     Expired(UnixSeconds),
     #[error("the token is not valid before {0}; is a clock wrong?")]
     NotYetValid(UnixSeconds),

@@ -118,7 +118,8 @@ fn file_for(named: &Path) -> PathBuf {
 #[derive(Debug, Error)]
 pub enum LoadError {
     #[error(
-        "there is no configuration {path}; `kvs config default > {file}` writes one",
+        "there is no configuration {path}; `echo 'port: 8080' > {file}` writes one. Add only the settings \
+         that you change; `kvs config default` describes them",
         path = .0.display(),
         file = file_for(.0).display()
     )]

@@ -71,8 +71,14 @@ fn a_backup_is_verified_by_the_name_in_its_list() {
 #[test]
 fn the_hint_for_a_missing_configuration_names_a_yaml_file() {
     for named in ["node1", "node1.yaml"] {
-        let refused = Machine::new().kvs(["run", named]).assert().code(64);
-        one_line(&refused, ["`kvs config default > node1.yaml`"]);
+        let machine = Machine::new();
+        let refused = machine.kvs(["run", named]).assert().code(64);
+        one_line(
+            &refused,
+            ["`echo 'port: 8080' > node1.yaml`", "Add only the settings that you change"],
+        );
+        machine.file("node1.yaml", "port: 8080\n");
+        machine.run(["config", "check", named]);
     }
 }
 

@@ -9,7 +9,7 @@ mod standby;
 
 use std::fs;
 
-use kvs_client::{Client, UserPatch};
+use kvs_client::{Client, ErrorCode, UserPatch};
 use kvs_edge::status::{Edge, EdgeStatus};
 use kvs_load::proxy::{Line, Proxy};
 use reqwest::Method;
@@ -17,7 +17,8 @@ use reqwest::Method;
 use super::accounts::{AUTH, root_token};
 use super::clocks::DAY;
 use crate::support::{
-    Home, Process, Site, TestClock, all_connected, all_converged, json, problem, wait,
+    Home, Machine, Process, Site, TestClock, all_connected, all_converged, json, one_line, problem,
+    wait,
 };
 
 const SHOP: &str = "shop --pull catalog --push state";
@@ -242,6 +243,30 @@ async fn an_offline_edge_announces_the_expiry_of_its_token() {
         clock.set(days * DAY);
         edge.wait_for_problem(code).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_caller_gets_its_own_advice_for_an_expired_token() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite(SHOP));
+    let token = hub.home.run("token create --user root --ttl 1h".split(' '));
+    hub.clock.pass(400 * DAY);
+
+    let client = Client::new(&hub.process.url(), Some(token.trim())).unwrap();
+    let refusal = async || client.whoami().await.err().ok_or("the token is accepted");
+    let error = wait::until("the token has expired", refusal).await;
+    assert_eq!(error.code(), Some(ErrorCode::TokenExpired));
+    assert!(!error.to_string().contains("kvs token"), "{error}");
+
+    let machine = Machine::new();
+    let mut list = machine.kvs(["ls", "--server", &hub.process.url(), "--token", token.trim()]);
+    one_line(&list.assert().code(1), ["expired", "`kvs token create`", "--user NAME"]);
+
+    let _edge = home.start_ready().await;
+    let error =
+        until_status(&administrator(&home), |status| status.error.is_some()).await.error.unwrap();
+    assert!(error.contains("expired") && error.contains("invite the edge again"), "{error}");
+    assert!(!error.contains("kvs token"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
