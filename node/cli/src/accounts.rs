@@ -1,7 +1,7 @@
 //! `kvs user` and `kvs group`.
 
 use clap::{Args, Subcommand};
-use kvs_client::{Client, Group, GroupPatch, NewAccount, User, UserPatch};
+use kvs_client::{Client, ClientError, Group, GroupPatch, NewAccount, User, UserPatch};
 use kvs_system::config::Environment;
 use kvs_types::name::ROOT_USER;
 
@@ -139,7 +139,7 @@ struct Membership {
 #[derive(Debug, Args)]
 pub(crate) struct ChangeTarget {
     #[command(flatten)]
-    acks: AckOptions,
+    pub(crate) acks: AckOptions,
 
     #[command(flatten)]
     pub(crate) remote: Remote,
@@ -149,6 +149,18 @@ impl ChangeTarget {
     pub(crate) async fn client(&self, environment: &Environment) -> Result<Client, Failure> {
         Ok(self.acks.apply(self.remote.client(environment).await?))
     }
+
+    /// Makes a change, and says where it may not apply yet.
+    pub(crate) async fn change<T>(
+        &self,
+        environment: &Environment,
+        request: impl AsyncFnOnce(&Client) -> Result<T, ClientError>,
+    ) -> Result<T, Failure> {
+        let client = self.client(environment).await?;
+        let response = request(&client).await?;
+        self.acks.note_other_sites(&client).await;
+        Ok(response)
+    }
 }
 
 impl Users {
@@ -156,17 +168,12 @@ impl Users {
         match self.action {
             UserAction::Create(NameAndScopes { name, scopes, target }) => {
                 let user = NewAccount { name, scopes };
-                print_user(
-                    &target.client(environment).await?.create_user(&user).await?,
-                    &target.remote,
-                )
+                let create = async |client: &Client| client.create_user(&user).await;
+                print_user(&target.change(environment, create).await?, &target.remote)
             }
             UserAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = UserPatch { scopes: Some(scopes), disabled: None };
-                print_user(
-                    &target.client(environment).await?.update_user(&name, &patch).await?,
-                    &target.remote,
-                )
+                Changed { name, target }.update_user(environment, patch).await
             }
             UserAction::Disable(name) => name.set_disabled(environment, true).await,
             UserAction::Enable(name) => name.set_disabled(environment, false).await,
@@ -179,7 +186,7 @@ impl Users {
                 if name == ROOT_USER && !yes && terminal::ask(question) == Some(false) {
                     return Err(Failure::new("nothing was changed"));
                 }
-                Ok(target.client(environment).await?.delete_user(&name).await?)
+                target.change(environment, async |client| client.delete_user(&name).await).await
             }
             UserAction::List(All { remote }) => {
                 print_users(&remote.client(environment).await?.users().await?, &remote)
@@ -191,8 +198,12 @@ impl Users {
 impl Changed {
     async fn set_disabled(self, environment: &Environment, disabled: bool) -> CommandResult {
         let patch = UserPatch { disabled: Some(disabled), ..UserPatch::default() };
-        let client = self.target.client(environment).await?;
-        print_user(&client.update_user(&self.name, &patch).await?, &self.target.remote)
+        self.update_user(environment, patch).await
+    }
+
+    async fn update_user(self, environment: &Environment, patch: UserPatch) -> CommandResult {
+        let update = async |client: &Client| client.update_user(&self.name, &patch).await;
+        print_user(&self.target.change(environment, update).await?, &self.target.remote)
     }
 }
 
@@ -218,21 +229,19 @@ impl Groups {
         match self.action {
             GroupAction::Create(NameAndScopes { name, scopes, target }) => {
                 let group = NewAccount { name, scopes };
-                print_groups(
-                    &[target.client(environment).await?.create_group(&group).await?],
-                    &target.remote,
-                )
+                let create = async |client: &Client| client.create_group(&group).await;
+                print_groups(&[target.change(environment, create).await?], &target.remote)
             }
             GroupAction::Update(NameAndScopes { name, scopes, target }) => {
                 let patch = GroupPatch { scopes: Some(scopes) };
-                let group = target.client(environment).await?.update_group(&name, &patch).await?;
-                print_groups(&[group], &target.remote)
+                let update = async |client: &Client| client.update_group(&name, &patch).await;
+                print_groups(&[target.change(environment, update).await?], &target.remote)
             }
             GroupAction::List(All { remote }) => {
                 print_groups(&remote.client(environment).await?.groups().await?, &remote)
             }
             GroupAction::Delete(Changed { name, target }) => {
-                Ok(target.client(environment).await?.delete_group(&name).await?)
+                target.change(environment, async |client| client.delete_group(&name).await).await
             }
             GroupAction::Members(Name { name, remote }) => {
                 let members = remote.client(environment).await?.group_members(&name).await?;
@@ -242,10 +251,14 @@ impl Groups {
                 members.iter().try_for_each(|member| output::line(&member.name))
             }
             GroupAction::Add(Membership { group, user, target }) => {
-                Ok(target.client(environment).await?.add_member(&group, &user).await?)
+                target
+                    .change(environment, async |client| client.add_member(&group, &user).await)
+                    .await
             }
             GroupAction::Remove(Membership { group, user, target }) => {
-                Ok(target.client(environment).await?.remove_member(&group, &user).await?)
+                target
+                    .change(environment, async |client| client.remove_member(&group, &user).await)
+                    .await
             }
         }
     }

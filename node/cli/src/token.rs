@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use kvs_client::{NewToken, RotateKeys, Token, WhoAmI};
+use kvs_client::{Client, NewToken, RotateKeys, Token, WhoAmI};
 use kvs_system::config::{self, DEFAULT_FILE, Environment};
 use kvs_types::name::ROOT_USER;
 
@@ -124,7 +124,8 @@ impl Tokens {
             Action::Revoke(revoke) => revoke.run(environment).await,
             Action::RotateKey(RotateKey { revoke_old, target }) => {
                 let rotate = RotateKeys { revoke_old };
-                let rotated = target.client(environment).await?.rotate_keys(rotate).await?;
+                let rotate = async |client: &Client| client.rotate_keys(rotate).await;
+                let rotated = target.change(environment, rotate).await?;
                 if target.remote.json {
                     return output::json(&rotated);
                 }
@@ -179,13 +180,16 @@ impl Revoke {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.target.client(environment).await?;
         let listed = client.tokens(None).await;
-        let Some(id) = self.id.uuid() else {
-            let id = self.id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?;
-            return Ok(client.revoke_token(id).await?);
+        let (id, is_unlisted) = match self.id.uuid() {
+            Some(id) => (id, listed.is_ok_and(|tokens| tokens.iter().all(|token| token.id != id))),
+            None => {
+                (self.id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?, false)
+            }
         };
         client.revoke_token(id).await?;
+        self.target.acks.note_other_sites(&client).await;
         // A mistyped id is revoked like any other.
-        if listed.is_ok_and(|tokens| tokens.iter().all(|token| token.id != id)) {
+        if is_unlisted {
             output::notice(format_args!(
                 "{id} is revoked, but this node had no record of such a token. Check the id."
             ));

@@ -4,6 +4,7 @@ mod clients;
 mod commands;
 mod refusals;
 mod rejoin;
+mod revocations;
 
 use std::time::Duration;
 
