@@ -169,7 +169,7 @@ impl Transfer {
             ),
             _ if error.absence().is_none() => error.into(),
             _ if self.request.recursive => {
-                Failure::new(format!("there is no key at or below {from}"))
+                Failure::new(format!("there is no key at or below {from} that you may read"))
             }
             _ => get::explain_absence(&self.client, remote, from, error, "ls").await,
         }

@@ -11,7 +11,7 @@ use crate::acks::AckOptions;
 use crate::format::counted;
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, get, output, terminal};
+use crate::{CommandResult, Failure, get, hidden, output, terminal};
 
 /// Keys in one request. By default a node accepts 1,000.
 const BATCH: usize = 500;
@@ -19,6 +19,8 @@ const BATCH: usize = 500;
 /// Delete keys.
 ///
 /// The node keeps older versions in the history of a key for some time: `kvs restore KEY` restores the last one.
+/// With -r, the exit code is 1 if keys remain, because they changed meanwhile or you may not delete or read them, or if
+/// your scopes cover only a part of the keys below.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -75,38 +77,48 @@ impl Delete {
     }
 
     async fn delete_subtrees(&self, client: &Client) -> CommandResult {
-        let mut items = Vec::new();
+        let (mut items, mut omitted, mut empty) = (Vec::new(), Vec::new(), Vec::new());
         for key in &self.keys {
-            items.extend(subtree(client, key).await?);
+            let found = subtree(client, key).await?;
+            empty.extend(found.is_empty().then_some(key.as_str()));
+            items.extend(found);
+            omitted.extend(hidden::omitted(client, key).await?);
+        }
+        let nothing = format!("there is no key at or below {} that you may read", empty.join(", "));
+        if items.is_empty() {
+            return Err(Failure::new(nothing));
+        } else if !empty.is_empty() {
+            output::notice(nothing);
         }
         let keys = self.keys.join(", ");
-        if items.is_empty() {
-            return Err(Failure::new(format!("there is no key at or below {keys}")));
-        }
         let question = format!("Delete {} at and below {keys}?", counted(items.len(), "key"));
         terminal::confirm(self.yes, &question)?;
         let mut kept = Vec::new();
         for batch in items.chunks(BATCH) {
             kept.extend(delete_unchanged(client, batch).await?);
         }
-        self.report(items.len() - kept.len(), &kept)
+        self.report(items.len() - kept.len(), &kept, &omitted)
     }
 
-    fn report(&self, deleted: usize, kept: &[String]) -> CommandResult {
+    fn report(&self, deleted: usize, kept: &[String], omitted: &[String]) -> CommandResult {
         if self.remote.json {
-            let summary = serde_json::json!({ "deleted": deleted, "kept": kept });
+            let complete = kept.is_empty() && omitted.is_empty();
+            let summary =
+                serde_json::json!({ "deleted": deleted, "kept": kept, "complete": complete });
             output::even_if_closed(output::json(&summary))?;
         } else if output::is_terminal() {
             output::line(format_args!("deleted {}", counted(deleted, "key")))?;
         }
-        match kept {
-            [] => Ok(()),
-            [first, rest @ ..] => Err(Failure::new(format!(
+        let refused = kept.first().map(|first| {
+            format!(
                 "did not delete {}, which changed meanwhile or which you may not delete: {first}{}",
                 counted(kept.len(), "key"),
-                if rest.is_empty() { "" } else { ", …" }
-            ))),
-        }
+                if kept.len() == 1 { "" } else { ", …" }
+            )
+        });
+        let omitted = omitted.iter().map(|why| format!("{why}; those were not deleted"));
+        let reasons: Vec<String> = refused.into_iter().chain(omitted).collect();
+        if reasons.is_empty() { Ok(()) } else { Err(Failure::new(reasons.join("; "))) }
     }
 }
 

@@ -5,6 +5,7 @@
 mod acks;
 pub mod failure;
 pub mod format;
+mod hidden;
 mod id_prefix;
 pub mod local_nodes;
 pub mod output;

@@ -10,7 +10,7 @@ use kvs_types::Mode;
 use uuid::Uuid;
 
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output};
+use crate::{CommandResult, Failure, format, hidden, output};
 
 /// Show the owner, permissions, version and times of a key.
 #[derive(Debug, Args)]
@@ -72,7 +72,7 @@ struct Target {
     /// Key, such as home/room
     key: String,
 
-    /// Also change each key below
+    /// Also change each key below; the exit code is 1 if you may not read all of them
     #[arg(short = 'R', long)]
     recursive: bool,
 
@@ -175,10 +175,12 @@ impl Chown {
 impl Target {
     async fn patch(self, environment: &Environment, patch: MetadataPatch) -> CommandResult {
         let client = self.remote.client(environment).await?;
-        self.patch_key(&client, &self.key, &patch).await?;
         if !self.recursive {
-            return Ok(());
+            return self.patch_key(&client, &self.key, &patch).await;
         }
+        // Keys that only this change hides inherit it, and keys that it reveals are listed below.
+        let omitted = hidden::omitted(&client, &self.key).await?;
+        self.patch_key(&client, &self.key, &patch).await?;
         let mut visited = HashSet::from([self.key.clone()]);
         let mut below = client.tree_all(&self.key, TreeOptions::default());
         while let Some(item) = below.try_next().await? {
@@ -187,7 +189,18 @@ impl Target {
                 self.patch_key(&client, &item.key, &patch).await?;
             }
         }
-        Ok(())
+        match omitted {
+            Some(why) if !self.is_all_readable(&client).await => Err(Failure::new(format!(
+                "{why}; those were not changed, except for what they inherit"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// A node does not reveal hidden keys below a key that is itself hidden.
+    async fn is_all_readable(&self, client: &Client) -> bool {
+        matches!(client.has_hidden(&self.key).await, Ok(Some(false)))
+            && client.metadata(&self.key).await.is_ok()
     }
 
     /// Changes keys without a value between the target and `key` that have metadata of their own.

@@ -8,6 +8,7 @@ mod changes_received;
 mod changes_shared;
 mod changes_since;
 mod conflicts;
+mod hidden;
 mod history;
 mod listing;
 mod meta_keys;

@@ -10,6 +10,7 @@ mod cluster;
 mod daemon;
 mod edges;
 mod growth;
+mod hidden_keys;
 mod import;
 mod merge;
 mod nearby;

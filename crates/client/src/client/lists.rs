@@ -100,6 +100,20 @@ impl Client {
         })
     }
 
+    /// Whether there are values at or below a prefix that the caller may not read, and that lists therefore omit. The node
+    /// reveals that only to callers who may change keys there. `None` if the caller's scopes cover only a part of the prefix.
+    pub async fn has_hidden(&self, prefix: &str) -> Result<Option<bool>, ClientError> {
+        #[derive(serde::Deserialize)]
+        struct Response {
+            hidden: Option<bool>,
+        }
+        let mut url = self.below_url(prefix, "_ls")?;
+        add_parameter(&mut url, "limit", Some(1));
+        add_parameter(&mut url, "hidden", Some(true));
+        let Response { hidden } = self.get_json(url).await?;
+        Ok(hidden)
+    }
+
     /// Reads a page of all values below a prefix, in the order of their keys.
     pub async fn tree(
         &self,

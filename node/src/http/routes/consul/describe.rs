@@ -55,9 +55,11 @@ pub(crate) fn write(operation: Description) -> Description {
 }
 
 pub(crate) fn delete(operation: Description) -> Description {
+    let recurse = "Delete all keys that begin with the path and that the caller may read. The response has the header \
+                   `Kvs-Hidden: true` if the field `hidden` of `_ls` was true for the path.";
     common(operation)
         .summary("Deletes keys like Consul")
-        .query("recurse", text(), "Delete all keys that begin with the path.")
+        .query("recurse", text(), recurse)
         .query("cas", text_like(NUMBER), "Delete only if the `ModifyIndex` is this.")
         .answers_with(200, response_with("Whether the key is absent now.", &[(JSON, anything())]))
 }

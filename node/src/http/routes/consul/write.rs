@@ -1,13 +1,13 @@
 //! PUT and DELETE.
 
 use bytes::Bytes;
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use kvs_core::codec::MAX_REVISIONS;
 use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slash};
 use kvs_core::decide::Condition;
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
+use kvs_core::{Body, Key, KeyError, Prefix, Timestamp, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
@@ -122,7 +122,12 @@ async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Resu
 }
 
 /// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
+/// Consul's response is only `true`, so a header reports that other keys remain.
 async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
+    let subtree = match path.as_str().trim_end_matches('/') {
+        "" => Some(Prefix::Root),
+        key => Key::client(key).ok().map(Prefix::Under),
+    };
     let limit = call.database().settings().limits.scan_keys;
     let found = call.view(move |view| {
         let mut keys = Vec::new();
@@ -132,9 +137,9 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
             }
             Ok(keys.len() <= limit)
         })?;
-        Ok(keys)
+        Ok((keys, subtree.map_or(Ok(None), |prefix| view.has_hidden(&prefix))?))
     });
-    let keys = found.await?;
+    let (keys, hidden) = found.await?;
     if keys.len() > limit {
         return Err(ConsulError::TooManyKeys(limit).into());
     }
@@ -155,7 +160,11 @@ async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
             }
         }
     }
-    acknowledge(call, acks).await
+    let mut response = acknowledge(call, acks).await?;
+    if hidden == Some(true) {
+        response.headers_mut().insert("kvs-hidden", HeaderValue::from_static("true"));
+    }
+    Ok(response)
 }
 
 /// Returns whether the condition holds.

@@ -16,6 +16,11 @@ use crate::storage::records::{
     BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary,
 };
 
+/// The description of the parameter `hidden`.
+const HIDDEN: &str = "Add the field `hidden`: whether there are values at or below the prefix now that the caller may \
+                      not read. It can only be true if the caller may delete a value there, or may read the prefix and \
+                      has the scope `write` on it. It is missing without the scope `read` on the whole prefix.";
+
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_limit()?;
     let metadata = call.query.take_switch("metadata")?;
@@ -23,7 +28,8 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let answer_size = call.database().settings().limits.answer_size.as_len();
     let cursors = CursorCipher::of(&call);
     let time = ListTime::take(&mut call)?;
-    let body = if call.query.take_switch("recurse")? {
+    let checked = call.query.take_switch("hidden")?.then(|| prefix.clone());
+    let mut body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish()?;
         let body = time.view(&call, prefix, move |view, prefix| {
@@ -40,6 +46,13 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         });
         body.await?
     };
+    if let Some(prefix) = checked
+        && let Some(hidden) = call.view(move |view| view.has_hidden(&prefix)).await?
+    {
+        // The field takes the place of the closing brace.
+        body.pop();
+        body.extend(format!(r#","hidden":{hidden}}}"#).bytes());
+    }
     Ok(with_type(JSON_CONTENT_TYPE, body))
 }
 
@@ -58,6 +71,7 @@ pub(crate) fn describe_list(operation: Description) -> Description {
             switch(),
             "Search all levels below the prefix, not only its children. A page can be empty and have a `next`.",
         )
+        .query("hidden", switch(), HIDDEN)
         .answers::<PageView<ListItem>>(200, "The children, sorted by the bytes of their names.")
 }
 

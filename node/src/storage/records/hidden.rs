@@ -1,0 +1,56 @@
+//! Whether a subtree has values that the caller may not read, so that a recursive change can report that it is incomplete.
+//!
+//! This is an exception to the rule that such values look absent, so it tells only what the caller could also learn from
+//! a refused move or change of metadata. The answer is one bit for a whole subtree: by page, or for a prefix that ends
+//! within a segment, it would let a caller search for the names.
+
+use kvs_core::access::Action;
+use kvs_core::{Kind, Prefix, Right};
+
+use super::acl::ListAccess;
+use super::{View, head_of, record_of};
+use crate::storage::store::{Column, StoreError};
+
+impl View<'_> {
+    /// Whether there are such values at or below `prefix`. It is false for a caller who may neither write at a prefix that
+    /// they can read nor delete a value there, and `None` if their scopes do not let them read all of the prefix.
+    pub fn has_hidden(&self, prefix: &Prefix) -> Result<Option<bool>, StoreError> {
+        let scopes = self.caller.scopes();
+        let has_scope = |right| match prefix {
+            Prefix::Root => scopes.permits(right),
+            Prefix::Under(key) => scopes.permits_on(right, key),
+        };
+        if self.caller.is_unrestricted() {
+            return Ok(Some(false));
+        }
+        if !has_scope(Right::Read) {
+            return Ok(None);
+        }
+        if has_scope(Right::ReadResources) {
+            return Ok(Some(false));
+        }
+        let mut may_know = match prefix {
+            Prefix::Root => false,
+            Prefix::Under(key) => has_scope(Right::Write) && self.may_read_metadata(key)?,
+        };
+        let (start, end) = prefix.range_with_own(Kind::Value);
+        let mut rows = self.read.scan(Column::Data, &start, &end);
+        let (mut access, mut is_found) = (ListAccess::new(self), false);
+        while !(is_found && may_know)
+            && let Some((row_key, value)) = rows.next()?
+        {
+            let (key, head) = (record_of(row_key)?.key, head_of(row_key, value)?);
+            if key.is_system() || head.absence(self.now).is_some() {
+                continue;
+            }
+            if !access.may_read(&key, &head)? {
+                is_found = true;
+            } else if !may_know {
+                let acl = self.acl_context(&key, Some(head))?;
+                let resource = acl.to_write(&key, self.now);
+                may_know = self.caller.decide(Action::Delete, &resource, self.now).is_allowed();
+            }
+        }
+        Ok(Some(is_found && may_know))
+    }
+}
