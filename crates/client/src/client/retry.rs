@@ -9,7 +9,7 @@ use reqwest::{
 };
 use uuid::Uuid;
 
-use crate::{BatchItem, BatchRequest, ClientError, Problem, SESSION_INVALID};
+use crate::{BatchItem, BatchRequest, ClientError, ErrorCode, Problem, SESSION_INVALID};
 
 /// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
 pub const UNAVAILABLE: &str = "urn:kvs:client:unavailable";
@@ -71,21 +71,22 @@ impl Effect {
 impl ClientError {
     /// Whether waiting or another node can help.
     pub fn class(&self) -> ErrorClass {
-        let code = self.problem().and_then(|problem| problem.kind.rsplit(':').next());
-        match (self, self.status(), code) {
+        match (self, self.status(), self.code()) {
             // The HTTP client has no type for this error.
             (Self::Connect { .. }, ..) if with_causes(self).contains("certificate") => {
                 ErrorClass::NodeFault
             }
-            (.., Some("session-invalid")) => ErrorClass::OtherStore,
-            (.., Some("session-behind")) => ErrorClass::Behind,
-            (_, Some(500), _) | (.., Some("read-only" | "disk-full")) => ErrorClass::NodeFault,
-            (_, Some(429), _) | (.., Some("contended")) => ErrorClass::Busy,
+            (.., Some(ErrorCode::SessionInvalid)) => ErrorClass::OtherStore,
+            (.., Some(ErrorCode::SessionBehind)) => ErrorClass::Behind,
+            (_, Some(500), _) | (.., Some(ErrorCode::ReadOnly | ErrorCode::DiskFull)) => {
+                ErrorClass::NodeFault
+            }
+            (_, Some(429), _) | (.., Some(ErrorCode::Contended)) => ErrorClass::Busy,
             (Self::Interrupted { source, .. }, ..) if source.is_builder() => ErrorClass::Refused,
             // A stream that fails has the status 200.
             (Self::Connect { .. } | Self::Interrupted { .. }, ..)
             | (_, Some(200 | 502..), _)
-            | (.., Some("too-slow" | "body-broke-off")) => ErrorClass::Unavailable,
+            | (.., Some(ErrorCode::TooSlow | ErrorCode::BodyBrokeOff)) => ErrorClass::Unavailable,
             _ => ErrorClass::Refused,
         }
     }

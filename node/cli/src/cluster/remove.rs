@@ -6,7 +6,6 @@ use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
 use super::Leave;
-use super::status::is_joined;
 use crate::remote::Remote;
 use crate::{CommandResult, member, site};
 
@@ -62,7 +61,6 @@ impl Remove {
 
 /// A node that has replaced a lost one has its name, and must not leave in its place.
 fn is_itself(node: &str, status: &ClusterStatus) -> bool {
-    let has_namesake =
-        status.peers.iter().any(|peer| is_joined(peer) && peer.name.as_deref() == Some(node));
+    let has_namesake = status.other_members().any(|peer| peer.name.as_deref() == Some(node));
     node == status.node.to_string() || node == status.name && !has_namesake
 }

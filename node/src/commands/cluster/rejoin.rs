@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::cluster::joining::{print_joined, until_joined};
-use kvs_cli::cluster::status::{founded_apart, is_joined};
+use kvs_cli::cluster::status::founded_apart;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::Client;
@@ -114,7 +114,7 @@ impl Rejoin {
 }
 
 fn local_members(status: &ClusterStatus) -> impl Iterator<Item = &PeerStatus> {
-    status.peers.iter().filter(|peer| is_joined(peer) && !peer.remote)
+    status.other_members().filter(|peer| !peer.remote)
 }
 
 /// Removes the former ids of a site, unless another site has done so, and waits until its nodes are members again.

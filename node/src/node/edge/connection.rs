@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvs_client::{Client, ClientError, ErrorClass};
+use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
@@ -223,19 +223,21 @@ fn fault(error: &ClientError) -> Fault {
         };
     };
     let text = format!("the hub answers: {}", problem.detail);
-    match (problem.status, problem.kind.rsplit(':').next().unwrap_or_default()) {
+    match (problem.status, problem.code()) {
         _ if error.class() == ErrorClass::OtherStore => Fault::OtherStore,
         _ if error.class() == ErrorClass::Behind => Fault::Unavailable(
             "the hub lacks writes that this edge has seen at another of its nodes or sites; the edge waits \
              until they arrive, or until the hub forgets that node or site"
                 .to_owned(),
         ),
-        (_, "cursor-unknown" | "cursor-malformed") => Fault::Reset,
-        (401, "token-key" | "token-audience" | "token-expired") => Fault::Unavailable(format!(
-            "{text}; check that this is the hub of the invitation, or invite the edge again"
-        )),
-        (_, "hub-busy") => Fault::Busy,
-        (403 | 409 | 413 | 422 | 500 | 507, _) | (_, "not-copied") => Fault::Refused(text),
+        (_, ErrorCode::CursorUnknown | ErrorCode::CursorMalformed) => Fault::Reset,
+        (401, ErrorCode::TokenKey | ErrorCode::TokenAudience | ErrorCode::TokenExpired) => {
+            Fault::Unavailable(format!(
+                "{text}; check that this is the hub of the invitation, or invite the edge again"
+            ))
+        }
+        (_, ErrorCode::HubBusy) => Fault::Busy,
+        (403 | 409 | 413 | 422 | 500 | 507, _) | (_, ErrorCode::NotCopied) => Fault::Refused(text),
         _ => Fault::Unavailable(text),
     }
 }
