@@ -12,6 +12,7 @@ mod acks;
 mod away;
 mod clocks;
 mod conflicts;
+mod determinism;
 mod disk;
 mod disk_faults;
 mod faults;

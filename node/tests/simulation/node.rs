@@ -15,7 +15,7 @@ use kvs_core::seen::Interval;
 use kvs_core::session::Holdings;
 use kvs_core::timekeeper::{self, Reading, Timekeeper};
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
-use kvs_core::{Format, NodeId, Timestamp, UnixMillis};
+use kvs_core::{Format, NodeId, Timestamp, UnixMillis, VersionId};
 use kvs_node::cluster::replication::log_stream::read_log;
 use kvs_node::cluster::replication::{Commit, NodeHost};
 use kvs_node::storage::digest::{self, Digest};
@@ -51,6 +51,8 @@ pub(crate) struct Inline {
     /// The machine's clocks during the present step.
     reading: Rc<Cell<Reading>>,
     tombstone_retention: Duration,
+    /// Version ids count up from a number that the seed determines.
+    last_version_id: u128,
 }
 
 impl Inline {
@@ -149,6 +151,11 @@ impl Commit for Inline {
     fn format(&self) -> Format {
         self.applier.borrow().format()
     }
+
+    fn new_version_id(&mut self) -> VersionId {
+        self.last_version_id += 1;
+        VersionId::new(Uuid::from_u128(self.last_version_id))
+    }
 }
 
 pub(crate) struct Running {
@@ -199,12 +206,22 @@ pub(crate) fn format_of(disk: &Disk) -> Format {
     number.and_then(Format::of).unwrap_or(Format::ALL[0])
 }
 
+/// Replaces the random name that the log has got at this start.
+fn rename_log_epoch(disk: &Disk, log_epochs: &mut LogEpochs, name: u64) {
+    log_epochs.current = name;
+    let mut batch = Batch::default();
+    batch.put(Column::Local, rows::local::LOG_EPOCHS, &serde_json::to_vec(log_epochs).unwrap());
+    disk.write(&batch, Flush::Synced).unwrap();
+}
+
 impl Running {
     /// Starts a node with the data on the disk.
     pub(crate) fn start(machine: &Machine, start: Start) -> Self {
         let (disk, has_seeds) = (&machine.disk, !machine.seeds.is_empty());
         let Start { boot, at, wall, tombstone_retention, newest_format } = start;
-        let state = local::open_up_to(&**disk, Path::new("memory"), wall, newest_format).unwrap();
+        let mut state =
+            local::open_up_to(&**disk, Path::new("memory"), wall, newest_format).unwrap();
+        rename_log_epoch(disk, &mut state.log_epochs, boot);
         let resumed = cluster::read(&**disk).unwrap();
         let digest = Arc::new(Digest::empty(DEPTH));
         digest.rebuild(&**disk, &state.identity.digest_key).unwrap();
@@ -226,6 +243,7 @@ impl Running {
             keeper: Rc::new(RefCell::new(Timekeeper::new(clock_start, wall))),
             reading: Rc::new(Cell::new(Reading { wall, uptime: Duration::ZERO })),
             tombstone_retention,
+            last_version_id: u128::from(boot) << 64,
         };
         let id = state.identity.node;
         let config = Config {

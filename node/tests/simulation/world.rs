@@ -2,6 +2,7 @@
 //! next. `network.rs` carries messages between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,8 @@ pub(crate) struct World {
     /// Time that has passed while no machine ran. It is not a part of `now`.
     pub(crate) skipped: Duration,
     trace: Option<Trace>,
+    /// If it is set, every effect is added to it, with its machine and its time.
+    pub(crate) effects_hash: Option<DefaultHasher>,
 }
 
 /// A record whose versions are logged: `KVS_TRACE` is its key.
@@ -177,6 +180,7 @@ impl World {
             tombstone_retention,
             has_wild_clocks: false,
             skipped: Duration::ZERO,
+            effects_hash: None,
             trace: std::env::var("KVS_TRACE").ok().map(|key| Trace {
                 row: RecordId::value(Key::client(&key).unwrap()).encode(),
                 last: BTreeMap::new(),
@@ -371,6 +375,9 @@ impl World {
         let (log_end, occasion) = (node.log_end(), Occasion::of(&input));
         let effects = node.step(input, now, random);
         let has_written = node.log_end() != log_end;
+        if let Some(hash) = self.effects_hash.as_mut().filter(|_| !effects.is_empty()) {
+            (self.now, at, format!("{effects:?}")).hash(hash);
+        }
         let mut response = None;
         for effect in effects {
             match effect {

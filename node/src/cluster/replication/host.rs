@@ -66,6 +66,11 @@ pub trait Commit {
 
     /// The format that versions are written in.
     fn format(&self) -> Format;
+
+    /// The id for a version that the engine writes. The simulation derives it from its seed.
+    fn new_version_id(&mut self) -> VersionId {
+        VersionId::new(Uuid::new_v4())
+    }
 }
 
 impl Commit for Arc<Database> {
@@ -368,7 +373,7 @@ impl<C: Commit> NodeHost<C> {
         for (record, json) in records {
             let record = record.map_err(|error| StoreError::Failed(error.to_string()))?;
             let value = Value::plain(ContentType::JSON, json.into());
-            let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
+            let command = Command::put(Body::Value(value), self.commit.new_version_id());
             writes.push(Write { record, command });
         }
         self.commit.merge_blocking(writes, Vec::new(), Flush::Synced).map(drop)
