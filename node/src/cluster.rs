@@ -69,7 +69,7 @@ pub struct Cluster {
     /// The cluster file in use.
     file: watch::Sender<ClusterFile>,
     /// Once this node makes its site leave: the members that have yet to.
-    site_leave: OnceLock<watch::Receiver<Vec<NodeId>>>,
+    site_leave: Mutex<Option<watch::Receiver<Vec<NodeId>>>>,
     engine_thread: Mutex<Option<JoinHandle<()>>>,
 }
 

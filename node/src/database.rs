@@ -155,7 +155,7 @@ impl Database {
         Ok(())
     }
 
-    /// Refuses clients' writes for good. What the node has must reach other members before it leaves.
+    /// Refuses clients' writes. What the node has must reach other members before it leaves.
     pub(crate) fn start_leaving(&self) {
         self.admin.depart(Departure::Leaving);
         self.writer.close_to_clients();
@@ -178,6 +178,11 @@ impl Database {
                 self.lifecycle.fail(format!("{reason}, but it cannot start over: {error}"));
             }
         }
+    }
+
+    pub(crate) fn cancel_leaving(&self) {
+        self.writer.open_to_clients();
+        self.admin.cancel_departure();
     }
 
     /// The node is no longer a member of its cluster.

@@ -105,6 +105,11 @@ impl Leave {
         let mut status = client.full().leave().await?;
         let mut last_progress = String::new();
         while !status.has_left() {
+            if status.departure.is_none() {
+                return Err(Failure::new(format!(
+                    "{name} stays a member: no other member remains to take over its data, or it has restarted"
+                )));
+            }
             let progress = leave_progress(&status);
             if progress != last_progress && !self.remote.json {
                 output::notice(&progress);

@@ -58,7 +58,12 @@ impl PeerHandler for PeerApi {
                     self.confirm_writes(node, body).await
                 }
                 (PeerRoute::Leave, PeerRole::Node(_)) => {
-                    Ok(json(&site_leave::leave_with_site(&self.database, &self.engine).await))
+                    match site_leave::leave_with_site(&self.database, &self.engine).await {
+                        Ok(has_left) => Ok(json(&has_left)),
+                        Err(error) => {
+                            Err(ErrorReply::new(409, site_leave::ONLY_MEMBER, error.to_string()))
+                        }
+                    }
                 }
                 (PeerRoute::Rejoin, PeerRole::Node(_)) => {
                     site_rejoin::rejoin_with_site(&self.database, &body)

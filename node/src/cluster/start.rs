@@ -209,7 +209,7 @@ fn start_with(
         id,
         engine,
         acks,
-        site_leave: std::sync::OnceLock::new(),
+        site_leave: Mutex::default(),
         spread,
         failure_detector,
         peer_metrics,

@@ -71,6 +71,13 @@ impl AdminState {
             *now != Some(Departure::Left) && now.replace(departure).is_none()
         });
     }
+
+    pub(crate) fn cancel_departure(&self) {
+        self.departure.send_if_modified(|now| {
+            *now = None;
+            false
+        });
+    }
 }
 
 #[cfg(test)]

@@ -236,6 +236,10 @@ impl Writer {
         *self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
     }
 
+    pub fn open_to_clients(&self) {
+        *self.closed.write().unwrap_or_else(PoisonError::into_inner) = false;
+    }
+
     /// Adds events to the tamper-evident log with the next group of writes.
     pub(crate) fn record(&self, events: Vec<AuditEvent>) -> Result<(), SubmitError> {
         self.enqueue_events(events, Flush::Later).map(drop)

@@ -2,6 +2,7 @@
 
 mod clients;
 mod commands;
+mod last_members;
 mod refusals;
 mod rejoin;
 mod revocations;

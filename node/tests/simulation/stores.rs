@@ -18,6 +18,7 @@ use kvs_node::storage::store::{Batch, Column, Flush, Read as _, Store as _, Stor
 use rand::RngExt as _;
 
 use crate::disk::Disk;
+use crate::links::Shape;
 use crate::node;
 use crate::seeds::each_seed;
 use crate::trials::{TOMBSTONE_RETENTION, check};
@@ -293,5 +294,28 @@ fn nodes_that_leave_at_the_same_time_do_not_hand_over_to_each_other() {
             return Err(format!("they have not left\n{}", world.log.join("\n")));
         }
         check(&mut world, Duration::from_mins(1)).map(|()| String::new())
+    });
+}
+
+#[test]
+fn one_of_the_last_two_members_stays_with_all_data_if_both_leave() {
+    each_seed("last-two-leave", 20, |seed| {
+        for sizes in [&[2][..], &[1, 1]] {
+            let mut world = World::with_sites(seed, sizes, Shape::Star, TOMBSTONE_RETENTION)?;
+            world.run_with_clients(Duration::from_secs(5), false);
+            let first = world.rng.random_range(0..2);
+            world.leave(first);
+            // The second begins before, during or after the handover of the first.
+            let pause = [0, 1, 10, 100, 1_000][world.rng.random_range(0..5)];
+            let pause = Duration::from_millis(pause) * world.rng.random_range(1..4);
+            world.run_with_clients(pause, false);
+            world.leave(1 - first);
+            world.run(Duration::from_secs(10));
+            let has_left = [0, 1].map(|at| world.machines[at].is_retired);
+            world.expect(has_left[0] != has_left[1], "exactly one has left")?;
+            world.expect(!world.refuses_writes(usize::from(has_left[0])), "the other serves")?;
+            check(&mut world, Duration::from_secs(30))?;
+        }
+        Ok(String::new())
     });
 }

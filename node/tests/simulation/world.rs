@@ -442,6 +442,10 @@ impl World {
                 self.note(at, "left");
                 self.machines[at].is_retired = true;
             }
+            Effect::LeaveRefused => {
+                self.note(at, "stays");
+                self.machines[at].is_leaving = false;
+            }
             Effect::Respond(_) | Effect::StartOver(_) => unreachable!("`step` handles these"),
         }
     }

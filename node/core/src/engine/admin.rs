@@ -172,6 +172,12 @@ impl Engine {
         if self.leaving.as_ref().is_none_or(|leave| leave.is_finished) {
             return Ok(());
         }
+        if self.must_stay() {
+            self.leaving = None;
+            self.send_new_hellos();
+            self.effects.push(Effect::LeaveRefused);
+            return Ok(());
+        }
         if !self.has_left() && self.has_handed_over() {
             self.record_leave(now, host)?;
         }
@@ -180,6 +186,16 @@ impl Engine {
             self.finish_leave();
         }
         Ok(())
+    }
+
+    /// Whether all other members have departed, or leave as well and count on this one. Of those that leave at the same
+    /// time, the one with the least id stays.
+    fn must_stay(&self) -> bool {
+        let me = self.config.node;
+        let gives_way = |id| id > me && self.peers.get(&id).is_some_and(Peer::is_leaving);
+        self.has_data()
+            && self.members.iter().any(|member| member.node != me)
+            && self.other_members().all(gives_way)
     }
 
     /// Whether other members have everything that this node has.

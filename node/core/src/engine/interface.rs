@@ -162,7 +162,7 @@ pub enum Input {
     /// Make all members write in the newest format that all of them read. Answered by [`Effect::UpgradeResult`].
     UpgradeFormat,
     /// Leave the cluster for good. The driver refuses writes of clients from here on;
-    /// [`Effect::Left`] follows once other members have everything that this node had.
+    /// [`Effect::Left`] follows once other members have everything that this node had, or [`Effect::LeaveRefused`].
     Leave,
     /// After leaving, or beside a store that was founded apart: start over, and join as a new node.
     Rejoin,
@@ -245,6 +245,8 @@ pub enum Effect {
     /// This node has left the cluster, and a member that has its data knows. It goes on running, but serves no
     /// data any more.
     Left,
+    /// This node stays a member, since no other does. It accepts writes of clients again.
+    LeaveRefused,
     Report(Report),
 }
 

@@ -234,6 +234,11 @@ impl Driver {
         let mut next = None;
         while let Some(request) = next.take().or_else(|| waiting.blocking_recv()) {
             match request {
+                Request::Input(Input::Leave) => {
+                    // On this thread, so that the refusal of an earlier leave cannot come between the two.
+                    self.database.start_leaving();
+                    self.step(Input::Leave);
+                }
                 Request::Input(input) => {
                     self.step(input);
                 }
@@ -350,6 +355,12 @@ impl Driver {
             Effect::Left => {
                 tracing::warn!("this node has left its cluster; other members have all its data");
                 self.database.finish_leaving();
+            }
+            Effect::LeaveRefused => {
+                tracing::warn!(
+                    "this node does not leave, since no other member stays in its cluster"
+                );
+                self.database.cancel_leaving();
             }
             Effect::Report(report) => {
                 self.metrics.record(&report, self.database.now());

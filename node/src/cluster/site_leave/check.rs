@@ -4,7 +4,7 @@ use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus};
 use kvs_core::NodeId;
 use thiserror::Error;
 
-/// No member has begun to leave.
+/// No member has begun to leave, except with [`Self::LastMember`].
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum LeaveSiteError {
     #[error("this node has no `site`; a single node leaves with `kvs cluster remove`")]
@@ -13,6 +13,8 @@ pub enum LeaveSiteError {
     NotServing,
     #[error("it is the only site, so its data would be lost")]
     OnlySite,
+    #[error("all other members have left or are leaving, so one of its nodes stays with the data")]
+    LastMember,
     #[error(
         "its member {0} is unreachable, and may have writes that are nowhere else; start it, or remove it \
          with `kvs cluster remove`"

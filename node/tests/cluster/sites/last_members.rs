@@ -1,0 +1,36 @@
+//! The last two members, or sites, leave at the same time.
+
+use crate::support::{DEADLINE, Home, Process, Site, TwoSites, all_connected};
+
+/// Runs a command at two nodes at once. Exactly one must succeed, and the other node must keep all data.
+async fn one_stays(homes: [&Home; 2], nodes: [&Process; 2], command: [&'static str; 3]) {
+    nodes[0].put("first", "1").await;
+    nodes[1].put("second", "2").await;
+    let [first, second] = homes.map(|home| {
+        let home = home.clone();
+        tokio::task::spawn_blocking(move || home.attempt(command))
+    });
+    let both = async { [first.await.unwrap(), second.await.unwrap()] };
+    let outputs = tokio::time::timeout(DEADLINE, both).await.unwrap();
+    assert_ne!(outputs[0].status.success(), outputs[1].status.success(), "{outputs:?}");
+    let stays = nodes[usize::from(outputs[0].status.success())];
+    assert!(stays.get("first").await.is_some() && stays.get("second").await.is_some());
+    stays.put("later", "3").await;
+    stays.wait_until_ready().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_the_last_two_members_stays_if_both_leave() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let nodes = homes.each_ref().map(Home::start);
+    all_connected(&nodes.each_ref()).await;
+    one_stays(homes.each_ref(), nodes.each_ref(), ["cluster", "leave", "--yes"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_the_last_two_sites_stays_if_both_leave() {
+    let sites = TwoSites::<1, 1>::new("");
+    let ([fra], [iad]) = sites.start().await;
+    one_stays([&sites.fra[0], &sites.iad[0]], [&fra, &iad], ["site", "leave", "--yes"]).await;
+}
