@@ -17,6 +17,7 @@ mod site_rejoin;
 mod start;
 mod status;
 mod waiting;
+mod wrong_seeds;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -24,7 +25,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
-use kvs_core::engine::{Input, LinkEvent};
+use kvs_core::engine::{Input, LinkEvent, Twin};
 use kvs_core::failure_detector::Liveness;
 use kvs_core::seal::KeyRing;
 use kvs_core::site::SiteName;
@@ -97,9 +98,10 @@ impl fmt::Debug for ClusterSlot {
 }
 
 impl Cluster {
-    /// Whether another process runs with this node's id.
+    /// Whether this node refuses writes because another process runs with its id.
     pub fn has_duplicate(&self) -> bool {
         self.failure_detector.view().duplicate.is_some()
+            || self.engine.latest().twin.is_some_and(Twin::refuses_writes)
     }
 
     /// Whether a load balancer should use other nodes: this one refuses writes because of a duplicate, and they do not.

@@ -54,6 +54,7 @@ mod readiness;
 mod received;
 mod responder;
 mod rounds;
+mod separation;
 mod sessions;
 mod site_backlog;
 mod site_status;
@@ -63,6 +64,7 @@ mod stage;
 mod start_over;
 mod status;
 mod sync_schedule;
+mod twins;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,16 +95,18 @@ pub use sessions::STREAM_DELAY;
 pub use site_status::{SiteConnection, SiteReplication};
 pub use start_over::{Cause, Rejoining, StartOver};
 pub use status::{LogStream, PeerReplication, ReplicationStatus};
+pub use twins::Twin;
 
 use admin::LeaveState;
 use bootstrap::Bootstrap;
 use founding::Founding;
 use initiator::RunningSync;
-use peer::{Path, Peer, ReportedIssue, SyncPriority};
+use peer::{Peer, ReportedIssue, SyncPriority};
 use received::{check_timestamp, contains_members, decode_versions};
 use sessions::{Checkpoints, origins};
 use sites::Sites;
 use stage::{SourceRequests, Stage};
+use twins::Twins;
 
 /// Approximate bytes of versions in one message.
 pub const MESSAGE_BYTES: usize = 1 << 20;
@@ -135,6 +139,7 @@ pub struct Engine {
     /// See [`Input::Searched`]; without the nodes that have become unreachable since. It can arrive in any stage.
     found_at_start: Option<Vec<NodeId>>,
     sites: Sites,
+    twins: Twins,
     /// The syncs that this node has started, by peer: at most one within its site, and one over a link.
     syncs: BTreeMap<NodeId, RunningSync>,
     next_sync_at: Duration,
@@ -204,6 +209,7 @@ impl Engine {
             rejoining,
             found_at_start: None,
             sites: Sites::default(),
+            twins: Twins::default(),
             syncs: BTreeMap::new(),
             next_sync_at: Duration::ZERO,
             checkpoints: None,
@@ -221,6 +227,7 @@ impl Engine {
         };
         engine.add_log_intervals();
         engine.note_peers();
+        engine.check_twins(now);
         Ok(engine)
     }
 
@@ -293,11 +300,9 @@ impl Engine {
     ) -> Result<(), H::Error> {
         match input {
             Input::Tick => {}
-            Input::Reachable(peer) => {
-                self.close_link(peer, now);
-                self.peers.entry(peer).or_default().path = Path::Direct;
-                self.reachable(peer, now);
-            }
+            Input::Reachable(peer) => self.reach_directly(peer, now),
+            // The failure detector knows nothing about links.
+            Input::Unreachable(peer) if self.link_with(peer).is_some() => {}
             Input::Unreachable(peer) => self.unreachable(peer, now),
             Input::Link(event) => self.handle_link_event(event, now),
             Input::Forwarded { peer, message } => {
@@ -334,6 +339,7 @@ impl Engine {
             Input::EarlierRelease(peer) => {
                 self.peers.entry(peer).or_default().is_of_earlier_release = true;
             }
+            Input::SiteOf(peer, site) => self.peers.entry(peer).or_default().site = site,
             Input::Seed(peer) => self.peers.entry(peer).or_default().is_seed = true,
             Input::SilentSeeds(seeds) => self.note_silent_seeds(seeds),
             Input::CreateCluster => self.found_on_request(now, host)?,

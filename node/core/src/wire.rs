@@ -27,7 +27,10 @@ pub use encoding::{
 };
 pub(crate) use encoding::{decode, encode};
 pub use route::{Callers, PeerRoute};
-pub use sites::{Forwarded, ForwardedWrites, GatewayReport, Heartbeat, LinkReport, LinkState};
+pub use sites::{
+    Claim, Forwarded, ForwardedWrites, GatewayReport, Heartbeat, LinkReport, LinkState, Presence,
+    Process,
+};
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::TreePosition;
@@ -41,7 +44,9 @@ use crate::site::SiteName;
 use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
-pub const PROTOCOL: u16 = 4;
+pub const PROTOCOL: u16 = 5;
+/// The first version with [`Forwarded::Presence`] and [`Refusal::OtherSite`].
+pub const PRESENCE_PROTOCOL: u16 = 5;
 /// The first version in which a node keeps its store when it meets one that was founded apart, and sends the flags of
 /// [`HelloHeader`].
 pub const KEEPING_PROTOCOL: u16 = 4;
@@ -180,6 +185,9 @@ pub enum Refusal {
          the empty site to another one"
     )]
     SiteIsRefused(SiteName),
+    /// Only sent to a node that has introduced itself with its site.
+    #[error("the refusing node is at the site {0}, which is reached only over links")]
+    OtherSite(SiteName),
 }
 
 /// Identifies one run of a node's process. Every step of a sync carries the run that the

@@ -6,8 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::SiteName;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
+use kvs_core::members::MemberRecords;
 use kvs_core::wire::KEEPING_PROTOCOL;
 use kvs_network::failure_detector::FailureDetector;
 use tokio::sync::broadcast::error::RecvError;
@@ -36,10 +38,14 @@ impl Discovery {
         engine: EngineHandle,
         failure_detector: FailureDetector,
         saved: PeerAddresses,
+        members: &MemberRecords,
     ) -> Self {
         let own = Some(failure_detector.view().me.peer);
         // A copy of the disk on another machine must not seek out the peers of the original.
-        let peers = if saved.own == own { saved.peers.clone() } else { [].into() };
+        let mut peers = if saved.own == own { saved.peers.clone() } else { [].into() };
+        // Release 0.2 has also saved the addresses of other sites.
+        let own_site = members.site_of(database.identity().node);
+        peers.retain(|node, _| !are_apart(&database, &engine, own_site, members.site_of(*node)));
         Self { database, engine, failure_detector, addresses: PeerAddresses { own, peers }, saved }
     }
 
@@ -80,7 +86,12 @@ impl Discovery {
 
     async fn report_up(&mut self, node: &NodeInfo) {
         // First, since the node may start over as soon as it has met this peer.
-        self.addresses.peers.insert(node.node, node.peer);
+        let own_site = self.database.settings().site.as_ref();
+        if are_apart(&self.database, &self.engine, own_site, node.site.as_ref()) {
+            self.addresses.peers.remove(&node.node);
+        } else {
+            self.addresses.peers.insert(node.node, node.peer);
+        }
         self.save_addresses().await;
         if node.protocol < u32::from(KEEPING_PROTOCOL) {
             self.engine.input(Input::EarlierRelease(node.node)).await;
@@ -88,6 +99,7 @@ impl Discovery {
         if self.failure_detector.view().seed_addresses.contains(&node.peer) {
             self.engine.input(Input::Seed(node.node)).await;
         }
+        self.engine.input(Input::SiteOf(node.node, node.site.clone())).await;
         self.engine.input(Input::Reachable(node.node)).await;
     }
 
@@ -149,4 +161,17 @@ impl Discovery {
             self.saved = saved;
         }
     }
+}
+
+/// Whether two names are those of different sites, whose addresses are not remembered: a wrong seed would otherwise outlast
+/// its correction. In a cluster without links, all nodes have to find each other whatever their names.
+fn are_apart(
+    database: &Database,
+    engine: &EngineHandle,
+    own: Option<&SiteName>,
+    other: Option<&SiteName>,
+) -> bool {
+    let has_links =
+        !database.settings().links.is_empty() || !engine.latest().other_sites.is_empty();
+    has_links && own.zip(other).is_some_and(|(own, other)| own != other)
 }

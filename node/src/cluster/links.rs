@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use kvs_core::engine::{DiskFault, Input, LinkEvent};
+use kvs_core::wire::Presence;
 use kvs_network::peer::link::{Link, LinkAcceptor, LinkEndpoint, LinkPort};
 use tokio::sync::mpsc;
 
@@ -34,7 +35,7 @@ pub(super) fn start(
 
 impl Links {
     async fn dial(self, address: String) {
-        match self.endpoint.dial(&address).await {
+        match self.endpoint.dial(&address, &self.presence()).await {
             Ok(link) => self.serve(link, Some(address)).await,
             Err(error) => {
                 let failed = LinkEvent::DialFailed { address, error: error.to_string() };
@@ -46,6 +47,11 @@ impl Links {
     /// The engine learns of a link before its first request. It would otherwise take the peer for a node of this site.
     async fn serve(self, link: Link, address: Option<String>) {
         let (engine, connection) = (&self.api.engine, link.connection.clone());
+        if self.presence().excludes(&link.presence) {
+            connection.close();
+            let excluded = LinkEvent::Excluded { address, far: link.presence };
+            return engine.input(Input::Link(excluded)).await;
+        }
         let serving = async {
             engine.link_opened(connection.clone(), link.site.clone(), address).await;
             link.serve(self.api.clone()).await
@@ -77,6 +83,10 @@ impl LinkAcceptor for Links {
     fn refusal(&self) -> Option<String> {
         let withdrawal = self.api.database.disk().withdrawal().map(DiskFault::reason);
         withdrawal.or(self.api.engine.latest().link_refusal).map(str::to_owned)
+    }
+
+    fn presence(&self) -> Presence {
+        Presence::clone(&self.api.engine.latest().presence)
     }
 
     fn accept(&self, link: Link) {

@@ -13,7 +13,7 @@ use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use tokio::sync::watch;
 
-use super::{ClusterSlot, site_leave, site_rejoin};
+use super::{ClusterSlot, site_leave, site_rejoin, wrong_seeds};
 use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, log_stream};
 use crate::database::Database;
 use crate::storage::audit_log::{self, ProofError};
@@ -147,6 +147,7 @@ impl PeerApi {
             let text = "a node can only introduce itself";
             return Err(ErrorReply::new(403, "not-yourself", text));
         }
+        wrong_seeds::check_caller(&node, &self.engine, &self.failure_detector)?;
         self.failure_detector.introduce(node).await;
         Ok(json(&self.failure_detector.view().introductions))
     }

@@ -130,6 +130,7 @@ fn start_with(
     let (dial, dials) = mpsc::unbounded_channel();
     let replication = Arc::new(ReplicationMetrics::default());
     let (engine, host) = engine(database, file, boot, !seeds.is_empty())?;
+    let members = engine.status(database.times()).members;
     let (engine, thread) = driver::start(
         engine,
         host,
@@ -184,8 +185,13 @@ fn start_with(
         failure_detector.clone(),
     ));
     let addresses = local::cluster::addresses(database.store())?;
-    let discovery =
-        Discovery::new(database.clone(), engine.clone(), failure_detector.clone(), addresses);
+    let discovery = Discovery::new(
+        database.clone(),
+        engine.clone(),
+        failure_detector.clone(),
+        addresses,
+        &members,
+    );
     let search = Search {
         engine: engine.clone(),
         connections: connections.clone(),
@@ -306,6 +312,7 @@ fn node_info(
         client: SocketAddr::new(peer.ip(), client.port()),
         first_started: database.identity().first_started,
         zone: None,
+        site: database.settings().site.clone(),
         protocol: PROTOCOL.into(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
     })

@@ -94,7 +94,9 @@ impl Cluster {
             horizon_held_by: status.purge_blocker.map(NodeId::uuid),
             dead_waiting,
             clock_ahead: status.clock_ahead,
-            twin: duplicate.map(|duplicate| duplicate.to_string()),
+            twin: duplicate.map(|duplicate| duplicate.to_string()).or_else(|| {
+                status.twin.map(|_| "a process that has connected over a link".to_owned())
+            }),
             waiting: self.waits_to_join(status).or(stall),
             cut_off: status.is_cut_off,
             audit_fills_disk: database.audit().metrics().is_some_and(|log| log.archives.fills_disk),

@@ -18,6 +18,7 @@ mod log;
 mod peers;
 mod progress;
 mod sites;
+mod twins;
 
 use kvs_client::full::NodeProblem;
 pub use kvs_client::full::{ProblemCode as Code, Severity, Stops};
@@ -44,6 +45,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     peers::problems,
     progress::problems,
     sites::problems,
+    twins::problems,
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 mod clients;
 mod commands;
+mod guards;
 mod last_members;
 mod refusals;
 mod rejoin;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::engine::{Cause, Input, Phase, StartOver};
+use kvs_core::engine::{Cause, Input, Phase, StartOver, Twin};
 use kvs_core::members::{MemberListId, MemberState};
 use kvs_core::{
     Body, BodyKind, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Rejection,
@@ -98,7 +98,11 @@ impl World {
     /// Whether a real node would refuse writes: it is leaving, or it runs twice.
     pub(crate) fn refuses_writes(&self, at: usize) -> bool {
         let machine = &self.machines[at];
-        machine.node.is_none() || machine.has_duplicate || machine.is_leaving
+        let twin = machine.node.as_ref().and_then(|node| node.engine.twin());
+        machine.node.is_none()
+            || twin.is_some_and(Twin::refuses_writes)
+            || machine.has_duplicate
+            || machine.is_leaving
     }
 }
 

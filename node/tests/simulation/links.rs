@@ -109,7 +109,7 @@ impl World {
         Ok(world)
     }
 
-    fn set_links(&mut self, site: usize, to: Range<usize>) {
+    pub(crate) fn set_links(&mut self, site: usize, to: Range<usize>) {
         let links: Vec<String> = to.filter(|to| *to != site).map(|to| to.to_string()).collect();
         for at in self.machines_at(site) {
             self.machines[at].links.clone_from(&links);
@@ -206,6 +206,14 @@ impl World {
             self.step(from, Input::Link(LinkEvent::DialFailed { address, error: error.into() }));
             return;
         }
+        let [near, far] =
+            [from, to].map(|at| self.machines[at].node.as_ref().unwrap().engine.presence());
+        if near.excludes(&far) {
+            for (at, far, address) in [(to, near, None), (from, far, Some(address))] {
+                self.step(at, Input::Link(LinkEvent::Excluded { address, far: (*far).clone() }));
+            }
+            return;
+        }
         self.end_link(from, to);
         let ends = [from, to].map(|machine| {
             let node = self.machines[machine].node.as_ref().unwrap();
@@ -213,7 +221,7 @@ impl World {
         });
         self.links.open.insert(pair(from, to), Link { ends, worked_at: self.now });
         for (at, far, address) in [(to, ends[0], None), (from, ends[1], Some(address))] {
-            let site = site_name(self.machines[far.machine].site.unwrap());
+            let site = self.machines[far.machine].site_name().unwrap();
             self.step(at, Input::Link(LinkEvent::Opened { peer: far.node, site, address }));
         }
     }

@@ -32,5 +32,6 @@ mod stale_nodes;
 mod stores;
 mod tombstones;
 mod trials;
+mod twins;
 mod watchers;
 mod world;

@@ -28,7 +28,6 @@ use kvs_node::storage::writer::{
 use uuid::Uuid;
 
 use crate::disk::Disk;
-use crate::links::site_name;
 use crate::world::Machine;
 
 const CLUSTER: Uuid = Uuid::from_u128(0xc1);
@@ -262,7 +261,7 @@ impl Running {
             bootstrap_revision_age: Duration::from_hours(1),
             bootstrap_rate: None,
             newest_format,
-            site: machine.site.map(site_name),
+            site: machine.site_name(),
             links: machine.links.clone(),
         };
         let host = NodeHost {

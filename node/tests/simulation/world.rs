@@ -9,14 +9,14 @@ use std::time::Duration;
 use kvs_core::engine::{Effect, Input, Now, Phase, ReplicationStatus, Report, RequestId};
 use kvs_core::timekeeper::Reading;
 use kvs_core::wire::{PeerResponse, PeerRoute};
-use kvs_core::{Format, Key, NodeId, RecordId, UnixMillis};
+use kvs_core::{Format, Key, NodeId, RecordId, SiteName, UnixMillis};
 use kvs_node::storage::store::Store as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
 use crate::disk::Disk;
 use crate::ledger::{self, Ledger};
-use crate::links::{End, Links};
+use crate::links::{End, Links, site_name};
 use crate::network::{LogStream, Network};
 use crate::node::{self, Running, Start};
 use crate::stores::{Occasion, Stores};
@@ -74,6 +74,8 @@ pub(crate) struct Machine {
     /// The machines that its configuration names.
     pub(crate) seeds: Vec<usize>,
     pub(crate) site: Option<usize>,
+    /// For a copy of a machine in a network of its own: the site of the original, whose name it has.
+    pub(crate) copied_site: Option<usize>,
     /// The setting of this name, as is the next field.
     pub(crate) links: Vec<String>,
     pub(crate) join_only: bool,
@@ -139,6 +141,7 @@ impl Machine {
             is_retired: false,
             seeds: Vec::new(),
             site: None,
+            copied_site: None,
             links: Vec::new(),
             join_only: false,
             silent_seeds: None,
@@ -151,6 +154,10 @@ impl Machine {
     /// The id of the node whose data is on the disk.
     pub(crate) fn disk_id(&self) -> NodeId {
         node::identity(&self.disk)
+    }
+
+    pub(crate) fn site_name(&self) -> Option<SiteName> {
+        self.copied_site.or(self.site).map(site_name)
     }
 
     pub(crate) fn reset_failure_detector(&mut self) {
@@ -387,6 +394,7 @@ impl World {
             }
         }
         self.note_store(at, occasion, response.as_ref());
+        self.check_for_false_twin(at);
         if has_written {
             self.send_to_followers(at);
         }

@@ -26,6 +26,7 @@ macro_rules! codes {
 // Each line has the name in the API, which never changes, the severity, and what the problem stops.
 codes! {
     Twin = "twin", Critical, Writes;
+    TwinElsewhere = "twin-elsewhere", Warning, Nothing;
     Left = "left", Warning, Serving;
     Waiting = "waiting", Warning, Serving;
     Syncing = "syncing", Note, Serving;
@@ -61,6 +62,7 @@ codes! {
     SiteUnreachable = "site-unreachable", Critical, Replication;
     SiteLagging = "site-lagging", Warning, Nothing;
     LinkDown = "link-down", Warning, Nothing;
+    SeedAtOtherSite = "seed-at-other-site", Warning, Nothing;
     SecretsDiffer = "secrets-differ", Note, Nothing;
     MirrorFailing = "mirror-failing", Warning, Replication;
     MirrorStarting = "mirror-starting", Note, Replication;

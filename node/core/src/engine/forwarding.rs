@@ -20,7 +20,9 @@ use super::status::LogStream;
 use super::{Effect, Engine, Host, Now, Peer};
 use crate::id::{NodeId, NodeTag};
 use crate::site::SiteName;
-use crate::wire::{Forwarded, ForwardedWrites, Frame, GatewayReport, Heartbeat, VersionBatch};
+use crate::wire::{
+    Forwarded, ForwardedWrites, Frame, GatewayReport, Heartbeat, Presence, VersionBatch,
+};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,16 +30,17 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
     pub(super) origin: NodeId,
+    sender: NodeId,
     /// Between the origin and this node.
     links_crossed: u8,
     is_over_own_link: bool,
 }
 
 impl Arrival {
-    fn through(sender: &Peer, origin: NodeId, links_crossed: u8) -> Self {
-        let is_over_own_link = sender.link.is_some();
+    fn through((sender, peer): (NodeId, &Peer), origin: NodeId, links_crossed: u8) -> Self {
+        let is_over_own_link = peer.link.is_some();
         let links_crossed = links_crossed.saturating_add(is_over_own_link.into());
-        Self { origin, links_crossed, is_over_own_link }
+        Self { origin, sender, links_crossed, is_over_own_link }
     }
 }
 
@@ -47,9 +50,12 @@ impl Engine {
         self.peers.iter().flat_map(move |(id, peer)| {
             let is_linked = peer.link.is_some() && peer.gateway_report(now.uptime).is_some();
             let own = (is_linked || peer.is_log_arriving(now.uptime))
-                .then(|| Arrival::through(peer, *id, 0));
+                .then(|| Arrival::through((*id, peer), *id, 0));
             let beats = peer.gateway_report(now.uptime).into_iter().flat_map(|all| &all.heartbeats);
-            beats.map(|beat| Arrival::through(peer, beat.origin, beat.links_crossed)).chain(own)
+            let through = move |beat: &Heartbeat| {
+                Arrival::through((*id, peer), beat.origin, beat.links_crossed)
+            };
+            beats.map(through).chain(own)
         })
     }
 
@@ -91,7 +97,7 @@ impl Engine {
 
     fn forward_writes(&mut self, from: NodeId, writes: &ForwardedWrites, now: Now) {
         let Some(sender) = self.peers.get(&from) else { return };
-        let arrival = Arrival::through(sender, writes.origin, writes.links_crossed);
+        let arrival = Arrival::through((from, sender), writes.origin, writes.links_crossed);
         for (id, peer) in &self.peers {
             if peer.takes_forwarded() && self.forwards(arrival, peer, now) {
                 let versions = &writes.versions;
@@ -130,6 +136,10 @@ impl Engine {
         }
         match message {
             Forwarded::Report(report) => self.handle_gateway_report(from, report, now),
+            Forwarded::Presence(Presence { processes, claims }) => {
+                self.peers.entry(from).or_default().forwarded_processes = processes;
+                self.note_claims(&claims, now);
+            }
             Forwarded::Repaired(versions) => {
                 self.sites.repaired_at = now.uptime;
                 self.apply_streamed(from, &versions, None, None, now, host)?;
@@ -168,6 +178,7 @@ impl Engine {
         }
         self.sites.next_report_at = now.uptime + REPORT_INTERVAL;
         let arrivals: Vec<Arrival> = self.arrivals(now).collect();
+        self.send_presence(&arrivals, now);
         let receivers = self.peers.iter().filter(|(_, peer)| peer.takes_forwarded());
         let reports = receivers.map(|(id, peer)| (*id, self.report_for(peer, &arrivals, now)));
         for (id, report) in reports.collect::<Vec<_>>() {
@@ -177,6 +188,24 @@ impl Engine {
                 self.effects.push(Effect::Forward { peer: id, message: Forwarded::Report(report) });
             }
         }
+    }
+
+    fn send_presence(&mut self, arrivals: &[Arrival], now: Now) {
+        let claims = self.claims_to_spread(now);
+        let process_of = |arrival: &Arrival| {
+            self.peers.get(&arrival.sender)?.processes(now).find(|one| one.node == arrival.origin)
+        };
+        let is_receiver = |peer: &Peer| peer.takes_forwarded() && peer.supports_presence();
+        let mut effects = Vec::new();
+        for (id, peer) in self.peers.iter().filter(|(_, peer)| is_receiver(peer)) {
+            let forwarded = arrivals.iter().filter(|arrival| self.forwards(**arrival, peer, now));
+            let processes = forwarded.filter_map(process_of).collect();
+            let presence = Presence { processes, claims: claims.clone() };
+            if presence != Presence::default() {
+                effects.push(Effect::Forward { peer: *id, message: Forwarded::Presence(presence) });
+            }
+        }
+        self.effects.extend(effects);
     }
 
     fn report_for(&self, peer: &Peer, arrivals: &[Arrival], now: Now) -> GatewayReport {

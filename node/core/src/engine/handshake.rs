@@ -159,6 +159,7 @@ impl Engine {
                 let refusal = self.handle_hello(*hello, now, host)?;
                 self.set_refusal(id, refusal, RefusedBy::ThisNode);
             }
+            Ok(PeerResponse::Refused(Refusal::OtherSite(site))) => self.note_other_site(&site, now),
             Ok(PeerResponse::Refused(refusal)) => {
                 self.set_refusal(id, Some(refusal), RefusedBy::Peer);
             }

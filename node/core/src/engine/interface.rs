@@ -91,6 +91,8 @@ pub enum Input {
     /// A peer's protocol is older than [`KEEPING_PROTOCOL`](crate::wire::KEEPING_PROTOCOL). Precedes
     /// [`Input::Reachable`].
     EarlierRelease(NodeId),
+    /// The site with which a peer introduces itself. Precedes [`Input::Reachable`].
+    SiteOf(NodeId, Option<SiteName>),
     /// The peer is at the address of a seed.
     Seed(NodeId),
     /// The seeds that have not answered since the start. The nodes at all others were reported as reachable.

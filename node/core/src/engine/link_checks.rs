@@ -140,7 +140,11 @@ fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> 
         )
     };
     Some(match refusal {
-        Refusal::Restarted | Refusal::HorizonChanged | Refusal::NotReady | Refusal::Busy => {
+        Refusal::Restarted
+        | Refusal::HorizonChanged
+        | Refusal::NotReady
+        | Refusal::Busy
+        | Refusal::OtherSite(_) => {
             return None;
         }
         Refusal::RefusedNodeIsStale => stale(refused),

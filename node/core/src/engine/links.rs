@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use super::peer::Path;
-use super::{DiskFault, Effect, Engine, Now, Phase, RETRY, Report};
+use super::{DiskFault, Effect, Engine, Now, Peer, Phase, RETRY, Report};
 use crate::id::NodeId;
 use crate::site::SiteName;
-use crate::wire::{Hello, LinkReport, LinkState};
+use crate::wire::{Hello, LinkReport, LinkState, Presence};
 
 /// Time for the node before this one to open a link and report it.
 const RANK_DELAY: Duration = Duration::from_secs(1);
@@ -27,6 +27,10 @@ const REFUSAL_MEMORY: Duration = Duration::from_secs(20);
 /// reach the greater part.
 const MINORITY_TIME: Duration = Duration::from_mins(1);
 
+const IS_COPY: &str = "this node is a copy of a node that was linked before it";
+const EXCLUDED: &str = "the two ends are connected to different processes of one node; that passes \
+                        within seconds after a restart, and otherwise one end runs on copied disks";
+
 #[derive(Debug)]
 pub enum LinkEvent {
     /// Precedes all requests of the peer. It replaces an earlier link with that peer.
@@ -43,6 +47,12 @@ pub enum LinkEvent {
     DialFailed {
         address: String,
         error: String,
+    },
+    /// A link was closed before its first request: see [`Presence::excludes`].
+    Excluded {
+        /// Nothing if the peer dialled.
+        address: Option<String>,
+        far: Presence,
     },
     /// Sets [`Config::links`](super::Config::links).
     Addresses(Vec<String>),
@@ -152,15 +162,24 @@ impl Engine {
         match event {
             LinkEvent::Opened { peer, site, address } => self.add_link(peer, site, address, now),
             LinkEvent::Closed { peer, error } => self.remove_link(peer, Some(error), now),
-            LinkEvent::DialFailed { address, error } => {
-                if let Some(state) = self.sites.addresses.get_mut(&address) {
-                    (state.is_dialled, state.error, state.pause) = (false, Some(error), RETRY);
+            LinkEvent::DialFailed { address, error } => self.note_failed_dial(&address, error),
+            LinkEvent::Excluded { address, far } => {
+                self.note_exclusion(&far, now);
+                if let Some(address) = address {
+                    let error = if self.twins.is_copy() { IS_COPY } else { EXCLUDED };
+                    self.note_failed_dial(&address, error.to_owned());
                 }
             }
             LinkEvent::Addresses(addresses) => {
                 self.sites.addresses.retain(|address, _| addresses.contains(address));
                 self.config.links = addresses;
             }
+        }
+    }
+
+    fn note_failed_dial(&mut self, address: &str, error: String) {
+        if let Some(state) = self.sites.addresses.get_mut(address) {
+            (state.is_dialled, state.error, state.pause) = (false, Some(error), RETRY);
         }
     }
 
@@ -175,6 +194,12 @@ impl Engine {
             |other: &LinkReport| other.far_end().is_some_and(|(site, _)| *site == link.site);
         let is_second = link.address.is_some() && self.site_links(now).iter().any(is_to_site);
         let is_unwanted = is_second || self.is_withdrawn();
+        // Release 0.2 does not introduce itself with its site, and goes on replicating directly.
+        let stays_direct =
+            |peer: &Peer| peer.path == Path::Direct && peer.reachable && peer.site.is_none();
+        if !self.peers.get(&id).is_some_and(stays_direct) {
+            self.note_other_site(&link.site, now);
+        }
         let peer = self.peers.entry(id).or_default();
         if peer.path == Path::Direct && peer.reachable {
             self.effects.push(Effect::CloseLink(id));
@@ -228,6 +253,7 @@ impl Engine {
 
     pub(super) fn maintain_links(&mut self, now: Now, random: u64) {
         let all = self.site_links(now);
+        self.note_linked_sites(&all, now);
         let is_unfit = self.link_refusal().is_some();
         let links = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.link.as_ref()?)));
         let unwanted =
@@ -245,6 +271,9 @@ impl Engine {
     fn is_unwanted(&self, id: NodeId, link: &Link, all: &[LinkReport], now: Now) -> bool {
         if let Some((_, at)) = link.refusal {
             return now.uptime >= at + REFUSAL_TIME;
+        }
+        if self.leads_to_twin(id, now) {
+            return true;
         }
         let Some(address) = &link.address else {
             let is_minority =

@@ -11,7 +11,10 @@ use super::peer_clocks::ClockEstimate;
 use super::slow_links::SlowLog;
 use crate::engine::RequestId;
 use crate::engine::status::LogStream;
-use crate::wire::{GatewayReport, Hello, Refusal, SEEN_PROTOCOL, SITES_PROTOCOL};
+use crate::site::SiteName;
+use crate::wire::{
+    GatewayReport, Hello, PRESENCE_PROTOCOL, Process, Refusal, SEEN_PROTOCOL, SITES_PROTOCOL,
+};
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
 /// second at least, and a dead connection takes longer to fail.
@@ -23,9 +26,13 @@ const SILENT: Duration = Duration::from_secs(4);
 pub(super) struct Peer {
     pub(super) reachable: bool,
     pub(super) path: Path,
+    /// See [`Input::SiteOf`](super::Input::SiteOf).
+    pub(super) site: Option<SiteName>,
     pub(super) link: Option<Link>,
     /// With the time at which it arrived.
     pub(super) last_report: Option<(GatewayReport, Duration)>,
+    /// Those that the heartbeats in its reports come from.
+    pub(super) forwarded_processes: Vec<Process>,
     /// Whether the last report for this peer had any content.
     pub(super) was_sent_report: bool,
     pub(super) hello: Option<Hello>,
@@ -147,6 +154,10 @@ impl Peer {
         self.protocol.is_some_and(|newest| newest >= SITES_PROTOCOL)
     }
 
+    pub(super) fn supports_presence(&self) -> bool {
+        self.protocol.is_some_and(|newest| newest >= PRESENCE_PROTOCOL)
+    }
+
     pub(super) fn takes_forwarded(&self) -> bool {
         self.can_replicate() && self.has_data() && self.supports_sites()
     }
@@ -216,6 +227,7 @@ impl Peer {
         self.stream = LogStream::Off;
         self.last_frame_at = None;
         self.last_report = None;
+        self.forwarded_processes.clear();
         self.backlog = 0;
         self.sync_state = PeerSyncState::NotSynced;
     }

@@ -35,11 +35,16 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let is_over_link = self.peers.get(&id).is_some_and(|peer| peer.path == Path::Link);
+        let peer = self.peers.get(&id);
+        let is_over_link = peer.is_some_and(|peer| peer.path == Path::Link);
         let link = self.link_with(id);
         let is_refused = link.is_some_and(|link| link.refusal.is_some());
         let response = match request {
-            _ if is_over_link && link.is_none() => PeerResponse::Refused(Refusal::NotReady),
+            _ if is_over_link && link.is_none() => {
+                let is_separate = peer.is_some_and(|peer| self.is_at_other_site(peer));
+                let site = self.site().filter(|_| is_separate).cloned();
+                PeerResponse::Refused(site.map_or(Refusal::NotReady, Refusal::OtherSite))
+            }
             PeerRequest::Hello(hello) if hello.node == id => {
                 self.answer_hello(*hello, now, host)?
             }

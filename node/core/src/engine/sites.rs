@@ -5,12 +5,15 @@
 //!
 //! - [`links`](super::links): which node opens a link, and when it is closed.
 //! - [`link_checks`](super::link_checks): which sites are refused. No link makes a node with data start over.
+//! - [`twins`](super::twins): how copies of a site's disks are kept out.
+//! - [`separation`](super::separation): why a seed at another site does not make the two sites one.
 //! - [`forwarding`](super::forwarding): how writes and heartbeats cross a link once.
 //! - [`watermarks`](crate::watermarks): how the proofs are relayed on which tombstones are purged.
 //! - [`site_backlog`](super::site_backlog): how a site that restarts catches up before it serves.
 //! - [`site_status`](super::site_status): what people see of all this.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::links::Address;
@@ -28,6 +31,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct Sites {
     pub(super) addresses: BTreeMap<String, Address>,
+    /// See [`Engine::other_sites`].
+    pub(super) others: Arc<BTreeSet<SiteName>>,
     /// Why and when the last link that a site has dialled ended.
     pub(super) errors: BTreeMap<SiteName, (String, Duration)>,
     /// When a site last refused this one as stale or removed.
@@ -54,7 +59,7 @@ impl Engine {
         self.config.site.as_ref().or_else(|| self.members.site_of(self.config.node))
     }
 
-    /// A node that was met directly is local whatever its record says, so a misspelt name does not shrink a majority.
+    /// A node that was met directly is local whatever its record says: see [`separation`](super::separation).
     pub(super) fn is_remote(&self, id: NodeId) -> bool {
         let Some(own) = self.site().filter(|_| id != self.config.node) else { return false };
         match (self.peers.get(&id).map(|peer| peer.path), self.members.site_of(id)) {
@@ -86,6 +91,7 @@ impl Engine {
         }
         self.sites.next_check_at = now.uptime + CHECK_INTERVAL;
         self.maintain_links(now, random);
+        self.check_twins(now);
         if self.has_data() {
             self.send_reports(now);
             self.request_proofs(now);

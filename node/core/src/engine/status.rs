@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{DiskFault, Engine, Now, Peer, Phase, SiteReplication, Stall, Waiting};
+use super::{DiskFault, Engine, Now, Peer, Phase, SiteReplication, Stall, Twin, Waiting};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::members::{MemberListId, MemberRecords, MemberState};
@@ -51,6 +51,10 @@ pub struct ReplicationStatus {
     pub sites: Vec<SiteReplication>,
     /// The links of all nodes of this site.
     pub links: Vec<LinkReport>,
+    /// Set while links lead to another process with this node's id.
+    pub twin: Option<Twin>,
+    /// The other nodes of which links lead to two processes.
+    pub other_twins: Vec<NodeId>,
     /// How far this node's clock is ahead of its peers' clocks, in milliseconds.
     pub clock_ahead: i64,
 }
@@ -135,6 +139,8 @@ impl Engine {
             site: self.site().cloned(),
             sites: self.site_status(&links, now),
             links,
+            twin: self.twin(),
+            other_twins: self.other_twins(now),
             clock_ahead: self.clock_ahead(now),
         }
     }

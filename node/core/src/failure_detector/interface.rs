@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::swim::SwimIdentity;
-use crate::{NodeId, UnixMillis};
+use crate::{NodeId, SiteName, UnixMillis};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -179,6 +179,9 @@ pub struct NodeInfo {
     /// The failure domain, named by the administrator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The setting of this name. Releases up to 0.2 neither send it nor pass it on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteName>,
     /// The version of the protocol between peers.
     pub protocol: u32,
     /// The version of the program.

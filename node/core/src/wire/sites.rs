@@ -1,5 +1,7 @@
 //! What gateways send to their peers, beside the frames of their own logs: see `engine/forwarding.rs`.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::{VersionBatch, WireError, decode, encode, join_parts};
@@ -15,6 +17,8 @@ pub enum Forwarded {
     /// Versions that a sync has brought over a link.
     Repaired(VersionBatch),
     Report(GatewayReport),
+    /// Precedes a report, with the processes of its heartbeats.
+    Presence(Presence),
 }
 
 /// The content of a [`Frame`](super::Frame) of another node.
@@ -71,6 +75,40 @@ pub enum LinkState {
     },
     /// With the last error.
     Down(String),
+}
+
+/// What twins are found by: see `engine/twins.rs`. It is also a part of the greeting of a link, as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Presence {
+    /// Processes that the sender is connected to.
+    pub processes: Vec<Process>,
+    pub claims: Vec<Claim>,
+}
+
+/// One run of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Process {
+    pub node: NodeId,
+    pub boot_id: u64,
+}
+
+/// What a process that may have a twin says about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    pub process: Process,
+    /// Orders the claims of one process.
+    pub uptime: Duration,
+    /// The time since its site first had a working link in this run, if it has had one.
+    pub linked_for: Option<Duration>,
+    /// The boot ids of the other processes whose claims to the same id it has heard.
+    pub rivals: Vec<u64>,
+    pub is_copy: bool,
+}
+
+impl Claim {
+    pub fn names(&self, rival: Process) -> bool {
+        self.process.node == rival.node && self.rivals.contains(&rival.boot_id)
+    }
 }
 
 impl LinkReport {

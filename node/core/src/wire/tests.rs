@@ -280,7 +280,14 @@ fn forwarded() -> impl Strategy<Value = Forwarded> {
         let refused_by = linked_sites.clone();
         Forwarded::Report(GatewayReport { heartbeats, links, linked_sites, refused_by })
     });
-    prop_oneof![writes, report, batch().prop_map(Forwarded::Repaired)]
+    let presence =
+        (node(), any::<u64>(), any::<std::time::Duration>()).prop_map(|(node, boot_id, uptime)| {
+            let (process, linked_for) = (Process { node, boot_id }, Some(uptime));
+            let claim =
+                Claim { process, uptime, linked_for, rivals: vec![!boot_id], is_copy: true };
+            Forwarded::Presence(Presence { processes: vec![process], claims: vec![claim] })
+        });
+    prop_oneof![writes, report, presence, batch().prop_map(Forwarded::Repaired)]
 }
 
 /// Decodes bytes as everything that can arrive.

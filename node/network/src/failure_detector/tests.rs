@@ -137,6 +137,7 @@ fn info(number: u8, address: SocketAddr) -> NodeInfo {
         client: address,
         first_started: UnixMillis(1),
         zone: None,
+        site: None,
         protocol: 1,
         release: "0.1.0".into(),
     }

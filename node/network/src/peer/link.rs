@@ -2,7 +2,7 @@
 //! only the other needs an address.
 //!
 //! 1. `dial.rs` connects, and `port.rs` accepts. Both require the certificate of a node.
-//! 2. `greeting.rs` exchanges the names of the sites, or the reason for a refusal.
+//! 2. `greeting.rs` exchanges the names of the sites and what twins are found by, or the reason for a refusal.
 //! 3. `channels.rs` then carries two HTTP/2 connections, one for the requests of each side. They work like those of
 //!    the peer port, but have only the routes of replication.
 
@@ -19,6 +19,7 @@ use std::time::Duration;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use kvs_core::causes::root_cause;
+use kvs_core::wire::Presence;
 use kvs_core::{NodeId, SiteName};
 use kvs_system::listener::{Tracked, prepare};
 use rustls::pki_types::CertificateDer;
@@ -30,6 +31,7 @@ use webpki::KeyUsage;
 pub use self::error::LinkError;
 pub use self::port::{LinkAcceptor, LinkPort};
 
+use self::greeting::Greeting;
 use super::client::{Activity, Closing, Watched, node_of};
 use super::server::{RequestContext, http2_builder};
 use super::{
@@ -62,6 +64,8 @@ pub struct LinkEndpoint {
 pub struct Link {
     /// The site at the other end.
     pub site: SiteName,
+    /// That of the other end.
+    pub presence: Presence,
     /// For requests to the gateway of that site. Closing it closes the link.
     pub connection: PeerConnection,
     requests: DuplexStream,
@@ -96,7 +100,8 @@ impl LinkEndpoint {
     }
 
     /// Starts the link once both sides have sent their greetings.
-    async fn open(&self, peer: Authenticated, site: SiteName) -> Result<Link, PeerError> {
+    async fn open(&self, peer: Authenticated, greeting: Greeting) -> Result<Link, PeerError> {
+        let Greeting { site, presence, .. } = greeting;
         let closing = Closing::new(&self.client.shutdown);
         let (client_io, client_channel) = duplex(channels::BUFFER);
         let (requests, server_channel) = duplex(channels::BUFFER);
@@ -127,7 +132,7 @@ impl LinkEndpoint {
                 Err(error) = client => ending.close(&root_cause(&error)),
             }
         });
-        Ok(Link { site, connection, requests, closing, endpoint: self.clone() })
+        Ok(Link { site, presence, connection, requests, closing, endpoint: self.clone() })
     }
 
     /// Moves bytes until the link fails, and returns the reason.

@@ -1,6 +1,6 @@
 //! The engine's thread: steps the engine with whatever happens, and carries out its effects.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -9,11 +9,11 @@ use std::time::Duration;
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{
     Coverage, Effect, Engine, ForgetError, Input, LastContact, LinkEvent, LogPosition, PeerCheck,
-    Phase, ReplicationStatus, UpgradeError,
+    Phase, ReplicationStatus, Twin, UpgradeError,
 };
 use kvs_core::members::MemberState;
 use kvs_core::session::Session;
-use kvs_core::wire::{PeerRequest, PeerResponse, Refusal, StreamRequest};
+use kvs_core::wire::{PeerRequest, PeerResponse, Presence, Refusal, StreamRequest};
 use kvs_core::{Format, NodeId, SiteName, Timestamp};
 use kvs_network::peer::PeerConnection;
 use tokio::runtime::Handle;
@@ -77,6 +77,9 @@ pub struct EngineSnapshot {
     pub digest_key: DigestKey,
     pub coverage: Arc<Coverage>,
     pub link_refusal: Option<&'static str>,
+    pub presence: Arc<Presence>,
+    pub twin: Option<Twin>,
+    pub other_sites: Arc<BTreeSet<SiteName>>,
 }
 
 impl EngineHandle {
@@ -404,6 +407,9 @@ fn take_snapshot(engine: &Engine, host: &NodeHost<Arc<Database>>) -> EngineSnaps
         digest_key: host.identity.digest_key.clone(),
         coverage: Arc::new(engine.coverage()),
         link_refusal: engine.link_refusal(),
+        presence: engine.presence(),
+        twin: engine.twin(),
+        other_sites: engine.other_sites(),
     }
 }
 

@@ -58,7 +58,8 @@ pub(crate) async fn members(call: Call) -> HandlerResult {
     if let Some(cluster) = call.node.cluster() {
         let status = cluster.engine.status().await;
         let view = cluster.failure_detector.view();
-        members.extend(view.nodes.iter().map(|known| other_node(known, status.as_ref())));
+        let local = view.nodes.iter().filter(|known| !cluster.is_at_other_site(&known.info));
+        members.extend(local.map(|known| other_node(known, status.as_ref())));
     }
     members.sort_by(|left, right| (&left.name, left.id).cmp(&(&right.name, right.id)));
     json(&Members { members })

@@ -1,4 +1,4 @@
-//! Problems with the phase, the mode and the identity of this node.
+//! Problems with the phase and the mode of this node.
 
 use super::{Code, Facts, Problem};
 use crate::database::Database;
@@ -12,17 +12,8 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
             "stop it, or let it join again as a new node",
         )];
     }
-    let all = [twin(facts), not_synced(facts), draining(database), read_only(database)];
+    let all = [not_synced(facts), draining(database), read_only(database)];
     all.into_iter().flatten().collect()
-}
-
-fn twin(facts: &Facts<'_>) -> Option<Problem> {
-    let other = facts.node.cluster()?.failure_detector.view().duplicate?;
-    Some(Problem::new(
-        Code::Twin,
-        format!("another process runs with this node's id, so both refuse writes: {other}"),
-        "stop the copy, and run `kvs cluster rejoin CONFIG` for it",
-    ))
 }
 
 fn not_synced(facts: &Facts<'_>) -> Option<Problem> {

@@ -1,14 +1,32 @@
 //! Problems with other sites, and with the links to them.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use kvs_cli::site::report::unusual_lag;
 use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
+use kvs_core::engine::Twin;
 
 use super::{Code, Facts, Problem};
+use crate::cluster::Cluster;
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
-    let Some(status) = facts.served_cluster() else { return Vec::new() };
+    let seeds = facts.node.cluster().map(Cluster::seeds_at_other_sites).unwrap_or_default();
+    // A copy has no link to repair.
+    let is_copy = facts.replication.as_ref().is_some_and(|status| status.twin == Some(Twin::Copy));
+    let served = facts.served_cluster().filter(|_| !is_copy).into_iter().flat_map(of_cluster);
+    seeds.into_iter().map(wrong_seed).chain(served).collect()
+}
+
+fn wrong_seed(address: SocketAddr) -> Problem {
+    Problem::new(
+        Code::SeedAtOtherSite,
+        format!("the seed with peer address {address} is at another site, so it is ignored"),
+        "remove it from `seed_nodes`, which must name only nodes of the own site, or correct `site`; then restart this node",
+    )
+}
+
+fn of_cluster(status: &ClusterStatus) -> Vec<Problem> {
     let sites = status.sites.iter().filter_map(|site| of_site(site, &status.links));
     sites.chain(of_links(&status.links)).chain(different_secrets(status)).collect()
 }

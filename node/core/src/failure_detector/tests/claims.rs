@@ -28,6 +28,7 @@ pub(super) fn info(number: u8) -> NodeInfo {
         client: SocketAddr::from(([10, 0, 0, number], 8080)),
         first_started: UnixMillis(1),
         zone: Some("a".into()),
+        site: None,
         protocol: 1,
         release: "0.1.0".into(),
     }

@@ -76,6 +76,7 @@ fn info(identity: SwimIdentity) -> NodeInfo {
         client: identity.gossip,
         first_started: UnixMillis(1),
         zone: None,
+        site: None,
         protocol: 1,
         release: "0".into(),
     }

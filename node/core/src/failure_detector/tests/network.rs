@@ -144,6 +144,7 @@ impl Network {
             client: address,
             first_started: UnixMillis(1),
             zone: None,
+            site: None,
             protocol: 1,
             release: "0".into(),
         };

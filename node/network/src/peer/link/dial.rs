@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvs_config::Seed;
+use kvs_core::wire::Presence;
 use rand::seq::SliceRandom as _;
 use rustls::{AlertDescription, ClientConfig};
 use tokio::time::timeout;
@@ -18,14 +19,14 @@ const MAX_ADDRESSES: usize = 4;
 
 impl LinkEndpoint {
     /// Resolves `host:port`, and tries its addresses in random order.
-    pub async fn dial(&self, address: &str) -> Result<Link, LinkError> {
+    pub async fn dial(&self, address: &str, presence: &Presence) -> Result<Link, LinkError> {
         let name = format!("peer://{address}").parse::<Seed>();
         let name = name.map_err(|error| LinkError::Unresolved(error.to_string()))?;
         let mut addresses = resolve(&name).await.map_err(LinkError::Unresolved)?;
         addresses.shuffle(&mut rand::rng());
         let mut errors = Vec::new();
         for address in addresses.into_iter().take(MAX_ADDRESSES) {
-            match Box::pin(self.dial_address(address)).await {
+            match Box::pin(self.dial_address(address, presence)).await {
                 Ok(link) => return Ok(link),
                 Err(error) => errors.push(error),
             }
@@ -35,18 +36,23 @@ impl LinkEndpoint {
         Err(error.unwrap_or_else(|| LinkError::Unresolved("it has no address".to_owned())))
     }
 
-    async fn dial_address(&self, address: SocketAddr) -> Result<Link, LinkError> {
+    async fn dial_address(
+        &self,
+        address: SocketAddr,
+        presence: &Presence,
+    ) -> Result<Link, LinkError> {
         let stream = self.client.connect_tcp(address).await?;
         let after = self.client.limits.connect;
-        let greeted = timeout(after, self.greet(stream, address)).await;
+        let greeted = timeout(after, self.greet(stream, address, presence)).await;
         let (peer, greeting) = greeted.map_err(|_elapsed| LinkError::Silent(after))??;
-        Ok(self.open(peer, greeting.site).await?)
+        Ok(self.open(peer, greeting).await?)
     }
 
     async fn greet(
         &self,
         stream: tokio::net::TcpStream,
         address: SocketAddr,
+        presence: &Presence,
     ) -> Result<(Authenticated, Greeting), LinkError> {
         let failed = |error: std::io::Error| handshake_error(address, &error);
         let mut config = ClientConfig::clone(&self.credentials.client_config());
@@ -63,7 +69,7 @@ impl LinkEndpoint {
         if let Some(reason) = greeting.refusal {
             return Err(LinkError::Refused { site: greeting.site, reason });
         }
-        let own = Greeting { site: self.site.clone(), refusal: None };
+        let own = Greeting { site: self.site.clone(), refusal: None, presence: presence.clone() };
         own.send(&mut peer.stream).await.map_err(failed)?;
         Ok((peer, greeting))
     }

@@ -5,6 +5,7 @@
 use std::io;
 
 use kvs_core::SiteName;
+use kvs_core::wire::Presence;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -17,6 +18,9 @@ pub(super) struct Greeting {
     pub(super) site: SiteName,
     /// Why the sender accepts no link now.
     pub(super) refusal: Option<String>,
+    /// Release 0.2 sends none.
+    #[serde(default)]
+    pub(super) presence: Presence,
 }
 
 impl Greeting {

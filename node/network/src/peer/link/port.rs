@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvs_core::wire::Presence;
 use kvs_system::listener::{BindError, accept_until, listen};
 use kvs_system::log_throttle::LogThrottle;
 use rustls::ServerConfig;
@@ -20,6 +21,8 @@ use crate::peer::server::{Admission, handshake_failure};
 pub trait LinkAcceptor: Send + Sync + 'static {
     /// Why this node accepts no link now.
     fn refusal(&self) -> Option<String>;
+
+    fn presence(&self) -> Presence;
 
     fn accept(&self, link: Link);
 }
@@ -89,16 +92,20 @@ impl Handshakes {
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
         let stream = TlsAcceptor::from(Arc::new(config)).accept(endpoint.watch(stream)).await?;
         let mut peer = Authenticated::new(stream.into(), address).map_err(io::Error::other)?;
-        let own = Greeting { site: endpoint.site.clone(), refusal: self.acceptor.refusal() };
+        let own = Greeting {
+            site: endpoint.site.clone(),
+            refusal: self.acceptor.refusal(),
+            presence: self.acceptor.presence(),
+        };
         own.send(&mut peer.stream).await?;
         if let Some(refusal) = own.refusal {
             return Err(io::Error::other(refusal));
         }
-        let Greeting { site, .. } = Greeting::receive(&mut peer.stream).await?;
-        if site == own.site {
+        let greeting = Greeting::receive(&mut peer.stream).await?;
+        if greeting.site == own.site {
             return Err(io::Error::other("it is a node of the same site"));
         }
-        endpoint.open(peer, site).await.map_err(io::Error::other)
+        endpoint.open(peer, greeting).await.map_err(io::Error::other)
     }
 
     fn warn(&self, address: SocketAddr, detail: &str) {

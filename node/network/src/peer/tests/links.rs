@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use kvs_core::wire::Presence;
 use kvs_load::proxy::{Line, Proxy};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -35,6 +36,10 @@ struct Acceptor {
 impl LinkAcceptor for Acceptor {
     fn refusal(&self) -> Option<String> {
         self.refusal.map(str::to_owned)
+    }
+
+    fn presence(&self) -> Presence {
+        Presence::default()
     }
 
     fn accept(&self, link: Link) {
@@ -69,7 +74,8 @@ impl Port {
     /// Returns the end that has dialled, and the one that has accepted.
     async fn link(&mut self) -> [End; 2] {
         let dialler = endpoint("iad", node_credentials(2, &[7]));
-        let dialled = dialler.dial(&self.proxy.address().to_string()).await.unwrap();
+        let dialled =
+            dialler.dial(&self.proxy.address().to_string(), &Presence::default()).await.unwrap();
         let accepted = within_deadline(self.links.recv()).await.unwrap();
         assert_eq!((dialled.site.as_str(), dialled.connection.node()), ("fra", node(1)));
         assert_eq!((accepted.site.as_str(), accepted.connection.node()), ("iad", node(2)));
@@ -102,7 +108,9 @@ async fn no_link_opens_for_an_operator_an_unknown_secret_or_after_a_refusal() {
         (node_credentials(2, &[7]), Some("not now"), "site fra refuses the link: not now"),
     ] {
         let port = Port::open(Line::default(), refusal);
-        let dialled = endpoint("iad", credentials).dial(&port.proxy.address().to_string()).await;
+        let dialled = endpoint("iad", credentials)
+            .dial(&port.proxy.address().to_string(), &Presence::default())
+            .await;
         let error = dialled.unwrap_err().to_string();
         assert!(error.contains(reason) && port.links.is_empty(), "{error}");
     }
