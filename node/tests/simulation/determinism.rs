@@ -6,7 +6,8 @@
 use std::hash::Hasher as _;
 use std::time::Duration;
 
-use crate::seed::{self, Seed};
+use kvs_testing::seed::{self, Seed};
+
 use crate::trials::TOMBSTONE_RETENTION;
 use crate::world::World;
 
@@ -28,6 +29,7 @@ fn hash_of_run(seed: u64) -> u64 {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "the hashes are compared between two builds")]
 fn a_seed_gives_the_same_effects_in_every_run() {
     let Seed(first) = Seed::given().unwrap_or(Seed(0));
     let mut previous = None;
