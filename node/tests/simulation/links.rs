@@ -159,7 +159,7 @@ impl World {
     /// What a person does whom the status tells that a site has to join again.
     pub(crate) fn rejoin_refused_site(&mut self) {
         let is_told = |error: &String| {
-            error.starts_with("this site") && error.contains("join again")
+            error.starts_with("this site") && error.contains("rejoin")
                 || error.contains("another store")
         };
         let told = (0..self.machines.len()).filter(|at| self.link_errors(*at).iter().any(is_told));

@@ -53,7 +53,7 @@ fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
     // A site that refuses this one is not lost, and this one may be the one that has to give way. Nodes of all
     // releases tell each other the error of a link only as text.
     let mut errors = links.iter().filter_map(|link| link.error.as_ref());
-    if errors.any(|error| error.contains("join again")) {
+    if errors.any(|error| error.contains("rejoin")) {
         return "follow the errors of the links in `kvs site list`".to_owned();
     }
     format!(
