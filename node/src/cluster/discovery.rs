@@ -10,7 +10,7 @@ use kvs_core::SiteName;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
 use kvs_core::members::MemberRecords;
-use kvs_core::wire::KEEPING_PROTOCOL;
+use kvs_core::wire::{KEEPING_PROTOCOL, PRESENCE_PROTOCOL};
 use kvs_network::failure_detector::FailureDetector;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -30,6 +30,8 @@ pub(super) struct Discovery {
     addresses: PeerAddresses,
     /// As on disk.
     saved: PeerAddresses,
+    /// As the engine last reported them.
+    members: MemberRecords,
 }
 
 impl Discovery {
@@ -38,7 +40,7 @@ impl Discovery {
         engine: EngineHandle,
         failure_detector: FailureDetector,
         saved: PeerAddresses,
-        members: &MemberRecords,
+        members: MemberRecords,
     ) -> Self {
         let own = Some(failure_detector.view().me.peer);
         // A copy of the disk on another machine must not seek out the peers of the original.
@@ -46,7 +48,8 @@ impl Discovery {
         // Release 0.2 has also saved the addresses of other sites.
         let own_site = members.site_of(database.identity().node);
         peers.retain(|node, _| !are_apart(&database, &engine, own_site, members.site_of(*node)));
-        Self { database, engine, failure_detector, addresses: PeerAddresses { own, peers }, saved }
+        let addresses = PeerAddresses { own, peers };
+        Self { database, engine, failure_detector, addresses, saved, members }
     }
 
     pub(super) const fn addresses(&self) -> &PeerAddresses {
@@ -85,9 +88,13 @@ impl Discovery {
     }
 
     async fn report_up(&mut self, node: &NodeInfo) {
+        // A node of release 0.2 drops the site from the descriptions that it passes on.
+        let sends_site = node.protocol >= u32::from(PRESENCE_PROTOCOL);
+        let recorded = self.members.site_of(node.node).filter(|_| sends_site);
+        let site = node.site.as_ref().or(recorded).cloned();
         // First, since the node may start over as soon as it has met this peer.
         let own_site = self.database.settings().site.as_ref();
-        if are_apart(&self.database, &self.engine, own_site, node.site.as_ref()) {
+        if are_apart(&self.database, &self.engine, own_site, site.as_ref()) {
             self.addresses.peers.remove(&node.node);
         } else {
             self.addresses.peers.insert(node.node, node.peer);
@@ -99,7 +106,7 @@ impl Discovery {
         if self.failure_detector.view().seed_addresses.contains(&node.peer) {
             self.engine.input(Input::Seed(node.node)).await;
         }
-        self.engine.input(Input::SiteOf(node.node, node.site.clone())).await;
+        self.engine.input(Input::SiteOf(node.node, site)).await;
         self.engine.input(Input::Reachable(node.node)).await;
     }
 
@@ -147,6 +154,7 @@ impl Discovery {
         // Nodes of another store are not sought, so that a person can part the two.
         let wanted = self.addresses.peers.iter().filter(|(node, _)| is_wanted(**node));
         self.failure_detector.add_addresses(wanted.map(|(_, address)| *address).collect()).await;
+        self.members = status.members;
     }
 
     /// If that fails, the next event tries again.

@@ -190,7 +190,7 @@ fn start_with(
         engine.clone(),
         failure_detector.clone(),
         addresses,
-        &members,
+        members,
     );
     let search = Search {
         engine: engine.clone(),
