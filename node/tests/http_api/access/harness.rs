@@ -9,9 +9,9 @@ use kvs_client::ClusterFile;
 use kvs_config::Settings;
 use kvs_core::audit::{Entry, Event};
 use kvs_core::token::Claims;
+use kvs_node::cluster::own_file_path;
 use kvs_node::storage::audit_log::LogReader;
 use kvs_node::storage::store::Flush;
-use kvs_system::config::cluster_file;
 use serde_json::{Value, json};
 
 use crate::harness::{Builder, Response, TestNode};
@@ -150,7 +150,8 @@ impl SecuredNode {
 
     /// Returns the cluster file with the first signing key.
     pub(crate) fn secrets(&self) -> ClusterFile {
-        ClusterFile::load(&cluster_file(self.running.node.database().settings())).unwrap()
+        let settings = self.running.node.database().settings();
+        ClusterFile::load(&own_file_path(settings, settings.clustering_enabled)).unwrap()
     }
 
     /// Returns the claims of a token.

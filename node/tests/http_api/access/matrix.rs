@@ -67,7 +67,9 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "revoke_token" => (nothing(), 204),
         "cluster_status" | "cluster_sync" if is_member => (nothing(), 200),
         // The node is the only member.
-        "cluster_leave" | "cluster_rejoin" | "site_leave" if is_member => (nothing(), 409),
+        "cluster_leave" | "cluster_rejoin" | "site_leave" | "site_rejoin" if is_member => {
+            (nothing(), 409)
+        }
         // The node has no cluster and no hub.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin" | "site_leave"
         | "site_rejoin" | "delete_backup" | "edge_status" | "leave_hub" => (nothing(), 404),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::served::{Served, serve, serve_with};
+use super::served::{Served, serve_with};
 use crate::wait;
 
 /// The samples of a scrape, by name and labels.
@@ -137,7 +137,7 @@ async fn every_metric_has_a_help_text_and_a_unit() {
 
 #[tokio::test]
 async fn without_clustering_there_are_no_cluster_metrics() {
-    let served = serve().await;
+    let served = serve_with(|settings| settings.clustering_enabled = false).await;
     let samples = scrape(&served).await;
     let lines_of = samples.keys().filter(|name| {
         ["kvs_life", "kvs_peer", "kvs_gossip", "kvs_members"].iter().any(|of| name.starts_with(of))

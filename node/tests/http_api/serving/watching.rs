@@ -190,14 +190,23 @@ async fn a_page_waits_for_a_change_of_its_keys_and_its_session_has_that() {
 
 #[tokio::test]
 async fn a_page_that_waits_in_vain_is_empty_and_has_a_later_cursor() {
-    let served = serve().await;
-    let cursor = cursor_of_now(&served).await;
-    served.put("b", "1").await;
-    let page = served.get(&format!("/kv/a/_changes?after={cursor}&wait=20ms")).await.json();
-    let later = cursor_of_now(&served).await;
-    assert_ne!(later, cursor);
-    assert_eq!(page, json!({"items": [], "next": null, "cursor": later}));
-    served.stop().await;
+    for is_member in [true, false] {
+        let served = serve_with(|settings| settings.clustering_enabled = is_member).await;
+        let cursor = cursor_of_now(&served).await;
+        served.put("b", "1").await;
+        let page = served.get(&format!("/kv/a/_changes?after={cursor}&wait=20ms")).await.json();
+        let later = page["cursor"].as_str().unwrap();
+        assert_ne!(later, cursor);
+        assert_eq!(page, json!({"items": [], "next": null, "cursor": later}));
+        // The cursor of a member also lists the writes that its reader has received, so it differs between readers.
+        if !is_member {
+            assert_eq!(later, cursor_of_now(&served).await);
+        }
+        served.put("c", "1").await;
+        let rest = served.get(&format!("/kv/_changes?after={later}")).await.json();
+        assert_eq!(summaries(&rest), ["put c"]);
+        served.stop().await;
+    }
 }
 
 #[tokio::test]
