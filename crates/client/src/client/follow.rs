@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, OptionFuture};
 use kvs_types::causes::with_root_cause;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::rotation::Rotation;
 use super::Client;
@@ -266,7 +266,9 @@ impl Follow {
 
     async fn connect(&mut self) -> Result<Option<FollowEvent>, ClientError> {
         // A live copy has to remove expired values during a long pause too.
-        if timeout(SECOND, sleep_until(self.rotation.retry_at)).await.is_err() {
+        let pause = self.rotation.retry_at.saturating_duration_since(Instant::now());
+        if !pause.is_zero() {
+            sleep(pause.min(SECOND)).await;
             return Ok(None);
         }
         // After the start, a node in contact is better than one that has the session and is cut off.
