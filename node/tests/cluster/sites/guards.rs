@@ -7,11 +7,13 @@ use kvs_client::full::ClusterStatus;
 use super::{replicate, until_apart};
 use crate::support::{
     Home, PORT, Process, Site, TwoSites, all_connected, all_linked, all_settled, json, problem,
+    wait,
 };
 
 async fn reports_twin(node: &Process, code: &str) {
-    node.wait_for_problem(code).await;
-    assert!(node.metrics().await.contains("\nkvs_twin 1\n"));
+    wait::until("`kvs_twin` is 1", async || node.metrics().await.contains("\nkvs_twin 1\n")).await;
+    let problems = node.problems().await.unwrap();
+    assert!(problems.iter().any(|one| one.code == code && one.node.is_none()), "{problems:?}");
 }
 
 async fn copy_is_kept_out<const N: usize>() {
