@@ -54,6 +54,9 @@ struct Repair {
 
 /// Make a stopped node a new, empty node of its cluster, as `kvs cluster rejoin CONFIG` does
 #[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs reset-identity node2")]
 pub(super) struct ResetIdentity {
     /// Configuration file of the node, with or without .yaml [default: config.yaml]
     #[arg(value_name = "CONFIG")]

@@ -5,12 +5,11 @@
 
 use kvs_core::engine::{Cause, Rejoining, StartOver};
 use kvs_core::store_merge::revocations::is_revocation;
-use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, Version};
+use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, Version, codec};
 
 use super::cluster::is_unused;
 use super::{put_json, read_json};
-use crate::storage::records;
-use crate::storage::store::rows::local;
+use crate::storage::store::rows::{self, local};
 use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
 
 /// Saves the decision for the next start.
@@ -65,7 +64,7 @@ pub fn save_revocations(store: &dyn Store) -> Result<(), StoreError> {
         let (start, end) = Prefix::Under(folder).range(Kind::Value);
         let mut rows = store.scan(Column::Data, &start, &end);
         while let Some((row_key, row)) = rows.next()? {
-            let (_, version) = records::decode(row_key, row.to_vec())?;
+            let version = decode(row_key, row)?;
             if RecordId::decode(row_key).is_ok_and(|record| is_revocation(&record, &version)) {
                 batch.put(Column::Local, &[local::REVOCATION, row_key].concat(), row);
             }
@@ -80,7 +79,7 @@ pub fn revocations(store: &dyn Read) -> Result<Vec<(RecordId, Version)>, StoreEr
     let mut rows = store.scan(Column::Local, local::REVOCATION, &end_of_revocations());
     while let Some((name, row)) = rows.next()? {
         let row_key = &name[local::REVOCATION.len()..];
-        let (_, version) = records::decode(row_key, row.to_vec())?;
+        let version = decode(row_key, row)?;
         saved.extend(RecordId::decode(row_key).ok().map(|record| (record, version)));
     }
     Ok(saved)
@@ -90,6 +89,11 @@ pub fn revocations(store: &dyn Read) -> Result<Vec<(RecordId, Version)>, StoreEr
 pub fn delete_revocations(store: &dyn Store) -> Result<(), StoreError> {
     let range = (local::REVOCATION, &*end_of_revocations());
     delete_range(store, Column::Local, range, |batch| store.write(&batch, Flush::Later))
+}
+
+fn decode(row_key: &[u8], row: &[u8]) -> Result<Version, StoreError> {
+    codec::decode_row_version(&row.to_vec().into())
+        .map_err(|error| rows::damaged(Column::Data, row_key, error))
 }
 
 fn end_of_revocations() -> Vec<u8> {
