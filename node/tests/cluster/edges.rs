@@ -263,9 +263,10 @@ async fn each_kind_of_caller_gets_its_own_advice_for_an_expired_token() {
     one_line(&list.assert().code(1), ["expired", "`kvs token create`", "--user NAME"]);
 
     let _edge = home.start_ready().await;
-    let error =
-        until_status(&administrator(&home), |status| status.error.is_some()).await.error.unwrap();
-    assert!(error.contains("expired") && error.contains("invite the edge again"), "{error}");
+    let is_refused =
+        |status: &EdgeStatus| status.error.iter().any(|error| error.contains("expired"));
+    let error = until_status(&administrator(&home), is_refused).await.error.unwrap();
+    assert!(error.contains("invite the edge again"), "{error}");
     assert!(!error.contains("kvs token"), "{error}");
 }
 
