@@ -51,9 +51,9 @@ fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
 
 fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
     // A site that refuses this one is not lost, and this one may be the one that has to give way. Nodes of all
-    // releases tell each other the error of a link only as text.
+    // releases tell each other the error of a link only as text, and those before 0.3 have the second wording.
     let mut errors = links.iter().filter_map(|link| link.error.as_ref());
-    if errors.any(|error| error.contains("rejoin")) {
+    if errors.any(|error| error.contains("rejoin") || error.contains("join again")) {
         return "follow the errors of the links in `kvs site list`".to_owned();
     }
     format!(
