@@ -64,7 +64,10 @@ impl Discovery {
         let mut logged_seeds = Vec::new();
         loop {
             tokio::select! {
-                () = end.cancelled() => return,
+                () = end.cancelled() => {
+                    self.drop_addresses_of_other_sites();
+                    return self.save_addresses().await;
+                }
                 event = events.recv() => match event {
                     Ok(Event::Up(node)) => self.report_up(&node).await,
                     Ok(Event::Down(node)) => {
@@ -150,11 +153,19 @@ impl Discovery {
         }
         let is_reachable = |id| view.reachable().any(|node| node.info.node == id);
         self.addresses.peers.retain(|node, _| is_wanted(*node) || is_reachable(*node));
+        self.drop_addresses_of_other_sites();
         self.save_addresses().await;
         // Nodes of another store are not sought, so that a person can part the two.
         let wanted = self.addresses.peers.iter().filter(|(node, _)| is_wanted(**node));
         self.failure_detector.add_addresses(wanted.map(|(_, address)| *address).collect()).await;
         self.members = status.members;
+    }
+
+    /// They were saved before a link showed that their site is another one.
+    fn drop_addresses_of_other_sites(&mut self) {
+        let (members, others) = (&self.members, self.engine.latest().other_sites.clone());
+        let is_local = |node| members.site_of(node).is_none_or(|site| !others.contains(site));
+        self.addresses.peers.retain(|node, _| is_local(*node));
     }
 
     /// If that fails, the next event tries again.
