@@ -69,13 +69,16 @@ impl Engine {
         let is_due = |id, peer: &Peer| peer.is_hello_due(now.uptime) && self.may_greet(id, peer);
         let due = self.peers.iter().filter(|(id, peer)| is_due(**id, peer));
         let due: Vec<NodeId> = due.map(|(id, _)| *id).collect();
+        let is_handing_over = self.leaving.is_some() && !self.has_left();
         for id in due {
             let hello = self.own_hello(now, host);
             let request_id = self.send_request(id, PeerRequest::Hello(Box::new(hello)));
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.hello_request = Some(request_id);
-                // Hellos can be lost or overtake each other, so they are repeated while either disk has a fault.
-                peer.needs_hello = self.disk_fault.or(peer.disk_fault()).is_some();
+                // Hellos can be lost or overtake each other, so they are repeated while either disk has a fault, and
+                // while this node has to know which members stay.
+                peer.needs_hello =
+                    is_handing_over || self.disk_fault.or(peer.disk_fault()).is_some();
             }
         }
     }
