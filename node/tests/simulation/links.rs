@@ -215,6 +215,11 @@ impl World {
             return;
         }
         self.end_link(from, to);
+        // A node has one link for each id, so this one replaces a link to a twin.
+        for (at, far) in [(from, to), (to, from)] {
+            let peer = self.id(far).unwrap();
+            self.close_link(at, peer);
+        }
         let ends = [from, to].map(|machine| {
             let node = self.machines[machine].node.as_ref().unwrap();
             End { machine, boot: node.boot, node: node.id }
@@ -246,8 +251,8 @@ impl World {
     }
 
     pub(crate) fn report_link_end(&mut self, near: End, far: End) {
-        let is_replaced =
-            self.has_link(near.machine, far.machine) && self.id(far.machine) == Some(far.node);
+        let is_replaced = (0..self.machines.len())
+            .any(|at| self.has_link(near.machine, at) && self.id(at) == Some(far.node));
         if self.runs(near.machine, near.boot) && !is_replaced {
             let closed = LinkEvent::Closed { peer: far.node, error: "closed".into() };
             self.step(near.machine, Input::Link(closed));
