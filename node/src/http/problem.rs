@@ -102,7 +102,8 @@ pub enum Problem {
     NotMember,
     #[error(
         "this node has not left its cluster, and reaches no node of another store, so there is nothing \
-         for it to join; to make it a new node all the same, stop it and run `kvs cluster rejoin CONFIG`"
+         for it to join; a site can rejoin once `kvs site list` shows that its link is refused, and \
+         `kvs cluster status` shows the progress of a node that rejoins"
     )]
     NothingToRejoin,
     #[error(transparent)]
@@ -129,7 +130,7 @@ pub enum Problem {
 /// Why a member is not removed from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NotForgotten {
-    #[error("no member has the ID or name {0}; GET /cluster lists them")]
+    #[error("no member has the ID or name {0}; `kvs member list` and GET /cluster show them")]
     Unknown(String),
     #[error("several members are named {name}; use an ID: {ids}")]
     Ambiguous { name: String, ids: String },

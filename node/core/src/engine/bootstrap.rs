@@ -178,9 +178,13 @@ impl Engine {
     }
 
     fn is_of_joined_cluster(&self, hello: &Hello) -> bool {
-        self.bootstrap()
-            .is_some_and(|bootstrap| bootstrap.progress.is_of_cluster(&hello.membership))
-            || hello.membership.departed.contains(&self.config.node)
+        let is_listed = self
+            .bootstrap()
+            .is_some_and(|bootstrap| bootstrap.progress.is_of_cluster(&hello.membership));
+        // The store that a site has given up lists the members of other sites too.
+        let is_given_up = self.rejoining.avoided.contains(&hello.node)
+            && !hello.membership.lists(self.config.node);
+        is_listed && !is_given_up || hello.membership.departed.contains(&self.config.node)
     }
 
     /// Whether the store that admitted this node has been gone for [`PEER_WAIT`], and the sender of `hello` serves

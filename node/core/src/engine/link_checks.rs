@@ -125,9 +125,12 @@ fn is_this_site_outdated(refusal: &Refusal, by: RefusedBy) -> bool {
 fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> {
     let (this, other) = ("this site", &*format!("site {site}"));
     let (refusing, refused) = if by == RefusedBy::ThisNode { (this, other) } else { (other, this) };
-    // A copy of a stale site would bring deleted keys back, so only that site may give way.
+    // A copy of a stale or removed site would bring deleted keys back, so only that site may give way.
+    let advice = |site: &str| {
+        if site == this { format!("{REJOIN} here") } else { "it has to rejoin".to_owned() }
+    };
     let stale = |site: &str| {
-        let advice = if site == this { &*format!("{REJOIN} here") } else { "it has to rejoin" };
+        let advice = advice(site);
         format!(
             "{site} has missed deletes whose tombstones were purged. It keeps its data; {advice}"
         )
@@ -135,8 +138,9 @@ fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> 
     // The site that was cut off may be the one that has forgotten the other.
     let forgotten = |site: &str, at: &str| {
         format!(
-            "{site} was removed from the cluster, according to {at}. Both keep their data; {REJOIN} at \
-             the site that is to give way"
+            "{site} was removed from the cluster, according to {at}. It keeps its data; {}, unless the \
+             removal was a mistake (see docs/recovery.md)",
+            advice(site)
         )
     };
     Some(match refusal {

@@ -141,7 +141,9 @@ impl Engine {
         };
         let is_better = |hello: &Hello| {
             let theirs = Fitness::of(hello.phase, hello.header.is_leaving, hello.header.disk_fault);
-            theirs > own || theirs == own && copies_first(hello)
+            // A member that was down when its site gave up its stores has no link that could work.
+            let is_given_up = !self.has_data() && self.rejoining.avoided.contains(&hello.node);
+            !is_given_up && (theirs > own || theirs == own && copies_first(hello))
         };
         let reason = "the node does not serve, and leaves the link to another node of its site";
         self.local_hellos()

@@ -45,7 +45,7 @@ pub enum Cause {
 pub struct Rejoining {
     /// A cluster with writes of clients exists, so this node founds none.
     pub knows_cluster: bool,
-    /// The other members of the store that it was asked to give up. It does not join through them.
+    /// The other members of the store that it was asked to give up. It neither joins through them nor copies from them.
     pub avoided: Vec<NodeId>,
     /// For a node that has left and still has its store: a person has asked it to join again.
     #[serde(default)]

@@ -29,6 +29,8 @@ const BATCH_BYTES: usize = 512 << 10;
 const BATCH_RECORDS: usize = 500;
 /// How long the node may take to sync with all members.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(20);
+/// A longer wait is reported.
+const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Merge the old store of a node, or a backup, into the cluster, without replacing anything newer.
@@ -235,10 +237,16 @@ impl Merging {
 
     async fn send(&mut self, offers: Vec<Offer>) -> CommandResult {
         let body = MergeBatch { offers, ..self.empty_batch.clone() }.encode();
-        let deadline = monotonic() + self.sync_timeout;
+        let began = monotonic();
+        let deadline = began + self.sync_timeout;
+        let mut has_reported = false;
         let Merged { unchanged, records } = loop {
             match self.client.merge(body.clone(), self.summary.dry_run).await {
                 Err(error) if error.status() == Some(503) && monotonic() < deadline => {
+                    if monotonic() > began + PATIENCE && !std::mem::replace(&mut has_reported, true)
+                    {
+                        output::notice("waiting until the node has synced with all members");
+                    }
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 merged => break merged?,

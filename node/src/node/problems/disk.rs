@@ -8,7 +8,7 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
         Problem::new(
             Code::StoreKept,
             "this node has started over, and keeps its earlier store: that may have writes that the cluster lacks",
-            "merge or delete it with `kvs cluster kept` on this node's machine",
+            "on this node's machine, run `kvs cluster merge`, and then `kvs cluster kept --delete`",
         )
     });
     facts.disk.space.and_then(lack_of_space).into_iter().chain(kept).collect()

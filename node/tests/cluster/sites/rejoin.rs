@@ -34,6 +34,8 @@ async fn a_removed_site_comes_back_with_one_rejoin_and_one_merge() {
     remove_iad(&sites.fra[0]).await;
     fra[0].put("fra", "1").await;
     sites.proxy.repair();
+    wait_for_link_error(&fra[0], "site iad was removed").await;
+    assert!(refusal(&sites.fra[0], ["cluster", "rejoin", "--yes"]).contains("nothing"));
     wait_for_link_error(&iad[1], ADVICE).await;
     for (at, node) in iad.iter().enumerate() {
         node.put(&format!("iad/{at}"), "1").await;
@@ -55,6 +57,26 @@ async fn a_removed_site_comes_back_with_one_rejoin_and_one_merge() {
         assert_eq!(node.status().await.unwrap().kept_stores.len(), 1);
     }
     replicate(&fra, &iad, "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_returns_while_its_site_rejoins_neither_blocks_it_nor_is_copied() {
+    let sites = TwoSites::<1, 2>::new("");
+    let (fra, [asked, away]) = sites.start().await;
+    sites.proxy.cut();
+    remove_iad(&sites.fra[0]).await;
+    away.put("unmerged", "1").await;
+    away.stop().await;
+    sites.proxy.repair();
+    wait_for_link_error(&asked, ADVICE).await;
+    let before = wait::until("the site rejoins", async || asked.client().rejoin_site().await).await;
+    sites.proxy.cut();
+    asked.wait_for_status("a new id", |status| status.node != before.node).await;
+    let iad = [asked, sites.iad[1].start_ready().await];
+    sites.proxy.repair();
+    iad[1].wait_for_status("its kept store", |status| !status.kept_stores.is_empty()).await;
+    all_linked(&fra, &iad).await;
+    assert_eq!(fra[0].text("unmerged").await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
