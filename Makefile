@@ -68,6 +68,7 @@ setup: ## install the compilers, if they are missing
 	@scripts/setup build
 
 test: setup ## run the tests of the workspace, which need nothing but compilers
+	@echo "Building and running the tests: up to 35 minutes the first time on two cores" >&2
 	@$(TEST) --no-fail-fast
 
 lint: ## run the linters and type checkers of all languages
