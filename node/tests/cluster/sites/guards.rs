@@ -11,6 +11,8 @@ use crate::support::{
 };
 
 async fn reports_twin(node: &Process, code: &str) {
+    node.wait_for_problem(code).await;
+    // That may have been the report about another node.
     wait::until("`kvs_twin` is 1", async || node.metrics().await.contains("\nkvs_twin 1\n")).await;
     let problems = node.problems().await.unwrap();
     assert!(problems.iter().any(|one| one.code == code && one.node.is_none()), "{problems:?}");
