@@ -64,7 +64,7 @@ test("a site that was removed is not advised to remove the site that refuses it"
   await summary.getByText("kvs cluster remove --site ams").waitFor();
   await vi.waitFor(() => kept.kvs("site", "forget", "lon", "--yes"), { timeout: 60_000, interval: 1_000 });
   removed.reload({});
-  await summary.getByText("join again").waitFor();
+  await summary.getByText("kvs cluster rejoin").first().waitFor();
   expect(await summary.innerText()).toContain("The site ams is not connected");
   expect(await summary.innerText()).not.toContain("kvs cluster remove --site");
   await close(page);
