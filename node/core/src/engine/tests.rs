@@ -22,7 +22,7 @@ use crate::format::Format;
 use crate::key::RecordId;
 use crate::members::{Member, NodeRecord};
 use crate::reconciliation::{IndexRow, Reconciler, Replica};
-use crate::seen::Interval;
+use crate::seen::{Interval, Seen};
 use crate::version::Version;
 use crate::watermarks::Watermarks;
 use crate::wire::{Admission, EncodedVersion, Hello, HorizonId, Refusal, VersionBatch};
@@ -40,6 +40,8 @@ struct Empty {
     /// Up to where tombstones and expired values were purged.
     purged: Timestamp,
     is_unused: bool,
+    /// The last one that was written.
+    receipt: Seen,
 }
 
 impl Replica for Empty {
@@ -145,7 +147,8 @@ impl Host for Empty {
         Ok(())
     }
 
-    fn write_receipts(&mut self, _: &[Member], _: &crate::seen::Seen) -> Result<(), Infallible> {
+    fn write_receipts(&mut self, _: &[Member], seen: &Seen) -> Result<(), Infallible> {
+        self.receipt = seen.clone();
         Ok(())
     }
 

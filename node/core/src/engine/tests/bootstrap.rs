@@ -55,3 +55,20 @@ fn a_delayed_hello_does_not_make_a_node_take_its_cluster_for_empty() {
     answer(&mut engine, &mut host, admitted());
     assert_eq!(engine.phase(), Phase::Bootstrapping);
 }
+
+#[test]
+fn a_receipt_that_is_written_before_the_first_sync_covers_what_was_copied() {
+    let (mut engine, mut host) = joining();
+    let copied = Timestamp::at(at(1).wall);
+    let watermarks = Watermarks { replicated_up_to: copied, ..Watermarks::default() };
+    let PeerResponse::Admitted(mut admission) = admitted() else { unreachable!() };
+    admission.members.push(joined(3));
+    admission.watermarks = watermarks;
+    host.members = admission.members.iter().cloned().collect();
+    answer(&mut engine, &mut host, PeerResponse::Admitted(admission));
+    let last_page = PeerResponse::FetchedAll(watermarks, VersionBatch::pack(&[]), None);
+    answer(&mut engine, &mut host, last_page);
+    assert_eq!(engine.phase(), Phase::Syncing);
+    engine.step(Input::Forget(node(3)), at(3), 0, &mut host);
+    assert_eq!(host.receipt.complete_up_to(), copied);
+}
