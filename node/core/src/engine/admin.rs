@@ -73,7 +73,7 @@ impl Engine {
             |member: &Member| Member { state: MemberState::Forgotten, ..member.clone() };
         let records: Vec<Member> = self.members.joined().filter(is_named).map(forgotten).collect();
         if !records.is_empty() {
-            host.write_receipts(&records, &self.own_seen(host))?;
+            host.write_receipts(&records, &self.receipt(host))?;
             host.write_members(&records, &[])?;
             self.reload_members(now, host)?;
             host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;

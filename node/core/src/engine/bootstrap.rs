@@ -94,7 +94,7 @@ impl Engine {
             return Ok(PeerResponse::Refused(Refusal::NoLongerMember));
         }
         if let Some(earlier) = self.members.get(hello.node) {
-            host.write_receipts(std::slice::from_ref(earlier), &self.own_seen(host))?;
+            host.write_receipts(std::slice::from_ref(earlier), &self.receipt(host))?;
         }
         let member = Member {
             node: hello.node,

@@ -92,6 +92,13 @@ impl Engine {
         seen
     }
 
+    /// See [`Member::receipt`]. Until a new node has started a sync, only its watermark tells what it has copied.
+    pub(super) fn receipt<H: Host>(&self, host: &H) -> Seen {
+        let mut seen = self.own_seen(host);
+        seen.raise_complete_up_to(self.tracker.replicated_up_to());
+        seen
+    }
+
     /// Everything up to the watermark is here, and what is before the purge horizon is everywhere.
     pub(super) fn raise_seen(&mut self) {
         let replicated_up_to = self.tracker.replicated_up_to();

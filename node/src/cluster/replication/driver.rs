@@ -28,6 +28,8 @@ use crate::database::Database;
 
 /// Requests that may wait for the thread. Further senders wait.
 const QUEUE: usize = 256;
+/// How long the removal of a member waits for syncs that are due. The operator gives up a request after 3 s.
+const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 /// The engine is not woken more often than this for work that it has due at once.
 const MIN_WAKE_INTERVAL: Duration = Duration::from_millis(2);
 /// How often the status is saved for the time in which the thread may wait for a hung disk.
@@ -94,6 +96,10 @@ impl EngineHandle {
 
     /// Takes [`Input::Forget`] or [`Input::ForgetSite`]. Nothing if the store failed: the members may be forgotten or not.
     pub async fn forget(&self, input: Input) -> Option<Result<(), ForgetError>> {
+        // The receipt should cover what the other members have received too, or a merge could bring deleted keys back.
+        let mut snapshot = self.snapshot();
+        let compared = snapshot.wait_for(|latest| !latest.coverage.awaits_seen);
+        drop(tokio::time::timeout(RECEIPT_WAIT, compared).await);
         self.call(|reply| Request::Forget { input, reply }).await
     }
 
