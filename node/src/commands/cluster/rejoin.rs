@@ -9,7 +9,7 @@ use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::Client;
 use kvs_client::full::{ClusterStatus, PeerStatus};
-use kvs_system::config::Environment;
+use kvs_system::config::{Environment, existing};
 use kvs_system::time::monotonic;
 use uuid::Uuid;
 
@@ -25,7 +25,8 @@ use crate::commands::offline::ResetIdentity;
 /// On a node of a site whose link is refused, this makes all reachable nodes of the site rejoin. On a node that has left, or
 /// that reaches a store which was founded apart, it is for this node only.
 ///
-/// With CONFIG, it prepares a stopped node, which rejoins when it starts. Use that for a copy of another node's disk.
+/// With CONFIG, it prepares a stopped node, which rejoins when it starts. Use that for a copy of another node's disk, with
+/// --discard if the copy has served a recovery drill: the revocations of the drill would otherwise reach the cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -51,6 +52,13 @@ pub(super) struct Rejoin {
 
 impl Rejoin {
     pub(super) fn run(self, environment: Environment) -> CommandResult {
+        if let Some(named) = self.config.as_deref().filter(|named| existing(named).is_none()) {
+            return Err(Failure::usage(format!(
+                "there is no configuration {}; run this command on the machine of the node that is to rejoin, \
+                 and name its file only if it is stopped",
+                named.display()
+            )));
+        }
         if self.config.is_some() {
             return ResetIdentity::of(self.config, self.discard, self.yes).run(environment);
         }
@@ -93,7 +101,8 @@ impl Rejoin {
         names.push(before.name.clone());
         let question = format!(
             "The nodes of site {} ({}) will keep their stores as backups, and serve nothing until they have \
-             copied the data of another site. Continue?",
+             copied the data of another site. Their present ids are then removed from the cluster, so these \
+             nodes must not be copies of a site that still exists. Continue?",
             before.site.as_deref().unwrap_or_default(),
             names.join(", ")
         );

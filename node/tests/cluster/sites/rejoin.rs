@@ -42,6 +42,9 @@ async fn a_removed_site_comes_back_with_one_rejoin_and_one_merge() {
     }
     let unconfirmed = sites.iad[1].attempt(["cluster", "rejoin"]);
     assert_eq!(unconfirmed.status.code(), Some(2), "{unconfirmed:?}");
+    let mistyped = sites.iad[1].attempt(["cluster", "rejoin", "iad"]);
+    let advice = String::from_utf8(mistyped.stderr).unwrap();
+    assert!(advice.contains("on the machine of the node that is to rejoin"), "{advice}");
 
     let shown = sites.iad[1].run(["cluster", "rejoin", "--yes"]);
     assert!(shown.contains("which has 4 members"), "{shown}");
