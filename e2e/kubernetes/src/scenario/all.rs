@@ -374,7 +374,8 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "site-lifecycle",
         criteria: "two sites rotate their secret; a copy has no links; a site that lost all disks copies the data \
-                   again; a site that has left stays out; a forgotten site is refused and keeps its data",
+                   again; a site that has left stays out; a forgotten site is refused, keeps its data, and \
+                   comes back with one rejoin and one merge",
         gate: false,
         requires: &[Requirement::Machines],
         run: |testbed, namespace| Box::pin(sites::lifecycle::run(testbed, namespace)),

@@ -47,10 +47,11 @@ async fn procedures(fra: &Cluster, iad: &Cluster, copy: &str) -> Outcome {
     leave(fra, iad).await?;
     invite(fra, iad).await?;
     let refusal = forget(fra, iad).await?;
+    let rejoined = rejoin(fra, iad).await?;
     Ok(format!(
         "secret rotated in {rotated:.0?} without a failed request; a copy has no links; the first site had its data \
          back {recovered:.0?} after losing all disks; a site left, stayed out, and joined again by invitation; once \
-         forgotten, it kept its data and reported {refusal}",
+         forgotten, it kept its data and reported {refusal}; it rejoined and merged in {rejoined:.0?}",
     ))
 }
 
@@ -151,6 +152,25 @@ async fn forget(fra: &Cluster, iad: &Cluster) -> Outcome {
     let (refusal, _) = iad.wait_for_condition("Linked", "False", "removed", WITHIN).await?;
     wait_for_value(iad, "first", "1").await?;
     Ok(refusal)
+}
+
+async fn rejoin(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
+    say("making the forgotten site rejoin");
+    iad.kvs(&["put", "apart", "1"]).await?;
+    let began = Instant::now();
+    iad.kvs(&["cluster", "rejoin", "--yes"]).await?;
+    iad.kvs(&["cluster", "merge"]).await?;
+    wait_for_value(fra, "apart", "1").await?;
+    let took = began.elapsed();
+    iad.wait_for_condition("Degraded", "True", "StoreKept", WITHIN).await?;
+    for pod in ["db-0", "db-1"] {
+        iad.kvs_in(pod, &["cluster", "merge"]).await?;
+        iad.kvs_in(pod, &["cluster", "kept", "--delete", "--yes"]).await?;
+    }
+    iad.wait_for_condition("Degraded", "False", "", WITHIN).await?;
+    iad.wait_until_settled(REPLICAS, WITHIN).await?;
+    wait_for_links([fra, iad], "True", "").await?;
+    Ok(took)
 }
 
 async fn set_mode(site: &Cluster, mode: &str, pods: i32) -> Result<Duration, Failure> {
