@@ -75,13 +75,23 @@ fn a_recursive_delete_or_move_fails_while_hidden_keys_remain_and_does_not_name_t
 fn a_user_with_scopes_for_a_part_gets_the_same_answer_whatever_the_rest_has() {
     let node = Shared::new();
     let ann = node.user("ann", &["read:home/open", "delete:home/open"]);
-    let with_secret = node.kvs(&ann, "rm -r home --yes").code(1);
+    let with_secret = node.kvs(&ann, "rm -r home --yes --json").success();
     one_line(&with_secret, ["may have keys", "your scopes"]);
+    assert!(stdout(&with_secret).contains(r#""complete":null"#), "{with_secret}");
+    assert!(!node.has("home/open/a") && node.has("home/secret/b"));
     node.machine.run(["put", "home/open/a", "1"]);
     node.kvs(&ann, "rm -r home/open --yes").success();
     node.machine.run(["put", "home/open/a", "1"]);
     node.machine.run(["rm", "home/secret/b"]);
-    node.kvs(&ann, "rm -r home --yes").code(1).stderr(stderr(&with_secret));
+    node.kvs(&ann, "rm -r home --yes").success().stderr(stderr(&with_secret));
+}
+
+#[test]
+fn hidden_keys_within_the_scopes_fail_a_delete_of_a_prefix_above_them() {
+    let node = Shared::new();
+    let ann = node.user("ann", &["read:home", "delete:home"]);
+    one_line(&node.kvs(&ann, "rm -r / --yes").code(1), ["may not read", "not deleted"]);
+    assert!(!node.has("home/open/a") && node.has("home/secret/b"));
 }
 
 #[test]
