@@ -19,8 +19,8 @@ const BATCH: usize = 500;
 /// Delete keys.
 ///
 /// The node keeps older versions in the history of a key for some time: `kvs restore KEY` restores the last one.
-/// With -r, the exit code is 1 if keys remain, because they changed meanwhile or you may not delete or read them, or if
-/// your scopes cover only a part of the keys below.
+/// With -r, the exit code is 1 if keys remain, because they changed meanwhile or you may not delete or read them. Keys
+/// outside your scopes are not deleted, and do not affect the exit code.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -82,7 +82,7 @@ impl Delete {
             let found = subtree(client, key).await?;
             empty.extend(found.is_empty().then_some(key.as_str()));
             items.extend(found);
-            omitted.extend(hidden::omitted(client, key).await?);
+            omitted.push(hidden::exist(client, key).await?);
         }
         let nothing = format!("there is no key at or below {} that you may read", empty.join(", "));
         if items.is_empty() {
@@ -100,9 +100,11 @@ impl Delete {
         self.report(items.len() - kept.len(), &kept, &omitted)
     }
 
-    fn report(&self, deleted: usize, kept: &[String], omitted: &[String]) -> CommandResult {
+    /// `omitted` has the result of [`hidden::exist`] for each key.
+    fn report(&self, deleted: usize, kept: &[String], omitted: &[Option<bool>]) -> CommandResult {
         if self.remote.json {
-            let complete = kept.is_empty() && omitted.is_empty();
+            let remains = !kept.is_empty() || omitted.contains(&Some(true));
+            let complete = (remains || !omitted.contains(&None)).then_some(!remains);
             let summary =
                 serde_json::json!({ "deleted": deleted, "kept": kept, "complete": complete });
             output::even_if_closed(output::json(&summary))?;
@@ -116,7 +118,8 @@ impl Delete {
                 if kept.len() == 1 { "" } else { ", …" }
             )
         });
-        let omitted = omitted.iter().map(|why| format!("{why}; those were not deleted"));
+        let omitted = self.keys.iter().zip(omitted).filter(|(_, exist)| **exist == Some(true));
+        let omitted = omitted.map(|(key, _)| hidden::describe(key, "deleted"));
         let reasons: Vec<String> = refused.into_iter().chain(omitted).collect();
         if reasons.is_empty() { Ok(()) } else { Err(Failure::new(reasons.join("; "))) }
     }

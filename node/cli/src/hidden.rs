@@ -1,24 +1,39 @@
 //! Keys that a recursive command leaves unchanged, because its user cannot list them.
 
+use std::time::Duration;
+
 use kvs_client::{Client, ClientError};
 
 use crate::failure::is_unknown_request;
 use crate::{Failure, format, output};
 
-/// Says why the lists of the keys at and below `key` are incomplete, if they are or may be.
-pub(crate) async fn omitted(client: &Client, key: &str) -> Result<Option<String>, Failure> {
-    let key = key.trim_end_matches('/');
-    let place = format::prefix(key);
-    match client.has_hidden(key).await {
-        Ok(Some(false)) => Ok(None),
-        Ok(Some(true)) => Ok(Some(format!("{place} has keys that you may not read"))),
-        Ok(None) => Ok(Some(format!("{place} may have keys that your scopes do not let you read"))),
-        Err(ClientError::Problem(problem)) if is_unknown_request(&problem) => {
-            output::notice(format_args!(
-                "the node runs an earlier release, which does not report whether {place} has keys that you may not read"
-            ));
-            Ok(None)
+const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Whether there are such keys at or below `key`. If the node does not reveal that, prints a notice and returns `None`.
+///
+/// A command must not fail for `None`. A node never reveals whether keys exist outside the caller's scopes, so the command
+/// would fail every time, also if nothing remains.
+pub(crate) async fn exist(client: &Client, key: &str) -> Result<Option<bool>, Failure> {
+    let reason = loop {
+        match client.has_hidden(key.trim_end_matches('/')).await {
+            Ok(Some(exist)) => return Ok(Some(exist)),
+            Ok(None) => break "are outside your scopes",
+            Err(ClientError::Problem(problem)) if is_unknown_request(&problem) => {
+                break "you may not read, which a node of an earlier release does not report";
+            }
+            Err(error) if error.status() == Some(429) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
+            Err(error) => return Err(error.into()),
         }
-        Err(error) => Err(error.into()),
-    }
+    };
+    output::notice(format_args!(
+        "this covers only the keys that you may read; {} may have keys that {reason}",
+        format::prefix(key.trim_end_matches('/'))
+    ));
+    Ok(None)
+}
+
+/// The message for such keys. `done` is what has happened to the others, such as `deleted`.
+pub(crate) fn describe(key: &str, done: &str) -> String {
+    let place = format::prefix(key.trim_end_matches('/'));
+    format!("{place} has keys that you may not read; those were not {done}")
 }

@@ -72,7 +72,7 @@ struct Target {
     /// Key, such as home/room
     key: String,
 
-    /// Also change each key below; the exit code is 1 if you may not read all of them
+    /// Also change each key below; the exit code is 1 if a mode hides some of them from you
     #[arg(short = 'R', long)]
     recursive: bool,
 
@@ -179,7 +179,7 @@ impl Target {
             return self.patch_key(&client, &self.key, &patch).await;
         }
         // Keys that only this change hides inherit it, and keys that it reveals are listed below.
-        let omitted = hidden::omitted(&client, &self.key).await?;
+        let had_hidden = hidden::exist(&client, &self.key).await? == Some(true);
         self.patch_key(&client, &self.key, &patch).await?;
         let mut visited = HashSet::from([self.key.clone()]);
         let mut below = client.tree_all(&self.key, TreeOptions::default());
@@ -189,12 +189,11 @@ impl Target {
                 self.patch_key(&client, &item.key, &patch).await?;
             }
         }
-        match omitted {
-            Some(why) if !self.is_all_readable(&client).await => Err(Failure::new(format!(
-                "{why}; those were not changed, except for what they inherit"
-            ))),
-            _ => Ok(()),
+        if had_hidden && !self.is_all_readable(&client).await {
+            let done = "changed, except for what they inherit";
+            return Err(Failure::new(hidden::describe(&self.key, done)));
         }
+        Ok(())
     }
 
     /// A node does not reveal hidden keys below a key that is itself hidden.

@@ -101,7 +101,8 @@ impl Client {
     }
 
     /// Whether there are values at or below a prefix that the caller may not read, and that lists therefore omit. The node
-    /// reveals that only to callers who may change keys there. `None` if the caller's scopes cover only a part of the prefix.
+    /// reveals that only to callers who may change keys there. `None` if the caller's scopes cover only a part of the prefix,
+    /// and that part has none.
     pub async fn has_hidden(&self, prefix: &str) -> Result<Option<bool>, ClientError> {
         #[derive(serde::Deserialize)]
         struct Response {

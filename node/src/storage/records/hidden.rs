@@ -5,7 +5,7 @@
 //! within a segment, it would let a caller search for the names.
 
 use kvs_core::access::Action;
-use kvs_core::{Kind, Prefix, Right};
+use kvs_core::{Key, Kind, Prefix, Right};
 
 use super::acl::ListAccess;
 use super::{View, head_of, record_of};
@@ -13,7 +13,7 @@ use crate::storage::store::{Column, StoreError};
 
 impl View<'_> {
     /// Whether there are such values at or below `prefix`. It is false for a caller who may neither write at a prefix that
-    /// they can read nor delete a value there, and `None` if their scopes do not let them read all of the prefix.
+    /// they can read nor delete a value there. If their scopes cover only parts of the prefix, it is true or `None`.
     pub fn has_hidden(&self, prefix: &Prefix) -> Result<Option<bool>, StoreError> {
         let scopes = self.caller.scopes();
         let has_scope = |right| match prefix {
@@ -24,6 +24,13 @@ impl View<'_> {
             return Ok(Some(false));
         }
         if !has_scope(Right::Read) {
+            // The caller could ask for each of these parts. Nothing is revealed about the rest.
+            let parts = scopes.prefixes(Right::Read).filter_map(|path| Key::client(path).ok());
+            for part in parts.filter(|part| prefix.covers(part)) {
+                if self.has_hidden(&Prefix::Under(part))? == Some(true) {
+                    return Ok(Some(true));
+                }
+            }
             return Ok(None);
         }
         if has_scope(Right::ReadResources) {

@@ -19,7 +19,7 @@ use crate::storage::records::{
 /// The description of the parameter `hidden`.
 const HIDDEN: &str = "Add the field `hidden`: whether there are values at or below the prefix now that the caller may \
                       not read. It can only be true if the caller may delete a value there, or may read the prefix and \
-                      has the scope `write` on it. It is missing without the scope `read` on the whole prefix.";
+                      has the scope `write` on it. Without the scope `read` on the whole prefix, it is true or missing.";
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_limit()?;
