@@ -78,6 +78,66 @@ async fn another_store_is_followed_only_once_all_nodes_have_one() {
     assert_eq!(own.client.session().as_deref(), Some("seen"));
 }
 
+/// Lets two minutes pass. Returns whether the store counts as replaced within the next rounds over two nodes.
+async fn is_replaced_later(follow: &mut Follow) -> bool {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_mins(2)).await;
+    tokio::time::resume();
+    is_replaced(follow).await
+}
+
+async fn is_replaced(follow: &mut Follow) -> bool {
+    for _ in 0..5 {
+        if matches!(follow.next_event().await, FollowEvent::StoreReplaced) {
+            return true;
+        }
+    }
+    false
+}
+
+#[tokio::test]
+async fn another_store_is_followed_after_a_wait_if_the_own_node_stays_dead() {
+    for (status, is_dead) in [(502, true), (429, false)] {
+        let (own_server, own) = node("own", stream_of("own")).await;
+        let (other_server, other) = node("other", stream_of("other")).await;
+        refuse_sessions(&other_server, SESSION_INVALID, 400).await;
+        let mut follow = follow(&own, &other).await;
+        assert_eq!(next_key(&mut follow).await, "own");
+
+        let failing = Mock::given(any()).respond_with(ResponseTemplate::new(status));
+        failing.with_priority(1).mount(&own_server).await;
+        assert!(!is_replaced(&mut follow).await);
+        assert_eq!(is_replaced_later(&mut follow).await, is_dead);
+        if is_dead {
+            assert_eq!(next_key(&mut follow).await, "other");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_wait_for_the_own_store_begins_anew_with_each_connection() {
+    let (_own_server, own) = node("own", stream_of("own")).await;
+    let (other_server, other) = node("other", stream_of("other")).await;
+    refuse_sessions(&other_server, SESSION_INVALID, 400).await;
+    let mut follow = follow(&own, &other).await;
+    assert!(!is_replaced(&mut follow).await);
+    assert!(!is_replaced_later(&mut follow).await);
+}
+
+#[tokio::test]
+async fn a_follower_of_a_source_waits_for_a_dead_node_without_a_limit() {
+    let (_own_server, own) = node("own", ResponseTemplate::new(502)).await;
+    let (other_server, other) = node("other", stream_of("other")).await;
+    refuse_sessions(&other_server, SESSION_INVALID, 400).await;
+    own.client.join_session("seen");
+    let mut follow =
+        Follow::new(Arc::new(Listed(Mutex::new(vec![own.clone(), other]))), &own.client);
+    follow.watch(ChangesQuery::new([""]));
+    follow.finish_start();
+    assert!(!is_replaced(&mut follow).await);
+    assert!(!is_replaced_later(&mut follow).await);
+}
+
 #[tokio::test]
 async fn a_node_that_lacks_the_session_is_followed_only_if_it_knows_the_cursor() {
     for (status, expected) in [(200, "behind"), (409, "own")] {
