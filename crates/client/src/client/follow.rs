@@ -27,11 +27,14 @@ use crate::{
 const MAX_SILENCE: Duration = Duration::from_secs(6);
 /// A connection that lasts this long ends an outage.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
+/// How long the follower of a client waits for servers that fail, while the others have another store. After a restore, one
+/// may be dead for good. The wait outlasts a restart, during which one wrong address must not lead to another store.
+const STORE_WAIT: Duration = Duration::from_mins(1);
 /// The status of a request with a cursor from which the node cannot continue.
 const CURSOR_UNKNOWN: u16 = 409;
 
 /// A [`Watch`] that continues on the next server when its node is down, frozen or cut off. It changes to another store than
-/// that of its session only if all servers have another one.
+/// that of its session only if all servers have another one or, for [`Client::follow`], if the rest have failed for a minute.
 pub struct Follow {
     /// Has the session and the options of all requests.
     client: Client,
@@ -58,7 +61,7 @@ pub enum FollowEvent {
     Leaving,
     /// The connection or the attempt to connect has failed. Another attempt follows.
     Failed(ClientError),
-    /// No node has the store of the session any longer. A new session begins, and nothing counts that was read before.
+    /// No node serves the store of the session any longer. A new session begins, and nothing counts that was read before.
     StoreReplaced,
 }
 
@@ -94,7 +97,7 @@ impl Follow {
     /// A follower of the nodes of `source`, which shares the session of `client`. It connects in [`Self::next_event`].
     ///
     /// Until [`Self::finish_start`], it accepts any store, and requires a node that has what the session has seen, unless that is
-    /// [optional](Client::with_optional_session).
+    /// [optional](Client::with_optional_session). Afterwards, it waits without a limit for nodes that may have its store.
     pub fn new(source: Arc<dyn Endpoints>, client: &Client) -> Self {
         Self {
             client: Client { last_response: Arc::default(), ..client.clone() },
@@ -111,7 +114,9 @@ impl Follow {
     pub(super) fn of(client: &Client) -> Self {
         let own = Client { sessions: Arc::default(), ..client.clone() };
         own.join_session(&client.session().unwrap_or_default());
-        Self::new(Servers::of(client), &own)
+        let mut follow = Self::new(Servers::of(client), &own);
+        follow.rotation.store_wait = STORE_WAIT;
+        follow
     }
 
     /// Makes the first connection to this node, without asking the source.
@@ -282,10 +287,7 @@ impl Follow {
         opened.map_err(|_elapsed| self.no_response())??;
         let connection = self.connection.insert(Connection::new());
         connection.note_contact(client.cut_off().filter(|_| self.watch.is_some()));
-        // While the node is cut off, the search must not return to nodes of another store.
-        if connection.cut_off.is_none() {
-            self.rotation.forget_other_stores();
-        }
+        self.rotation.note_connection(connection.cut_off.is_some());
         Ok(Some(FollowEvent::Connected(node)))
     }
 

@@ -1,6 +1,6 @@
 //! Chooses the node for each connection of a follower, and the pause before it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,9 +23,13 @@ pub(super) struct Rotation {
     /// How many nodes the source listed last.
     count: usize,
     /// Nodes that are not tried again before all others have failed too.
-    failed: BTreeSet<String>,
+    failed: BTreeMap<String, ErrorClass>,
     /// Nodes that do not know the session.
     other_stores: BTreeSet<String>,
+    /// Since when each attempt at all nodes has found only other stores.
+    lost_since: Option<Instant>,
+    /// How long that may last before the store counts as replaced.
+    pub(super) store_wait: Duration,
     /// Failures since the last connection that lasted.
     pub(super) failures: usize,
     pub(super) retry_at: Instant,
@@ -37,15 +41,17 @@ impl Rotation {
             source,
             current: None,
             count: 1,
-            failed: BTreeSet::new(),
+            failed: BTreeMap::new(),
             other_stores: BTreeSet::new(),
+            lost_since: None,
+            store_wait: Duration::MAX,
             failures: 0,
             retry_at: Instant::now(),
         }
     }
 
-    /// Returns the current node, or else the fittest one for a session. Returns `None` once after all nodes have turned out to
-    /// have another store, as after a restore from a backup.
+    /// Returns the current node, or else the fittest one for a session. Returns `None` once if the store was replaced, as
+    /// by a restore from a backup: all nodes have another one, or those that do not have failed for too long.
     pub(super) async fn choose(&mut self, session: &str) -> Result<Option<Endpoint>, ClientError> {
         if self.current.is_some() {
             return Ok(self.current.clone());
@@ -55,18 +61,28 @@ impl Rotation {
             return Err(retry::unavailable("there is no node".to_owned()));
         }
         self.count = nodes.len();
-        if nodes.iter().all(|node| self.failed.contains(&node.name)) {
-            self.failed.clear();
-        }
-        if nodes.iter().all(|node| self.other_stores.contains(&node.name)) {
+        let is_round_over = nodes.iter().all(|node| self.failed.contains_key(&node.name));
+        let is_overdue = is_round_over && self.end_round() > self.store_wait;
+        if is_overdue || nodes.iter().all(|node| self.other_stores.contains(&node.name)) {
             self.other_stores.clear();
             self.failed.clear();
+            self.lost_since = None;
             return Ok(None);
         }
-        nodes.retain(|node| !self.failed.contains(&node.name));
+        nodes.retain(|node| !self.failed.contains_key(&node.name));
         let fittest = if nodes.len() > 1 { Endpoint::fittest(&nodes, session).await } else { None };
         self.current = Some(nodes.swap_remove(fittest.map_or(0, |(_, index)| index)));
         Ok(self.current.clone())
+    }
+
+    /// Makes all nodes eligible again. Returns for how long only other stores have been found.
+    fn end_round(&mut self) -> Duration {
+        let failed = std::mem::take(&mut self.failed);
+        let has = |wanted| failed.values().any(|class| *class == wanted);
+        // A node that is busy is alive, and may have the store.
+        let is_lost = has(ErrorClass::OtherStore) && !has(ErrorClass::Busy);
+        self.lost_since = is_lost.then(|| self.lost_since.unwrap_or_else(Instant::now));
+        self.lost_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Ends once there is a node to change to from the current one, which is cut off. Its address can be the same: that of a
@@ -102,7 +118,7 @@ impl Rotation {
             if class == ErrorClass::OtherStore {
                 self.other_stores.insert(node.name.clone());
             }
-            self.failed.insert(node.name);
+            self.failed.insert(node.name, class);
         }
         self.failures += 1;
         let pause = retry::backoff(self.failures, self.count, class);
@@ -114,7 +130,11 @@ impl Rotation {
         self.failures = 0;
     }
 
-    pub(super) fn forget_other_stores(&mut self) {
-        self.other_stores.clear();
+    pub(super) fn note_connection(&mut self, is_cut_off: bool) {
+        self.lost_since = None;
+        // While the node is cut off, the search must not return to nodes of another store.
+        if !is_cut_off {
+            self.other_stores.clear();
+        }
     }
 }
