@@ -7,7 +7,7 @@ use kvs_config::{POD_FILE, POD_LIVE_FILE};
 use kvs_system::config::PACKAGED_FILE;
 
 use super::growth::start;
-use crate::support::{Foreground, Machine, free_port, namespace, stdout};
+use crate::support::{Foreground, Machine, free_port, namespace, one_line, stdout};
 
 /// Starts a node whose configuration file exists. It is given the port for its options.
 type Start = fn(&Machine, &str) -> Option<Foreground>;
@@ -36,7 +36,6 @@ type Commands = &'static [(&'static str, &'static str)];
 const REQUESTS: Commands =
     &[("put own 7", ""), ("get own --local FILE", "7"), ("token create --root", "ey")];
 const BY_NAME: Commands = &[("get own --local config", "7")];
-/// In a pod, the operator owns the configuration instead.
 const CHANGES_OF_CONFIGURATION: Commands = &[
     ("edge join edge.json", "catalog"),
     ("edge leave --yes", "has left its hub"),
@@ -108,5 +107,38 @@ fn requests_find_the_node_of_a_pod() {
     let pod: Start = |machine, _| {
         Some(ready(machine.spawn_without_home(["run", POD_FILE, "--live", POD_LIVE_FILE])))
     };
-    with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS]));
+    with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS, CHANGES_OF_CONFIGURATION]));
+}
+
+#[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
+fn commands_that_change_the_configuration_of_a_pod_name_the_way_and_write_nothing() {
+    with_own_etc(|| {
+        let (hub, machine) = (Machine::new(), Machine::new());
+        start(&hub, "hub", "");
+        machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
+        machine.file("db.invite", &hub.run(["cluster", "invite", "--address", "127.0.0.1"]));
+        machine.run(["cluster", "new", "--out", "plain.kvs"]);
+        let (port, data_dir) = (free_port(), machine.path("installed"));
+        let settings =
+            format!("port: {port}\ndigest_leaves: 65536\ndata_dir: {}\n", data_dir.display());
+        machine.file(POD_FILE, &settings);
+        // Kubernetes mounts a ConfigMap like this.
+        let mount = Command::new("mount").args(["-o", "remount,bind,ro", "none", "/etc"]).status();
+        assert!(mount.unwrap().success());
+        let _node = ready(machine.spawn_without_home(["run", POD_FILE]));
+        let files = || machine.files(".", "");
+        let before = files();
+        for command in [
+            "edge join edge.json",
+            "cluster join db.invite",
+            "cluster join plain.kvs",
+            "cluster invite",
+        ] {
+            let refused = machine.kvs([]).args(command.split(' ')).assert().code(1);
+            one_line(&refused, [POD_FILE, "spec.hub", "kubectl kvs invite"]);
+            assert_eq!(files(), before, "{command}");
+        }
+        assert!(!data_dir.join("edge.json").exists());
+    });
 }
