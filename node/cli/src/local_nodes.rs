@@ -153,7 +153,8 @@ impl<'a> LocalNodes<'a> {
 
     /// The configuration file that a command such as `kvs cluster join` changes.
     ///
-    /// The default is `config.yaml` in this folder, else the file of the package, else that of the only started node.
+    /// The default is the file of the pod, else `config.yaml` in this folder, else the file of the package, else that of the
+    /// only started node. In a pod, an earlier release may have left a `config.yaml` that no node uses.
     /// Files come before names, because a stopped node can be prepared too.
     pub fn file_to_change(&self, name: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
         if let Some(name) = name {
@@ -161,8 +162,10 @@ impl<'a> LocalNodes<'a> {
                 config::existing(name).or_else(|| Some(self.started_as(name)?.config.clone()))
             );
         }
-        let file =
-            [DEFAULT_FILE, PACKAGED_FILE].map(Path::new).into_iter().find_map(config::existing);
+        let file = [POD_FILE, DEFAULT_FILE, PACKAGED_FILE]
+            .map(Path::new)
+            .into_iter()
+            .find_map(config::existing);
         if file.is_none() && self.started.len() > 1 {
             let names: Vec<_> = self.started.iter().map(|node| shell_word(&node.name)).collect();
             return Err(Failure::new(format!(

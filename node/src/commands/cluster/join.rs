@@ -12,14 +12,14 @@ use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
-use kvs_config::{Seed, Settings};
+use kvs_config::{POD_FILE, Seed, Settings};
 use kvs_core::SiteName;
-use kvs_system::config::Environment;
+use kvs_system::config::{Environment, existing};
 use kvs_system::data_dir::DataLock;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::own_node::{Changes, OwnNode};
+use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
 use crate::backup::start_over::INVITATION;
 use crate::cluster::peer_port;
@@ -71,6 +71,9 @@ impl Join {
         let (config, flags) = (self.config.as_deref(), self.settings.0);
         if invitation.seed_nodes.is_empty() && invitation.links.is_empty() && !has(&flags, "links")
         {
+            let pod = existing(Path::new(POD_FILE));
+            let config = config.or(pod.as_deref());
+            config.map(check_changeable).transpose()?;
             let settings = sources(config, environment, flags)?.load()?.settings;
             return plain_file::join(&settings, &invitation.file, &self.file);
         }

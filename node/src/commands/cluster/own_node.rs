@@ -1,5 +1,6 @@
 //! The node of this machine whose configuration a command changes, such as `kvs cluster join`.
 
+use std::fs::OpenOptions;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::net::UnixStream;
@@ -11,7 +12,7 @@ use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::render::output::replace;
 use kvs_cli::{CommandResult, Failure, remote, terminal};
 use kvs_client::{Client, ClusterFile};
-use kvs_config::{Origin, Settings};
+use kvs_config::{Origin, POD_FILE, Settings};
 use kvs_system::config::{self, Environment};
 use kvs_system::data_dir::{SOCKET, is_in_use};
 use serde_json::{Value, json};
@@ -42,6 +43,7 @@ impl OwnNode {
         environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
+        check_changeable(&config)?;
         let started = LocalNodes::find(&environment).started_with(&config).cloned();
         let effective = sources(Some(&config), environment, flags)?.load()?;
         let is_of_file =
@@ -111,4 +113,16 @@ impl OwnNode {
         }
         Ok(())
     }
+}
+
+/// Kubernetes mounts the configuration of a pod read-only.
+pub(super) fn check_changeable(config: &Path) -> CommandResult {
+    if config != Path::new(POD_FILE) || OpenOptions::new().append(true).open(config).is_ok() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "cannot change {POD_FILE}, which Kubernetes provides to this pod; for a KvsCluster, use `spec.replicas` to \
+         add nodes, `kubectl kvs invite` to add a site, or `spec.hub` to make it an edge; for the chart kvs-edge, \
+         set `hub.secretName`"
+    )))
 }
