@@ -1,5 +1,10 @@
 //! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::net::UnixListener;
+
+use serde_json::{Value, json};
+
 use crate::support::{Machine, free_port, one_line, stderr, stdout, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
@@ -250,6 +255,36 @@ fn a_node_refuses_its_own_invitation() {
         ["made the invitation itself", "nothing was changed"],
     );
     assert_eq!(config(), before);
+}
+
+/// Takes the place of a running node at its admin socket, and has one response to all requests.
+fn answer_as(machine: &Machine, name: &str, status: u16, body: &Value) {
+    let socket = machine.path(&format!("data-{name}/admin.sock"));
+    let _absent = std::fs::remove_file(&socket);
+    let (listener, body) = (UnixListener::bind(socket).unwrap(), body.to_string());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            lines.take_while(|line| !line.is_empty()).for_each(drop);
+            // A command also connects only to see whether a node runs.
+            let _closed = write!(stream, "HTTP/1.1 {status} \r\nconnection: close\r\n\r\n{body}");
+        }
+    });
+}
+
+#[test]
+fn the_store_of_a_running_node_is_read_only_if_that_is_too_old_to_describe_it() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    let invitation = invite(&machine, "node1");
+    start(&machine, "node2", "");
+    machine.run(["put", "own", "1", "--local", "node2"]);
+    machine.run(["stop", "node2"]);
+
+    answer_as(&machine, "node2", 200, &json!({ "other_members": 2, "unused": true }));
+    one_line(&join(&machine, &invitation, "node2").assert().code(1), ["of another cluster"]);
+    answer_as(&machine, "node2", 404, &json!({}));
+    one_line(&join(&machine, &invitation, "node2").assert().code(2), ["data of its own"]);
 }
 
 #[test]
