@@ -16,6 +16,7 @@ mod site_leave;
 mod site_rejoin;
 mod start;
 mod status;
+mod store_summary;
 mod waiting;
 mod wrong_seeds;
 
@@ -43,6 +44,7 @@ pub use site_leave::LeaveSiteError;
 pub use site_rejoin::{RejoinSiteError, refusal_of_site};
 pub use start::{Plan, plan, start};
 pub use status::{convergence, has_recent_proof, phase_name};
+pub use store_summary::StoreSummary;
 
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{Credentials, PeerHandler, PeerMetrics, Trust};

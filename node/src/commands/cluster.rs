@@ -60,7 +60,7 @@ impl Cluster {
         match self.action {
             Action::New(new) => new.run(),
             Action::Invite(invite) => block_on(invite.run(environment)),
-            Action::Join(join) => join.run(environment),
+            Action::Join(join) => block_on(join.run(environment)),
             Action::Status(status) => block_on(status.run(&environment)),
             Action::Sync(sync) => block_on(sync.run(&environment)),
             Action::Mode(mode) => block_on(mode.run(&environment)),

@@ -182,6 +182,9 @@ pub static ROUTES: &[Route] = &[
     Route::get("cluster_status", "/cluster", Endpoint::Plain(&cluster::status))
         .access(Access::Reading(Right::ReadCluster))
         .describe(cluster::describe_status),
+    Route::get("cluster_store", "/cluster/store", Endpoint::Plain(&cluster::store))
+        .access(Access::Reading(Right::ReadCluster))
+        .describe(cluster::describe_store),
     Route::post("cluster_sync", "/cluster/sync", Endpoint::Plain(&cluster::sync))
         .access(CLUSTER)
         .describe(cluster::describe_sync),

@@ -8,23 +8,21 @@ use std::time::Duration;
 use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
+use kvs_cli::{CommandResult, Failure, output, terminal};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{POD_FILE, Seed, Settings};
-use kvs_core::SiteName;
 use kvs_system::config::{Environment, existing};
 use kvs_system::data_dir::DataLock;
+use reqwest::Method;
 use serde_json::json;
 use uuid::Uuid;
 
 use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
 use crate::backup::start_over::INVITATION;
-use crate::cluster::peer_port;
-use crate::cluster::replication::stored_members;
-use crate::storage::local;
+use crate::cluster::{StoreSummary, peer_port};
 use crate::storage::store::{RocksOptions, RocksStore};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,7 +64,7 @@ pub(super) struct Join {
 }
 
 impl Join {
-    pub(super) fn run(self, environment: Environment) -> CommandResult {
+    pub(super) async fn run(self, environment: Environment) -> CommandResult {
         let invitation = read(&self.file)?;
         let (config, flags) = (self.config.as_deref(), self.settings.0);
         if invitation.seed_nodes.is_empty() && invitation.links.is_empty() && !has(&flags, "links")
@@ -96,10 +94,11 @@ impl Join {
             let is_by_link = seeds.is_empty() || has(&flags, "seed_nodes") && !links.is_empty();
             check_reachable(if is_by_link { links } else { seeds })?;
         }
-        accept(&node, &invitation, &addresses, self.yes)?;
+        let store = find_store(&node.settings, client.as_ref()).await?;
+        accept(&node, store, &invitation, &addresses, self.yes)?;
         match client {
             Some(client) => {
-                block_on(restart_and_join(&client, &node.settings, invitation.file.cluster()))
+                restart_and_join(&client, &node.settings, invitation.file.cluster()).await
             }
             None => output::line(format_args!(
                 "the node of {} joins cluster {} when it starts",
@@ -169,7 +168,13 @@ fn check_reachable(seeds: &[Seed]) -> CommandResult {
 }
 
 /// Prepares the configuration and the data directory for the next start. All checks and questions come first.
-fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) -> CommandResult {
+fn accept(
+    node: &OwnNode,
+    store: Option<StoreSummary>,
+    invitation: &Invitation,
+    seeds: &[Seed],
+    yes: bool,
+) -> CommandResult {
     let (settings, cluster) = (&node.settings, invitation.file.cluster());
     if let Some(path) = &settings.cluster_file
         && !ClusterFile::load(path).is_ok_and(|file| file.cluster() == cluster)
@@ -177,7 +182,7 @@ fn accept(node: &OwnNode, invitation: &Invitation, seeds: &[Seed], yes: bool) ->
         return Err(plain_file::configured_error(path));
     }
     let is_own = invitation.links.is_empty() && seeds.iter().all(|seed| is_itself(seed, settings));
-    let is_member = check_store(settings, cluster, is_own, yes)?;
+    let is_member = check_store(store, settings, cluster, is_own, yes)?;
     let addresses = || seeds.iter().map(|seed| seed.host().parse::<IpAddr>().ok());
     let mut changes = Changes::new();
     if !addresses().all(|address| address.is_some_and(|address| address.is_loopback())) {
@@ -216,18 +221,13 @@ fn is_itself(seed: &Seed, settings: &Settings) -> bool {
 
 /// Returns whether the node has a store of this cluster. Asks before it gives up another one that clients wrote to.
 fn check_store(
+    store: Option<StoreSummary>,
     settings: &Settings,
     cluster: Uuid,
     is_own_invitation: bool,
     yes: bool,
 ) -> Result<bool, Failure> {
-    if !RocksStore::is_in(&settings.data_dir) {
-        return Ok(false);
-    }
-    // A running node may replace files while they are read, which looks like damage.
-    let first = FoundStore::read(settings);
-    let found =
-        (1..READ_ATTEMPTS).fold(first, |found, _| found.or_else(|_| FoundStore::read(settings)))?;
+    let Some(found) = store else { return Ok(false) };
     if found.cluster == Some(cluster) {
         if is_own_invitation && found.other_members == Some(0) {
             return Err(Failure::new(
@@ -250,35 +250,34 @@ fn check_store(
         ));
     }
     terminal::confirm(
-        yes || found.is_unused,
+        yes || found.unused,
         "This node has data of its own. It will keep that as a backup, and serve the data of the cluster \
          instead. Continue?",
     )?;
     Ok(false)
 }
 
-struct FoundStore {
-    cluster: Option<Uuid>,
-    /// The site at which the node is a member.
-    site: Option<SiteName>,
-    /// Nothing if the node is no member itself.
-    other_members: Option<usize>,
-    is_unused: bool,
-}
-
-impl FoundStore {
-    fn read(settings: &Settings) -> Result<Self, Failure> {
-        let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
-        let (identity, members) = (local::identity(&store)?, stored_members(&store)?);
-        let is_member = identity.as_ref().is_some_and(|identity| members.is_joined(identity.node));
-        let record = identity.as_ref().and_then(|identity| members.node(identity.node));
-        Ok(Self {
-            site: record.filter(|_| is_member).map(|record| record.site.clone()),
-            cluster: identity.and_then(|identity| identity.cluster),
-            other_members: is_member.then(|| members.joined().count() - 1),
-            is_unused: local::cluster::is_unused(&store)?,
-        })
+/// Asks a running node about its store. `None` if there is no store yet.
+async fn find_store(
+    settings: &Settings,
+    client: Option<&Client>,
+) -> Result<Option<StoreSummary>, Failure> {
+    if let Some(client) = client {
+        match client.call_route(Method::GET, "cluster/store", &()).await {
+            // Earlier releases lack this route.
+            Err(error) if error.status() == Some(404) => {}
+            answer => return Ok(Some(answer?)),
+        }
     }
+    if !RocksStore::is_in(&settings.data_dir) {
+        return Ok(None);
+    }
+    let read = || -> Result<_, Failure> {
+        let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
+        Ok(StoreSummary::read(&store)?)
+    };
+    // A running node of such a release may replace files while they are read, which looks like damage.
+    (1..READ_ATTEMPTS).fold(read(), |found, _| found.or_else(|_| read())).map(Some)
 }
 
 async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {

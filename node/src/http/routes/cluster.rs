@@ -13,7 +13,8 @@ use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, StoreSummary};
+use crate::database::ReadError;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult, Problem};
@@ -32,6 +33,20 @@ pub(crate) fn describe_status(operation: Description) -> Description {
         .summary("Returns the replication status of this node and its peers")
         .answers::<ClusterStatus>(200, "The replication status.")
         .refuses(&[404, 503])
+}
+
+/// `GET /cluster/store`: the cluster that the store belongs to, and whether it has data.
+pub(crate) async fn store(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let database = call.database().clone();
+    let reading = tokio::task::spawn_blocking(move || StoreSummary::read(database.store()));
+    json(&reading.await.map_err(ReadError::from)??)
+}
+
+pub(crate) fn describe_store(operation: Description) -> Description {
+    operation
+        .summary("Returns which cluster the store of this node belongs to, and whether it has data")
+        .answers::<StoreSummary>(200, "The summary of the store.")
 }
 
 /// `POST /cluster/sync`: starts a comparison with every reachable peer.

@@ -38,9 +38,8 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "list_audit_entries" | "audit_head" | "consul_read" | "consul_delete"
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
-        | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade" => {
-            (nothing(), 200)
-        }
+        | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade"
+        | "cluster_store" => (nothing(), 200),
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
