@@ -143,3 +143,37 @@ async fn the_api_reports_hidden_keys_only_to_callers_who_may_change_their_subtre
     }
     assert!(!node.has("home/open/a") && node.has("home/secret/b"));
 }
+
+#[test]
+fn a_rollback_fails_if_it_leaves_out_hidden_keys() {
+    let node = Shared::new();
+    let last = node.machine.run(["history", "-r", "/", "--limit", "1", "--json"]);
+    let time = serde_json::from_str::<Value>(&last).unwrap()["timestamp"].to_string();
+    let ann = node.user("ann", &ALL);
+    let narrow = node.user("narrow", &["read:home/open", "write:home/open", "delete:home/open"]);
+    node.machine.run(["put", "home/open/new", "1"]);
+    node.machine.run(["put", "home/secret/new", "1"]);
+    let rollback =
+        |token, prefix, option| node.kvs(token, &format!("rollback {prefix} --to {time} {option}"));
+    for option in ["--dry-run", "--yes"] {
+        let failed = rollback(&ann, "home", option).code(1);
+        one_line(&failed, ["may not read", "not rolled back"]);
+        assert!(!format!("{failed}").contains("secret"), "{failed}");
+    }
+    assert!(!node.has("home/open/new") && node.has("home/secret/new"));
+    one_line(&rollback(&narrow, "home", "--yes").success(), ["may have keys", "your scopes"]);
+    rollback(&ann, "home/open", "--yes").success().stderr("");
+}
+
+#[test]
+fn a_recursive_copy_reports_that_it_leaves_out_hidden_keys() {
+    let node = Shared::new();
+    let ann = node.user("ann", &ALL);
+    node.kvs(&ann, "cp -r home/open part").success().stderr("");
+    let copied = stderr(&node.kvs(&ann, "cp -r home copy").success());
+    assert!(
+        copied.contains("home has keys that you may not read; those were not copied"),
+        "{copied}"
+    );
+    assert!(node.has("copy/open/a") && !node.has("copy/secret/b"));
+}
