@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 
 use crate::format::counted;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, get, output, terminal};
+use crate::{CommandResult, Failure, get, hidden, output, terminal};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -90,10 +90,15 @@ impl Arguments {
             transfer.request.replace = true;
             result = transfer.run().await;
         }
-        match result {
-            Ok(()) => self.report(&transfer),
-            Err(error) => Err(transfer.explain(&self.remote, error).await),
+        if let Err(error) = result {
+            return Err(transfer.explain(&self.remote, error).await);
         }
+        // A move fails at the node if keys remain. A copy promises only the keys that its user can read.
+        let from = &transfer.request.from;
+        if self.recursive && !moves && hidden::exist(&transfer.client, from).await? == Some(true) {
+            output::notice(hidden::describe(from, "copied"));
+        }
+        self.report(&transfer)
     }
 
     fn request(&self) -> Result<TransferRequest, Failure> {

@@ -15,7 +15,7 @@ use crate::acks::AckOptions;
 use crate::format::{self, counted, shell_word};
 use crate::past::{self, Time};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, hidden, output, terminal};
 
 /// The keys of each action that are shown before the question.
 const SHOWN: u64 = 10;
@@ -29,7 +29,8 @@ const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::Time
 /// versions, so a rollback can itself be rolled back. After an interruption, run the command that it has printed.
 ///
 /// Leaves alone and names the keys that are written meanwhile, whose past the node does not know, or that you may not
-/// change; the exit code is then 1. Keys that you may not read are neither changed nor named.
+/// change; the exit code is then 1. Keys that you may not read are neither changed nor named. If there are any within your
+/// scopes, the exit code is 1 too.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -104,7 +105,7 @@ impl Rollback {
         let [change, restore, delete] = preview.writes();
         self.print(&format!("{change} to change, {restore} to restore, {delete} to delete"))?;
         if self.dry_run {
-            return preview.check();
+            return preview.check(&client, self.path()).await;
         }
         let until = format::utc(options.until.unwrap_or_default());
         let again = self.command(&format!("{option} --until {until}"), self.by_timestamp);
@@ -131,7 +132,7 @@ impl Rollback {
             }
         } else if !self.yes {
             // With --yes it goes on, so that --acks waits for the writes of an earlier run.
-            return preview.check();
+            return preview.check(&client, self.path()).await;
         }
         options.preview = false;
         let done = self.pass(&client, &mut options, &mut shown).await.inspect_err(|_| {
@@ -143,7 +144,7 @@ impl Rollback {
             let summary = serde_json::json!({ "changed": changed, "restored": restored, "deleted": deleted, "undo_to": options.until });
             output::even_if_closed(output::json(&summary))?;
         }
-        done.check()
+        done.check(&client, self.path()).await
     }
 
     /// A misspelt prefix must not look as if it was as it should be.
@@ -151,7 +152,7 @@ impl Rollback {
         let one = PageOptions { limit: Some(1), after: None };
         if client.recent(self.path(), &one).await?.items.is_empty() {
             return Err(Failure::new(format!(
-                "there is no key at or below {}, now or then",
+                "there is no key at or below {} that you may read, now or then",
                 format::prefix(self.path())
             )));
         }
@@ -268,7 +269,9 @@ impl Outcome {
             .map(|action| self.counts.get(&action).copied().unwrap_or_default())
     }
 
-    fn check(self) -> CommandResult {
+    /// Asks for hidden keys only now, since a rollback of metadata can hide or reveal some.
+    async fn check(self, client: &Client, path: &str) -> CommandResult {
+        let has_hidden = hidden::exist(client, path).await? == Some(true);
         let left: u64 = self
             .counts
             .iter()
@@ -280,6 +283,7 @@ impl Outcome {
             (left > 0).then(|| format!("the rollback leaves out {}", counted(left, "key"))),
             self.warning,
             lacks_past.then(|| "another node or a backup may know more".to_owned()),
+            has_hidden.then(|| hidden::describe(path, "rolled back")),
         ];
         let reasons: Vec<String> = reasons.into_iter().flatten().collect();
         if reasons.is_empty() { Ok(()) } else { Err(Failure::new(reasons.join("; "))) }
