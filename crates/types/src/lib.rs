@@ -10,6 +10,7 @@ pub mod json;
 pub mod key;
 pub mod metadata;
 pub mod name;
+mod named;
 pub mod scope;
 pub mod site;
 

@@ -1,34 +1,20 @@
 //! How the readers of `.env` files want a value quoted. They agree on simple values only.
 
-/// The program that reads a `.env` file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dialect {
-    /// A POSIX shell.
-    Sh,
-    /// Docker Compose.
-    Compose,
-    /// python-dotenv, which replaces variables by default.
-    Python,
-    /// The package dotenv of npm.
-    Node,
+kvs_types::named! {
+    /// The program that reads a `.env` file.
+    Dialect {
+        /// A POSIX shell.
+        Sh = "sh",
+        /// Docker Compose.
+        Compose = "compose",
+        /// python-dotenv, which replaces variables by default.
+        Python = "python",
+        /// The package dotenv of npm.
+        Node = "node",
+    }
 }
 
 impl Dialect {
-    pub const ALL: [Self; 4] = [Self::Sh, Self::Compose, Self::Python, Self::Node];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Sh => "sh",
-            Self::Compose => "compose",
-            Self::Python => "python",
-            Self::Node => "node",
-        }
-    }
-
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|dialect| dialect.name() == name)
-    }
-
     /// Quotes a text for this reader alone. `None` if it has no way to read the text.
     pub(super) fn quote(self, text: &str) -> Option<String> {
         match self {

@@ -27,66 +27,31 @@ use kvs_system::text::TextReader;
 /// The size of the entries that [`checked`] keeps in memory.
 const READ_AHEAD: usize = 4 << 20;
 
-/// A format that `kvs import` reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// The records of `kvs export`.
-    Kvs,
-    /// `consul kv export`, or the response of `/v1/kv/?recurse`.
-    Consul,
-    /// `etcdctl get --prefix --write-out=json`.
-    Etcd,
-    /// An object of all keys, from `redis-cli --json`.
-    Redis,
-    /// The response of `_all_docs?include_docs=true`.
-    CouchDb,
-    Json,
-    Yaml,
-    Toml,
-    /// Manifests of ConfigMaps and Secrets.
-    Kubernetes,
-    Env,
-    Properties,
-    Csv,
+kvs_types::named! {
+    /// A format that `kvs import` reads.
+    Format {
+        /// The records of `kvs export`.
+        Kvs = "kvs",
+        /// `consul kv export`, or the response of `/v1/kv/?recurse`.
+        Consul = "consul",
+        /// `etcdctl get --prefix --write-out=json`.
+        Etcd = "etcd",
+        /// An object of all keys, from `redis-cli --json`.
+        Redis = "redis",
+        /// The response of `_all_docs?include_docs=true`.
+        CouchDb = "couchdb",
+        Json = "json",
+        Yaml = "yaml",
+        Toml = "toml",
+        /// Manifests of ConfigMaps and Secrets.
+        Kubernetes = "kubernetes",
+        Env = "env",
+        Properties = "properties",
+        Csv = "csv",
+    }
 }
 
 impl Format {
-    pub const ALL: [Self; 12] = [
-        Self::Kvs,
-        Self::Consul,
-        Self::Etcd,
-        Self::Redis,
-        Self::CouchDb,
-        Self::Json,
-        Self::Yaml,
-        Self::Toml,
-        Self::Kubernetes,
-        Self::Env,
-        Self::Properties,
-        Self::Csv,
-    ];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kvs => "kvs",
-            Self::Consul => "consul",
-            Self::Etcd => "etcd",
-            Self::Redis => "redis",
-            Self::CouchDb => "couchdb",
-            Self::Json => "json",
-            Self::Yaml => "yaml",
-            Self::Toml => "toml",
-            Self::Kubernetes => "kubernetes",
-            Self::Env => "env",
-            Self::Properties => "properties",
-            Self::Csv => "csv",
-        }
-    }
-
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|format| format.name() == name)
-    }
-
     /// Recognises a format by the name of the file and the start of its text. The error is why none is certain.
     ///
     /// `takes_document` is whether a document could be imported at all, as one value or split.

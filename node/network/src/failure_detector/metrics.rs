@@ -17,44 +17,21 @@ pub struct GossipMetrics {
     dropped: [AtomicU64; DropReason::ALL.len()],
 }
 
-/// Why a received datagram was dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DropReason {
-    /// See [`OpenError::TooShort`].
-    TooShort,
-    /// See [`OpenError::UnknownVersion`].
-    UnknownVersion,
-    /// See [`OpenError::UnknownKey`].
-    UnknownKey,
-    /// See [`OpenError::Forged`].
-    Forged,
-    /// See [`OpenError::Replayed`].
-    Replayed,
-    /// Its seal is valid, but its content is not.
-    Malformed,
-}
-
-impl DropReason {
-    /// In the order of the enum.
-    pub const ALL: [Self; 6] = [
-        Self::TooShort,
-        Self::UnknownVersion,
-        Self::UnknownKey,
-        Self::Forged,
-        Self::Replayed,
-        Self::Malformed,
-    ];
-
-    /// As in metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::TooShort => "too-short",
-            Self::UnknownVersion => "unknown-version",
-            Self::UnknownKey => "unknown-key",
-            Self::Forged => "forged",
-            Self::Replayed => "replayed",
-            Self::Malformed => "malformed",
-        }
+kvs_core::named! {
+    /// Why a received datagram was dropped. Metrics have these names.
+    DropReason {
+        /// See [`OpenError::TooShort`].
+        TooShort = "too-short",
+        /// See [`OpenError::UnknownVersion`].
+        UnknownVersion = "unknown-version",
+        /// See [`OpenError::UnknownKey`].
+        UnknownKey = "unknown-key",
+        /// See [`OpenError::Forged`].
+        Forged = "forged",
+        /// See [`OpenError::Replayed`].
+        Replayed = "replayed",
+        /// Its seal is valid, but its content is not.
+        Malformed = "malformed",
     }
 }
 

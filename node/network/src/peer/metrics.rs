@@ -183,70 +183,33 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Why a connection or request was refused on the peer port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RefusalReason {
-    /// One of the two sides does not trust the other's certificate.
-    Outsider,
-    /// The connection does not begin with TLS.
-    NotTls,
-    /// An older TLS version, or another protocol than HTTP/2.
-    OtherTls,
-    /// The handshake took too long.
-    Slow,
-    /// The caller disconnected during the handshake or a request.
-    BrokenOff,
-    /// Too many connections without a certificate.
-    TooManyStrangers,
-    TooManyConnections,
-    /// The route needs a certificate, and the caller has none.
-    NoCertificate,
-    /// The route is not for callers of this role.
-    NotAllowed,
-    UnknownRoute,
-    /// The request exceeds the limit of its route.
-    TooLarge,
-    /// The body of the request took too long.
-    SlowBody,
-    /// The handler returned an error of the caller.
-    Declined,
-}
-
-impl RefusalReason {
-    /// In the order of the enum.
-    pub const ALL: [Self; 13] = [
-        Self::Outsider,
-        Self::NotTls,
-        Self::OtherTls,
-        Self::Slow,
-        Self::BrokenOff,
-        Self::TooManyStrangers,
-        Self::TooManyConnections,
-        Self::NoCertificate,
-        Self::NotAllowed,
-        Self::UnknownRoute,
-        Self::TooLarge,
-        Self::SlowBody,
-        Self::Declined,
-    ];
-
-    /// As in logs, metrics and error codes.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Outsider => "outsider",
-            Self::NotTls => "not-tls",
-            Self::OtherTls => "other-tls",
-            Self::Slow => "slow",
-            Self::BrokenOff => "broken-off",
-            Self::TooManyStrangers => "too-many-strangers",
-            Self::TooManyConnections => "too-many-connections",
-            Self::NoCertificate => "no-certificate",
-            Self::NotAllowed => "not-allowed",
-            Self::UnknownRoute => "unknown-route",
-            Self::TooLarge => "too-large",
-            Self::SlowBody => "slow-body",
-            Self::Declined => "declined",
-        }
+kvs_core::named! {
+    /// Why a connection or request was refused on the peer port. Logs, metrics and error codes have these names.
+    RefusalReason {
+        /// One of the two sides does not trust the other's certificate.
+        Outsider = "outsider",
+        /// The connection does not begin with TLS.
+        NotTls = "not-tls",
+        /// An older TLS version, or another protocol than HTTP/2.
+        OtherTls = "other-tls",
+        /// The handshake took too long.
+        Slow = "slow",
+        /// The caller disconnected during the handshake or a request.
+        BrokenOff = "broken-off",
+        /// Too many connections without a certificate.
+        TooManyStrangers = "too-many-strangers",
+        TooManyConnections = "too-many-connections",
+        /// The route needs a certificate, and the caller has none.
+        NoCertificate = "no-certificate",
+        /// The route is not for callers of this role.
+        NotAllowed = "not-allowed",
+        UnknownRoute = "unknown-route",
+        /// The request exceeds the limit of its route.
+        TooLarge = "too-large",
+        /// The body of the request took too long.
+        SlowBody = "slow-body",
+        /// The handler returned an error of the caller.
+        Declined = "declined",
     }
 }
 
