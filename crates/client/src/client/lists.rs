@@ -1,11 +1,10 @@
 //! Lists of keys, changes and versions: one page, or all items as a stream that fetches pages as needed.
 
-use futures_util::{
-    FutureExt as _, TryStreamExt as _,
-    future::BoxFuture,
-    stream::{self, BoxStream, StreamExt as _},
-};
+#![expect(clippy::needless_pass_by_value, reason = "streams were released with owned options")]
+
+use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use reqwest::Url;
+use serde::de::DeserializeOwned;
 
 use super::{Client, add_parameter};
 use crate::{Change, ClientError, Conflict, ListItem, NestedTree, Page, Revision, TreeItem};
@@ -49,7 +48,7 @@ pub struct ChangesOptions {
 }
 
 impl PageOptions {
-    pub(super) fn apply(&self, url: &mut Url) {
+    fn apply(&self, url: &mut Url) {
         add_parameter(url, "limit", self.limit);
         add_parameter(url, "after", self.after.as_ref());
     }
@@ -69,35 +68,19 @@ impl Client {
     }
 
     fn ls_url(&self, prefix: &str, options: &ListOptions) -> Result<Url, ClientError> {
-        let mut url = self.below_url(prefix, "_ls")?;
-        options.page.apply(&mut url);
+        let mut url = self.page_url(prefix, "_ls", &options.page)?;
         add_parameter(&mut url, "metadata", options.metadata.then_some(true));
         Ok(url)
     }
 
     /// Lists all direct children of a prefix, in order.
     pub fn ls_all(&self, prefix: &str, options: ListOptions) -> Items<ListItem> {
-        let (client, prefix) = (self.clone(), prefix.to_owned());
-        pages(options.page.after.clone(), move |after| {
-            let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
-            options.page.after = after;
-            async move { client.ls(&prefix, &options).await }.boxed()
-        })
+        self.pages(self.ls_url(prefix, &options))
     }
 
     /// Lists the keys at all levels below a prefix, in order and without their values.
     pub fn ls_recursive(&self, prefix: &str, options: ListOptions) -> Items<ListItem> {
-        let (client, prefix) = (self.clone(), prefix.to_owned());
-        pages(options.page.after.clone(), move |after| {
-            let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
-            options.page.after = after;
-            async move {
-                let mut url = client.ls_url(&prefix, &options)?;
-                add_parameter(&mut url, "recurse", Some(true));
-                client.get_json(url).await
-            }
-            .boxed()
-        })
+        self.pages(self.ls_url(prefix, &options).map(|url| with_parameter(&url, "recurse", "true")))
     }
 
     /// Whether there are values at or below a prefix that the caller may not read, and that lists therefore omit. The node
@@ -126,39 +109,30 @@ impl Client {
 
     /// Reads all values below a prefix, in the order of their keys.
     pub fn tree_all(&self, prefix: &str, options: TreeOptions) -> Items<TreeItem> {
-        self.tree_pages(prefix, options, "json", false)
+        self.pages(self.tree_url(prefix, &options, "json"))
     }
 
     /// Reads the value of a key, if it has one, and all values below it, in the order of their keys.
     pub fn subtree_all(&self, key: &str, options: TreeOptions) -> Items<TreeItem> {
-        // The root has no value, and older nodes do not know the parameter.
-        self.tree_pages(key, options, "json", !key.is_empty())
+        self.pages(self.subtree_url(key, &options, "json"))
     }
 
     /// As [`Client::subtree_all`], with all values as [`Value::Bytes`](crate::Value::Bytes), also JSON. So white space around it
     /// is kept.
     pub fn subtree_bytes(&self, key: &str, options: TreeOptions) -> Items<TreeItem> {
-        self.tree_pages(key, options, "bytes", !key.is_empty())
+        self.pages(self.subtree_url(key, &options, "bytes"))
     }
 
-    fn tree_pages(
+    fn subtree_url(
         &self,
-        prefix: &str,
-        options: TreeOptions,
-        format: &'static str,
-        own: bool,
-    ) -> Items<TreeItem> {
-        let (client, prefix) = (self.clone(), prefix.to_owned());
-        pages(options.page.after.clone(), move |after| {
-            let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
-            options.page.after = after;
-            async move {
-                let mut url = client.tree_url(&prefix, &options, format)?;
-                add_parameter(&mut url, "self", own.then_some(true));
-                client.get_json(url).await
-            }
-            .boxed()
-        })
+        key: &str,
+        options: &TreeOptions,
+        format: &str,
+    ) -> Result<Url, ClientError> {
+        let mut url = self.tree_url(key, options, format)?;
+        // The root has no value, and older nodes do not know the parameter.
+        add_parameter(&mut url, "self", (!key.is_empty()).then_some(true));
+        Ok(url)
     }
 
     /// Reads all values below a prefix as one object, nested by segment.
@@ -176,8 +150,7 @@ impl Client {
         options: &TreeOptions,
         format: &str,
     ) -> Result<Url, ClientError> {
-        let mut url = self.below_url(prefix, "_tree")?;
-        options.page.apply(&mut url);
+        let mut url = self.page_url(prefix, "_tree", &options.page)?;
         add_parameter(&mut url, "depth", options.depth);
         add_parameter(&mut url, "format", Some(format));
         Ok(url)
@@ -190,21 +163,19 @@ impl Client {
         prefix: &str,
         options: &ChangesOptions,
     ) -> Result<Page<Change>, ClientError> {
-        let mut url = self.below_url(prefix, "_changes")?;
-        options.page.apply(&mut url);
-        add_parameter(&mut url, "since", options.since.as_ref());
-        add_parameter(&mut url, "until", options.until.as_ref());
-        self.get_json(url).await
+        self.get_json(self.changes_url(prefix, options)?).await
     }
 
     /// Lists all changes below a prefix until now.
     pub fn changes_all(&self, prefix: &str, options: ChangesOptions) -> Items<Change> {
-        let (client, prefix) = (self.clone(), prefix.to_owned());
-        pages(options.page.after.clone(), move |after| {
-            let (client, prefix, mut options) = (client.clone(), prefix.clone(), options.clone());
-            options.page.after = after;
-            async move { client.changes(&prefix, &options).await }.boxed()
-        })
+        self.pages(self.changes_url(prefix, &options))
+    }
+
+    fn changes_url(&self, prefix: &str, options: &ChangesOptions) -> Result<Url, ClientError> {
+        let mut url = self.page_url(prefix, "_changes", &options.page)?;
+        add_parameter(&mut url, "since", options.since.as_ref());
+        add_parameter(&mut url, "until", options.until.as_ref());
+        Ok(url)
     }
 
     /// Reads a page of conflicts at and below a prefix, the latest first.
@@ -213,19 +184,12 @@ impl Client {
         prefix: &str,
         options: &PageOptions,
     ) -> Result<Page<Conflict>, ClientError> {
-        let mut url = self.below_url(prefix, "_conflicts")?;
-        options.apply(&mut url);
-        self.get_json(url).await
+        self.get_json(self.page_url(prefix, "_conflicts", options)?).await
     }
 
     /// Lists all conflicts at and below a prefix, the latest first.
     pub fn conflicts_all(&self, prefix: &str, options: PageOptions) -> Items<Conflict> {
-        let (client, prefix) = (self.clone(), prefix.to_owned());
-        pages(options.after.clone(), move |after| {
-            let (client, prefix) = (client.clone(), prefix.clone());
-            let options = PageOptions { after, ..options.clone() };
-            async move { client.conflicts(&prefix, &options).await }.boxed()
-        })
+        self.pages(self.page_url(prefix, "_conflicts", &options))
     }
 
     /// Reads a page of the versions of a key that the node has, newest first.
@@ -238,19 +202,38 @@ impl Client {
         options.apply(&mut url);
         self.get_json(url).await
     }
+
+    pub(super) fn page_url(
+        &self,
+        prefix: &str,
+        name: &str,
+        page: &PageOptions,
+    ) -> Result<Url, ClientError> {
+        let mut url = self.below_url(prefix, name)?;
+        page.apply(&mut url);
+        Ok(url)
+    }
+
+    /// Fetches pages from `first` on, until one has no `next`. A page can be empty and have a `next`, since a node examines only
+    /// a limited number of keys for each request.
+    fn pages<T: DeserializeOwned + Send + 'static>(
+        &self,
+        first: Result<Url, ClientError>,
+    ) -> Items<T> {
+        let pages = stream::try_unfold((self.clone(), Some(first)), async |(client, url)| {
+            let Some(url) = url.transpose()? else { return Ok::<_, ClientError>(None) };
+            let page: Page<T> = client.get_json(url.clone()).await?;
+            let next = page.next.map(|after| Ok(with_parameter(&url, "after", &after)));
+            Ok(Some((page.items, (client, next))))
+        });
+        pages.map_ok(|items| stream::iter(items.into_iter().map(Ok))).try_flatten().boxed()
+    }
 }
 
-/// Fetches pages after `first`, until one has no `next`. A page can be empty and have a `next`, since a node examines only a
-/// limited number of keys for each request.
-fn pages<T, F>(first: Option<String>, fetch: F) -> Items<T>
-where
-    T: Send + 'static,
-    F: Fn(Option<String>) -> BoxFuture<'static, Result<Page<T>, ClientError>> + Send + 'static,
-{
-    let pages = stream::try_unfold((fetch, Some(first)), async |(fetch, cursor)| {
-        let Some(after) = cursor else { return Ok(None) };
-        let page = fetch(after).await?;
-        Ok(Some((page.items, (fetch, page.next.map(Some)))))
-    });
-    pages.map_ok(|items| stream::iter(items.into_iter().map(Ok))).try_flatten().boxed()
+/// Sets a query parameter, which the URL may have already.
+fn with_parameter(url: &Url, name: &str, value: &str) -> Url {
+    let mut changed = url.clone();
+    let others = url.query_pairs().filter(|(other, _)| other != name);
+    changed.query_pairs_mut().clear().extend_pairs(others).append_pair(name, value);
+    changed
 }

@@ -87,9 +87,7 @@ impl Client {
         prefix: &str,
         page: &PageOptions,
     ) -> Result<Page<RecentVersion>, ClientError> {
-        let mut url = self.below_url(prefix, "_recent")?;
-        page.apply(&mut url);
-        self.get_json(url).await
+        self.get_json(self.page_url(prefix, "_recent", page)?).await
     }
 
     /// Does one page of a rollback of the keys at and below a prefix, or of its preview.
