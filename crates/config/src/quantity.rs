@@ -54,7 +54,7 @@ pub enum QuantityError {
 
 impl Kind {
     /// Returns the number of the smallest unit.
-    pub(crate) fn parse(&'static self, text: &str) -> Result<u64, QuantityError> {
+    pub(crate) fn parse(&self, text: &str) -> Result<u64, QuantityError> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let (number, unit) = text.split_at(digits);
         if number.is_empty() {
@@ -66,7 +66,7 @@ impl Kind {
         value.filter(|value| *value <= self.max).ok_or_else(|| self.too_much(text))
     }
 
-    fn factor(&'static self, text: &str, unit: &str) -> Result<u64, QuantityError> {
+    fn factor(&self, text: &str, unit: &str) -> Result<u64, QuantityError> {
         if unit.is_empty() {
             return Err(self.no_unit(text));
         }
@@ -94,20 +94,9 @@ impl Kind {
         QuantityError::Malformed { text, noun, units: listed, example }
     }
 
-    fn too_much(&'static self, text: &str) -> QuantityError {
-        let max = Shown { kind: self, value: self.max }.to_string();
+    fn too_much(&self, text: &str) -> QuantityError {
+        let max = fmt::from_fn(|out| self.write(self.max, out)).to_string();
         QuantityError::TooMuch { text: text.to_owned(), noun: self.noun, max }
-    }
-}
-
-struct Shown {
-    kind: &'static Kind,
-    value: u64,
-}
-
-impl fmt::Display for Shown {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.kind.write(self.value, out)
     }
 }
 

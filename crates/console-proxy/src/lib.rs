@@ -12,6 +12,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::response::IntoResponse as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::header::{
@@ -132,18 +133,11 @@ impl Console {
 async fn answer(State(gate): State<Arc<Gate>>, request: Request) -> Response<Body> {
     let result = match request.uri().path() {
         // The page finds its files by relative paths.
-        "/" | "/console" => return to_console(),
+        "/" | "/console" => return (StatusCode::FOUND, [(LOCATION, "/console/")]).into_response(),
         SIGN_IN if request.method() == Method::POST => gate.sign_in(request).await,
         _ => gate.forward(request).await,
     };
     result.unwrap_or_else(|error| problem(StatusCode::BAD_GATEWAY, BAD_GATEWAY, &error.to_string()))
-}
-
-fn to_console() -> Response<Body> {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::FOUND;
-    response.headers_mut().insert(LOCATION, HeaderValue::from_static("/console/"));
-    response
 }
 
 type Answer = Result<Response<Body>, Box<dyn std::error::Error + Send + Sync>>;
@@ -162,14 +156,10 @@ impl Gate {
             "<!doctype html><title>KVS</title><script nonce=\"{nonce}\">\
              sessionStorage.setItem(\"kvs-token\", \"{token}\"); location.replace(\"console/\")</script>\n"
         );
-        let mut response = Response::new(Body::from(page));
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         let policy =
             format!("default-src 'none'; script-src 'nonce-{nonce}'; frame-ancestors 'none'");
-        headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::try_from(policy)?);
-        Ok(response)
+        let headers = [(CONTENT_TYPE, "text/html; charset=utf-8"), (CACHE_CONTROL, "no-store")];
+        Ok((headers, [(CONTENT_SECURITY_POLICY, policy)], page).into_response())
     }
 
     /// Passes a request on to the node. Only the files of the console are for everyone on this machine.
@@ -222,11 +212,7 @@ fn problem(status: StatusCode, kind: &str, detail: &str) -> Response<Body> {
          \"detail\":\"{detail}\"}}",
         status.as_u16()
     );
-    let mut response = Response::new(Body::from(text));
-    *response.status_mut() = status;
-    let kind = HeaderValue::from_static(PROBLEM_CONTENT_TYPE);
-    response.headers_mut().insert(CONTENT_TYPE, kind);
-    response
+    (status, [(CONTENT_TYPE, PROBLEM_CONTENT_TYPE)], text).into_response()
 }
 
 #[cfg(test)]

@@ -85,13 +85,7 @@ impl Key {
 
     /// A client's key from the path of a URL: split at `/` first, then percent-decoded once.
     pub fn from_url_path(path: &str) -> Result<Self, KeyError> {
-        match decode_path(path)? {
-            Cow::Borrowed(text) => Self::client(text),
-            Cow::Owned(text) => {
-                check(&text, Names::Clients)?;
-                Ok(Self(text.into()))
-            }
-        }
+        Self::client(&decode_path(path)?)
     }
 
     pub fn as_str(&self) -> &str {

@@ -149,31 +149,26 @@ impl TryFrom<BatchItemFields> for BatchItem {
 
     fn try_from(fields: BatchItemFields) -> Result<Self, BatchItemError> {
         match fields.op {
-            BatchOp::Get => fields.into_get(),
-            BatchOp::Put => fields.into_put(),
-            BatchOp::Delete => fields.into_delete(),
+            BatchOp::Get => {
+                fields.refuse_put_fields("get")?;
+                refuse("get", "if_match", fields.if_match.is_some())?;
+                Ok(Self::Get { key: fields.key })
+            }
+            BatchOp::Put => {
+                let BatchItemFields { key, ttl, if_match, if_none_match, .. } = fields;
+                let value = (fields.value, fields.content_type, fields.data_base64);
+                let value = Value::from_fields("value", value)?;
+                Ok(Self::Put { key, value, ttl, if_match, if_none_match })
+            }
+            BatchOp::Delete => {
+                fields.refuse_put_fields("delete")?;
+                Ok(Self::Delete { key: fields.key, if_match: fields.if_match })
+            }
         }
     }
 }
 
 impl BatchItemFields {
-    fn into_get(self) -> Result<BatchItem, BatchItemError> {
-        self.refuse_put_fields("get")?;
-        refuse("get", "if_match", self.if_match.is_some())?;
-        Ok(BatchItem::Get { key: self.key })
-    }
-
-    fn into_delete(self) -> Result<BatchItem, BatchItemError> {
-        self.refuse_put_fields("delete")?;
-        Ok(BatchItem::Delete { key: self.key, if_match: self.if_match })
-    }
-
-    fn into_put(self) -> Result<BatchItem, BatchItemError> {
-        let value = Value::from_fields("value", (self.value, self.content_type, self.data_base64))?;
-        let Self { key, ttl, if_match, if_none_match, .. } = self;
-        Ok(BatchItem::Put { key, value, ttl, if_match, if_none_match })
-    }
-
     fn refuse_put_fields(&self, op: &'static str) -> Result<(), BatchItemError> {
         refuse(op, "value", self.value.is_some())?;
         refuse(op, "content_type", self.content_type.is_some())?;
@@ -249,25 +244,19 @@ impl TryFrom<BatchResultFields> for BatchResult {
     type Error = ValueError;
 
     fn try_from(fields: BatchResultFields) -> Result<Self, ValueError> {
-        let BatchResultFields { status, .. } = fields;
-        fields.into_outcome().map(|outcome| Self { status, outcome })
-    }
-}
-
-impl BatchResultFields {
-    fn into_outcome(self) -> Result<BatchOutcome, ValueError> {
-        if let Some(problem) = self.problem {
-            return Ok(BatchOutcome::Failed { problem });
-        }
-        let (Some(uuid), Some(timestamp)) = (self.uuid, self.timestamp) else {
-            return Ok(BatchOutcome::Deleted);
-        };
-        match Value::from_fields("data", (self.data, self.content_type, self.data_base64)) {
-            Ok(value) => Ok(BatchOutcome::Read(Stored { uuid, timestamp, value })),
-            Err(ValueError::Missing { .. }) => {
-                Ok(BatchOutcome::Written(Written { uuid, timestamp }))
+        let outcome = match (fields.problem, fields.uuid.zip(fields.timestamp)) {
+            (Some(problem), _) => BatchOutcome::Failed { problem },
+            (None, None) => BatchOutcome::Deleted,
+            (None, Some((uuid, timestamp))) => {
+                match (fields.data, fields.content_type, fields.data_base64) {
+                    (None, None, None) => BatchOutcome::Written(Written { uuid, timestamp }),
+                    value => {
+                        let value = Value::from_fields("data", value)?;
+                        BatchOutcome::Read(Stored { uuid, timestamp, value })
+                    }
+                }
             }
-            Err(error) => Err(error),
-        }
+        };
+        Ok(Self { status: fields.status, outcome })
     }
 }

@@ -1,6 +1,6 @@
 //! The states of nodes, and the methods that read them from responses.
 
-use super::cluster::{ClusterStatus, Health, Member, PeerStatus};
+use super::cluster::{ClusterStatus, Member, PeerStatus};
 use super::names::names;
 use super::operator::Duties;
 use super::site::SiteStatus;
@@ -134,13 +134,6 @@ impl Member {
     /// The field `state`.
     pub fn liveness(&self) -> Liveness {
         Liveness::from_name(&self.state)
-    }
-}
-
-impl Health {
-    /// The field `mode`.
-    pub fn mode(&self) -> HealthMode {
-        HealthMode::from_name(&self.mode)
     }
 }
 

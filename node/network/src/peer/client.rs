@@ -102,9 +102,7 @@ impl PeerClient {
         let silent = |_elapsed| PeerError::TimedOut { what: "handshake", after };
         let stream = timeout(after, tls_handshake(config, stream)).await.map_err(silent)?;
         let mut stream = stream.map_err(failed)?;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let chain: Vec<_> =
-            chain.iter().map(|certificate| certificate.clone().into_owned()).collect();
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         let node = node_of(address, &chain, expected)?;
         timeout(after, first_bytes(&mut stream)).await.map_err(silent)?.map_err(failed)?;
         activity.announce_arrivals(self.arrivals_from(node));

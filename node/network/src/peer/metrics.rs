@@ -13,13 +13,9 @@ use super::PeerRoute;
 
 type Counters<const N: usize> = [AtomicU64; N];
 
-const fn counters<const N: usize>() -> Counters<N> {
-    [const { AtomicU64::new(0) }; N]
-}
-
 /// Bytes are those of bodies, without framing and TLS. "In" is from peers, whichever side sent the
 /// request.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PeerMetrics {
     bytes_in: Counters<{ PeerRoute::COUNT }>,
     bytes_out: Counters<{ PeerRoute::COUNT }>,
@@ -39,23 +35,6 @@ pub struct PeerMetrics {
 pub struct LinkTraffic {
     pub sent: AtomicU64,
     pub received: AtomicU64,
-}
-
-impl Default for PeerMetrics {
-    fn default() -> Self {
-        Self {
-            bytes_in: counters(),
-            bytes_out: counters(),
-            bytes_out_unrouted: AtomicU64::new(0),
-            requests_in: counters(),
-            requests_out: counters(),
-            refusals: counters(),
-            connections_in: AtomicU64::new(0),
-            connections_out: AtomicU64::new(0),
-            refusal_log: LogLimiter::default(),
-            links: Mutex::default(),
-        }
-    }
 }
 
 impl PeerMetrics {

@@ -13,7 +13,6 @@ use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kvs_system::listener::{BindError, Tracked, accept_until, listen, prepare};
-use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
@@ -166,9 +165,7 @@ impl Connections {
         address: SocketAddr,
         permit: UnauthenticatedPermit,
     ) {
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let chain: Vec<CertificateDer<'static>> =
-            chain.iter().map(|certificate| certificate.clone().into_owned()).collect();
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         let role = chain.first().and_then(name_of).map_or(PeerRole::Anonymous, PeerRole::from);
         let unauthenticated = (role == PeerRole::Anonymous).then_some(permit);
         let _open = self.serving.metrics.open_connection_in();
