@@ -1,6 +1,6 @@
 //! Rules that types cannot express: about the format of texts, and between settings.
 
-use std::path::PathBuf;
+use std::{fmt::Display, path::PathBuf, str::FromStr};
 
 use crate::{
     address::{Network, Seed},
@@ -33,14 +33,15 @@ pub(crate) fn outdated_defaults(settings: &Settings) -> Vec<String> {
 /// Returns a problem for each violated rule.
 pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
     let settings = &effective.settings;
+    let (s3, place) = (&settings.backup_s3, "place for backups");
     let broken = [
         ("node_id", node_name(settings)),
         ("data_dir", data_dir(settings)),
         ("cors_allowed_origins", cors(settings)),
-        ("seed_nodes", seed_nodes(settings)),
+        ("seed_nodes", malformed("seed", &settings.seed_nodes, Seed::from_str)),
         ("site", site(settings)),
-        ("links", links(settings)),
-        ("trusted_proxies", trusted_proxies(settings)),
+        ("links", malformed("link", &settings.links, check_link).or_else(|| links(settings))),
+        ("trusted_proxies", malformed("network", &settings.trusted_proxies, Network::from_str)),
         ("oidc", oidc(settings)),
         ("kubernetes.audience", kubernetes_audience(settings)),
         ("kubernetes.issuer", kubernetes_issuer(settings)),
@@ -48,10 +49,13 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("queue_size", queue_size(settings)),
         ("limits.batch_size", fits_value(settings, settings.limits.batch_size)),
         ("limits.answer_size", fits_value(settings, settings.limits.answer_size)),
-        ("backup_schedule", backup_schedule(settings)),
-        ("backup_target", backup_target(settings)),
-        ("backup_s3.endpoint", backup_endpoint(settings)),
-        ("backup_s3.metadata_endpoint", metadata_endpoint(settings)),
+        ("backup_schedule", malformed("schedule", &settings.backup_schedule, Schedule::from_str)),
+        ("backup_target", malformed(place, &settings.backup_target, BackupTarget::from_str)),
+        ("backup_s3.endpoint", malformed(place, &s3.endpoint, check_endpoint)),
+        (
+            "backup_s3.metadata_endpoint",
+            malformed("metadata service", &s3.metadata_endpoint, check_credentials_url),
+        ),
         backup_key(settings),
         peer_tls(settings),
         tls(settings),
@@ -59,6 +63,16 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         client_crl(settings),
     ];
     broken.into_iter().filter_map(|(path, reason)| Some(effective.problem(path, reason?)))
+}
+
+/// Why the first text that `parse` refuses is not a `noun`.
+fn malformed<'a, T, E: Display>(
+    noun: &str,
+    texts: impl IntoIterator<Item = &'a String>,
+    parse: impl Fn(&'a str) -> Result<T, E>,
+) -> Option<Reason> {
+    let (text, error) = texts.into_iter().find_map(|text| Some((text, parse(text).err()?)))?;
+    Some(Reason::not_a(noun, text, Some(error.to_string())))
 }
 
 /// The maximum length in DNS.
@@ -81,32 +95,15 @@ fn cors(settings: &Settings) -> Option<Reason> {
     Some(Reason::not_a("web origin", wrong, Some(form)))
 }
 
-fn seed_nodes(settings: &Settings) -> Option<Reason> {
-    let refused = |text: &String| Some((text.clone(), text.parse::<Seed>().err()?));
-    let (text, error) = settings.seed_nodes.iter().find_map(refused)?;
-    Some(Reason::not_a("seed", &text, Some(error.to_string())))
-}
-
 fn site(settings: &Settings) -> Option<Reason> {
     let value = settings.site.as_ref().filter(|_| !settings.clustering_enabled)?.to_string();
     Some(Reason::AtOdds { value, why: "a site requires clustering_enabled".to_owned() })
 }
 
 fn links(settings: &Settings) -> Option<Reason> {
-    let invalid = settings.links.iter().find_map(|text| {
-        Some(Reason::not_a("link", text, Some(check_link(text).err()?.to_string())))
-    });
-    invalid.or_else(|| {
-        let value = settings.links.first().filter(|_| settings.site.is_none())?.clone();
-        let why = "links require site, the name of this node's own site".to_owned();
-        Some(Reason::AtOdds { value, why })
-    })
-}
-
-fn trusted_proxies(settings: &Settings) -> Option<Reason> {
-    let refused = |text: &String| Some((text.clone(), text.parse::<Network>().err()?));
-    let (text, error) = settings.trusted_proxies.iter().find_map(refused)?;
-    Some(Reason::not_a("network", &text, Some(error.to_string())))
+    let value = settings.links.first().filter(|_| settings.site.is_none())?.clone();
+    let why = "links require site, the name of this node's own site".to_owned();
+    Some(Reason::AtOdds { value, why })
 }
 
 fn oidc(settings: &Settings) -> Option<Reason> {
@@ -168,30 +165,6 @@ fn api_server(settings: &Settings) -> Option<Reason> {
     let value = &settings.kubernetes.api_server;
     let error = check_address(value).err()?;
     Some(Reason::AtOdds { value: value.clone(), why: error.to_string() })
-}
-
-fn backup_schedule(settings: &Settings) -> Option<Reason> {
-    let text = settings.backup_schedule.as_deref()?;
-    let error = text.parse::<Schedule>().err()?;
-    Some(Reason::not_a("schedule", text, Some(error.to_string())))
-}
-
-fn backup_target(settings: &Settings) -> Option<Reason> {
-    let text = settings.backup_target.as_deref()?;
-    let error = text.parse::<BackupTarget>().err()?;
-    Some(Reason::not_a("place for backups", text, Some(error.to_string())))
-}
-
-fn backup_endpoint(settings: &Settings) -> Option<Reason> {
-    let text = settings.backup_s3.endpoint.as_deref()?;
-    let error = check_endpoint(text).err()?;
-    Some(Reason::not_a("place for backups", text, Some(error.to_string())))
-}
-
-fn metadata_endpoint(settings: &Settings) -> Option<Reason> {
-    let text = settings.backup_s3.metadata_endpoint.as_deref()?;
-    let error = check_credentials_url(text).err()?;
-    Some(Reason::not_a("metadata service", text, Some(error.to_string())))
 }
 
 /// A missing half of the key would be taken from the environment.
