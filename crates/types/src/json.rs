@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
-use serde::ser::{SerializeMap, Serializer};
+use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
+use serde::ser::Serializer;
 use serde_json::value::RawValue;
 use thiserror::Error;
 
@@ -135,14 +135,15 @@ pub struct PatchError(String);
 /// Applies a JSON merge patch (RFC 7396). Members that the patch does not name keep their bytes and
 /// their order. Both texts must have passed [`check`].
 pub fn merge_patch(target: Option<&str>, patch: &str) -> Result<Box<RawValue>, PatchError> {
+    let failed = |error: serde_json::Error| PatchError(error.to_string());
     if !is_object(patch) {
-        return raw(patch);
+        return serde_json::from_str(patch).map_err(failed);
     }
     let mut members = match target.filter(|text| is_object(text)) {
-        Some(text) => parse(text)?,
+        Some(text) => Members::parse(text).map_err(failed)?,
         None => Members::default(),
     };
-    for (name, change) in parse::<Members>(patch)?.entries.into_iter().flatten() {
+    for (name, change) in Members::parse(patch).map_err(failed)?.entries.into_iter().flatten() {
         if change.get() == "null" {
             members.remove(&name);
         } else {
@@ -150,19 +151,32 @@ pub fn merge_patch(target: Option<&str>, patch: &str) -> Result<Box<RawValue>, P
             members.set(name, merged);
         }
     }
-    serde_json::value::to_raw_value(&members).map_err(|error| PatchError(error.to_string()))
+    serde_json::value::to_raw_value(&members).map_err(failed)
 }
 
 fn is_object(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
-fn raw(text: &str) -> Result<Box<RawValue>, PatchError> {
-    parse(text)
-}
+/// The members of an object in their order, also those whose names repeat.
+pub fn members(text: &str) -> serde_json::Result<Vec<(String, &RawValue)>> {
+    struct Object;
 
-fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, PatchError> {
-    serde_json::from_str(text).map_err(|error| PatchError(error.to_string()))
+    impl<'de> Visitor<'de> for Object {
+        type Value = Vec<(String, &'de RawValue)>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an object")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+            std::iter::from_fn(|| map.next_entry().transpose()).collect()
+        }
+    }
+
+    let mut parser = serde_json::Deserializer::from_str(text);
+    let members = parser.deserialize_map(Object)?;
+    parser.end().map(|()| members)
 }
 
 /// The members of an object in order, each value as sent. Of several with the same name, the last
@@ -174,6 +188,14 @@ struct Members {
 }
 
 impl Members {
+    fn parse(text: &str) -> serde_json::Result<Self> {
+        let mut parsed = Self::default();
+        for (name, value) in members(text)? {
+            parsed.set(name, value.to_owned());
+        }
+        Ok(parsed)
+    }
+
     fn get(&self, name: &str) -> Option<&str> {
         let entry = self.entries[*self.index.get(name)?].as_ref();
         entry.map(|(_, value)| value.get())
@@ -195,37 +217,9 @@ impl Members {
     }
 }
 
-impl<'de> Deserialize<'de> for Members {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Object;
-
-        impl<'de> Visitor<'de> for Object {
-            type Value = Members;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Members, A::Error> {
-                let mut members = Members::default();
-                while let Some((name, value)) = map.next_entry()? {
-                    members.set(name, value);
-                }
-                Ok(members)
-            }
-        }
-
-        deserializer.deserialize_map(Object)
-    }
-}
-
 impl serde::Serialize for Members {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        for (name, value) in self.entries.iter().flatten() {
-            map.serialize_entry(name, value)?;
-        }
-        map.end()
+        serializer.collect_map(self.entries.iter().flatten().map(|(name, value)| (name, value)))
     }
 }
 

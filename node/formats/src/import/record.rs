@@ -137,21 +137,9 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
 
 impl Record {
     pub fn parse(json: &str) -> Result<Self, RecordError> {
-        let Fields {
-            key,
-            data,
-            content_type,
-            data_base64,
-            text,
-            ttl,
-            expires,
-            uuid,
-            timestamp,
-            rescued,
-            deleted,
-            private,
-        } = serde_json::from_str(json)?;
-        if private {
+        let fields: Fields = serde_json::from_str(json)?;
+        let Fields { key, uuid, timestamp, rescued, deleted, .. } = fields;
+        if fields.private {
             return Err(RecordError::Private(key));
         }
         let version: Option<VersionId> = uuid.and_then(|uuid| uuid.as_str()?.parse().ok());
@@ -163,7 +151,7 @@ impl Record {
             (true, true, Some(_)) => Effect::DeleteIfNewer,
             _ => return Err(RecordError::Rescued(key)),
         };
-        let value = match (data, content_type, data_base64, text) {
+        let value = match (fields.data, fields.content_type, fields.data_base64, fields.text) {
             (None, None, None, None) if deleted => Value::bytes("text/plain", ""),
             _ if deleted => return Err(RecordError::Rescued(key)),
             (Some(json), None, None, None) => on_one_line(Value::Json(json)),
@@ -174,7 +162,7 @@ impl Record {
             },
             _ => return Err(RecordError::Value(key)),
         };
-        match Expiry::parse(ttl.as_ref(), expires) {
+        match Expiry::parse(fields.ttl.as_ref(), fields.expires) {
             Ok(expiry) => Ok(Self { key, value, expiry, flags, timestamp, effect }),
             Err(source) => Err(RecordError::Expiry { key, source }),
         }

@@ -1,5 +1,7 @@
 //! The value of a key in a file.
 
+use std::fmt::Display;
+
 use serde_json::value::RawValue;
 
 #[derive(Clone, Debug)]
@@ -60,36 +62,14 @@ impl PartialEq for Content {
 
 /// The members of a JSON object in their order, or `None` for other JSON.
 pub fn members(json: &str) -> Option<Vec<(String, &RawValue)>> {
-    struct Members<'a>(Vec<(String, &'a RawValue)>);
+    kvs_types::json::members(json).ok()
+}
 
-    impl<'de> serde::Deserialize<'de> for Members<'de> {
-        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            from.deserialize_map(MembersVisitor)
-        }
-    }
-
-    struct MembersVisitor;
-
-    impl<'de> serde::de::Visitor<'de> for MembersVisitor {
-        type Value = Members<'de>;
-
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("an object")
-        }
-
-        fn visit_map<A: serde::de::MapAccess<'de>>(
-            self,
-            mut map: A,
-        ) -> Result<Self::Value, A::Error> {
-            let mut members = Vec::new();
-            while let Some(member) = map.next_entry()? {
-                members.push(member);
-            }
-            Ok(Members(members))
-        }
-    }
-
-    serde_json::from_str::<Members<'_>>(json).ok().map(|members| members.0)
+/// A JSON object from names and their JSON.
+pub(super) fn object(members: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>) -> String {
+    let members =
+        members.into_iter().map(|(name, json)| format!("{}:{json}", quoted(name.as_ref())));
+    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
 /// A JSON string.

@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use toml::de::{DeTable, DeValue};
 
 use super::super::records::{Member, Members};
-use super::content::{number, quoted};
+use super::content::{number, object, quoted};
 use super::{Content, Entries, Entry, Found, Interrupted, yaml};
 
 /// The most segments of a key. What is nested deeper stays one value.
@@ -109,39 +109,26 @@ pub(super) fn toml(text: &str) -> Result<Box<RawValue>, String> {
         let line = before.split('\n').count();
         format!("line {line}: not TOML: {}", error.message())
     })?;
-    let mut json = String::new();
-    write_table(table.get_ref(), &mut json);
-    RawValue::from_string(json).map_err(|error| error.to_string())
+    RawValue::from_string(of_table(table.get_ref())).map_err(|error| error.to_string())
 }
 
-fn write_table(table: &DeTable<'_>, json: &mut String) {
-    json.push('{');
-    for (index, (name, value)) in table.iter().enumerate() {
-        json.push_str(if index > 0 { "," } else { "" });
-        json.push_str(&quoted(name.get_ref()));
-        json.push(':');
-        write_value(value.get_ref(), json);
-    }
-    json.push('}');
+fn of_table(table: &DeTable<'_>) -> String {
+    object(table.iter().map(|(name, value)| (name.get_ref(), of_value(value.get_ref()))))
 }
 
 /// The parser limits how deeply values are nested.
-fn write_value(value: &DeValue<'_>, json: &mut String) {
+fn of_value(value: &DeValue<'_>) -> String {
     match value {
-        DeValue::Table(table) => write_table(table, json),
+        DeValue::Table(table) => of_table(table),
         DeValue::Array(items) => {
-            json.push('[');
-            for (index, item) in items.iter().enumerate() {
-                json.push_str(if index > 0 { "," } else { "" });
-                write_value(item.get_ref(), json);
-            }
-            json.push(']');
+            let items: Vec<_> = items.iter().map(|item| of_value(item.get_ref())).collect();
+            format!("[{}]", items.join(","))
         }
-        DeValue::String(text) => json.push_str(&quoted(text)),
-        DeValue::Boolean(value) => json.push_str(if *value { "true" } else { "false" }),
-        DeValue::Datetime(time) => json.push_str(&quoted(&time.to_string())),
-        DeValue::Integer(integer) => json.push_str(&number_or_text(&integer.to_string())),
-        DeValue::Float(float) => json.push_str(&number_or_text(float.as_str())),
+        DeValue::String(text) => quoted(text),
+        DeValue::Boolean(value) => value.to_string(),
+        DeValue::Datetime(time) => quoted(&time.to_string()),
+        DeValue::Integer(integer) => number_or_text(&integer.to_string()),
+        DeValue::Float(float) => number_or_text(float.as_str()),
     }
 }
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::super::records::{ReadError, Records, reason};
-use super::content::{members, quoted};
+use super::content::{members, object};
 use super::{Content, Entries, Entry, Found, Interrupted};
 
 /// The bytes at the start in which the mark of an export is searched.
@@ -152,9 +152,7 @@ fn couchdb(text: &str) -> Result<Vec<Found>, String> {
     let attached = attached.flat_map(|(_, files)| members(files.get()).unwrap_or_default());
     let left_out = |(file, _)| Found::LeftOut { name: format!("{id}/{file}"), kind: "attachment" };
     let mut found: Vec<_> = attached.map(left_out).collect();
-    let members = doc.into_iter().filter(|(name, _)| !name.starts_with('_'));
-    let members = members.map(|(name, value)| format!("{}:{}", quoted(&name), value.get()));
-    let json = format!("{{{}}}", members.collect::<Vec<_>>().join(","));
+    let json = object(doc.into_iter().filter(|(name, _)| !name.starts_with('_')));
     let content = RawValue::from_string(json).map_err(|error| error.to_string())?;
     found.push(Found::Entry(Entry::new(0, id, Content::Json(content))));
     Ok(found)

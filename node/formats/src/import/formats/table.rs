@@ -8,7 +8,7 @@ use kvs_system::text::{TextReader, escaped};
 use serde_json::value::RawValue;
 
 use super::super::records::MAX_LENGTH;
-use super::content::quoted;
+use super::content::{object, quoted};
 use super::{Content, Entries, Entry, Found, Interrupted, Options};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
@@ -189,18 +189,15 @@ impl<'a> Table<'a> {
             .iter()
             .enumerate()
             .filter(|(at, name)| *at != self.key && !name.is_empty());
-        let members: Vec<_> = named
-            .map(|(at, name)| {
-                let text = cell(at);
-                let is_typed = text.starts_with(['-', 't', 'f'])
-                    || text.starts_with(|c: char| c.is_ascii_digit());
-                match Content::untyped(text) {
-                    Content::Json(json) if is_typed => format!("{}:{}", quoted(name), json.get()),
-                    _ => format!("{}:{}", quoted(name), quoted(text)),
-                }
-            })
-            .collect();
-        let json = format!("{{{}}}", members.join(","));
+        let json = object(named.map(|(at, name)| {
+            let text = cell(at);
+            let is_typed =
+                text.starts_with(['-', 't', 'f']) || text.starts_with(|c: char| c.is_ascii_digit());
+            match Content::untyped(text) {
+                Content::Json(json) if is_typed => (name, json.get().to_owned()),
+                _ => (name, quoted(text)),
+            }
+        }));
         RawValue::from_string(json.clone()).map_or(Content::Text(json), Content::Json)
     }
 }

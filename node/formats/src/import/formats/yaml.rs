@@ -10,7 +10,7 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, Tag};
 use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 
-use super::content::{members, number, quoted};
+use super::content::{members, number, object, quoted};
 
 /// How many times its own length the aliases of a text may add, each with the most bytes that this factor allows. Without
 /// a limit, aliases of aliases could expand to any size. 64 MiB is the largest value that a node can be configured to accept.
@@ -256,9 +256,7 @@ impl Items {
                         members.push((name, value));
                     }
                 }
-                let member = |(name, value): (String, String)| format!("{}:{value}", quoted(&name));
-                let members: Vec<_> = members.into_iter().map(member).collect();
-                format!("{{{}}}", members.join(","))
+                object(members)
             }
         }
     }
