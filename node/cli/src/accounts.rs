@@ -6,9 +6,8 @@ use kvs_system::config::Environment;
 use kvs_types::name::ROOT_USER;
 
 use crate::acks::AckOptions;
-use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, terminal};
+use crate::{CommandResult, Failure, format, output, terminal};
 
 /// Create, list, change and delete users.
 ///
@@ -212,16 +211,11 @@ fn print_user(user: &User, remote: &Remote) -> CommandResult {
 }
 
 fn print_users(users: &[User], remote: &Remote) -> CommandResult {
-    if remote.json {
-        return users.iter().try_for_each(output::json);
-    }
-    let mut table = Table::new(["NAME", "ID", "SCOPES", "GROUPS", "STATE"]);
-    for user in users {
+    output::list(users, remote.json, ["NAME", "ID", "SCOPES", "GROUPS", "STATE"], |user| {
         let state = if user.disabled { "disabled" } else { "-" };
         let (scopes, groups) = (format::names(&user.scopes), format::names(&user.groups));
-        table.row([user.name.clone(), format::id(user.id), scopes, groups, state.to_owned()]);
-    }
-    table.print()
+        [user.name.clone(), format::id(user.id), scopes, groups, state.to_owned()]
+    })
 }
 
 impl Groups {
@@ -265,12 +259,7 @@ impl Groups {
 }
 
 fn print_groups(groups: &[Group], remote: &Remote) -> CommandResult {
-    if remote.json {
-        return groups.iter().try_for_each(output::json);
-    }
-    let mut table = Table::new(["NAME", "ID", "SCOPES"]);
-    for group in groups {
-        table.row([group.name.clone(), format::id(group.id), format::names(&group.scopes)]);
-    }
-    table.print()
+    output::list(groups, remote.json, ["NAME", "ID", "SCOPES"], |group| {
+        [group.name.clone(), format::id(group.id), format::names(&group.scopes)]
+    })
 }

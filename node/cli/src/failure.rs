@@ -56,8 +56,13 @@ impl Failure {
 
     /// The error of a request, preceded by the key that it was about.
     pub(crate) fn for_key(key: &str, error: ClientError) -> Self {
-        match Self::from(error) {
-            Self::Reason { text, code } => Self::with_code(format!("{key}: {text}"), code),
+        Self::from(error).map_reason(|text| format!("{key}: {text}"))
+    }
+
+    /// Changes the text, and keeps the exit code.
+    pub(crate) fn map_reason(self, change: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::Reason { text, code } => Self::with_code(change(text), code),
             other => other,
         }
     }

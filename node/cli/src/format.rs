@@ -85,6 +85,11 @@ pub fn prefix(prefix: &str) -> Cow<'_, str> {
     if prefix.is_empty() { "the root".into() } else { key(prefix) }
 }
 
+/// A value in a table, or a dash if there is none.
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 pub fn names(names: &[String]) -> String {
     if names.is_empty() { "-".to_owned() } else { names.join(" ") }
 }

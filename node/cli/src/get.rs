@@ -137,14 +137,8 @@ pub(crate) async fn explain_absence(
         None if is_terminal => similar_key(client, key).await,
         _ => None,
     };
-    match Failure::for_key(key, error) {
-        Failure::Reason { text, code } => {
-            let text = removed.unwrap_or(text);
-            let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-            Failure::with_code(text + &hint, code)
-        }
-        other => other,
-    }
+    let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+    Failure::for_key(key, error).map_reason(|text| removed.unwrap_or(text) + &hint)
 }
 
 /// When the value was deleted or expired. `None` if there never was one.

@@ -101,21 +101,12 @@ impl History {
     async fn print_recent(&self, client: &Client) -> CommandResult {
         let page = PageOptions { limit: Some(self.limit), after: None };
         let versions = client.recent(self.key.trim_end_matches('/'), &page).await?.items;
-        if self.remote.json {
-            return versions.iter().try_for_each(output::json);
-        }
-        let mut table = Table::new(["WRITTEN", "BY", "WHAT", "KEY"]);
-        for version in versions {
-            let author = version.author_name.or(version.author.map(format::id));
+        output::list(&versions, self.remote.json, ["WRITTEN", "BY", "WHAT", "KEY"], |version| {
+            let author = version.author_name.clone().or(version.author.map(format::id));
             let what = if version.metadata { "metadata" } else { operation(version.op) };
-            table.row([
-                format::utc(version.timestamp),
-                author.unwrap_or_else(|| "-".to_owned()),
-                what.to_owned(),
-                format::key(&version.key).into_owned(),
-            ]);
-        }
-        table.print()
+            let key = format::key(&version.key).into_owned();
+            [format::utc(version.timestamp), format::or_dash(author), what.to_owned(), key]
+        })
     }
 }
 
@@ -148,13 +139,12 @@ fn print_all_columns(entries: Vec<Entry>, with_values: bool) -> CommandResult {
     let last = if with_values { "VALUE" } else { "" };
     let mut table = Table::new(["WRITTEN", "VERSION", "WHAT", "SIZE", "TYPE", "SUPERSEDED", last]);
     for Entry { revision, value } in entries {
-        let none = || "-".to_owned();
         table.row([
             format::utc(revision.timestamp),
             revision.uuid.to_string(),
             operation(revision.op).to_owned(),
-            revision.size.map_or_else(none, |size| size.to_string()),
-            revision.content_type.unwrap_or_else(none),
+            format::or_dash(revision.size),
+            format::or_dash(revision.content_type),
             revision.superseded.map_or("current", superseded_by).to_owned(),
             value.as_ref().map(format::excerpt).unwrap_or_default(),
         ]);

@@ -6,10 +6,9 @@ use kvs_client::{Client, Member};
 use kvs_system::config::Environment;
 
 use crate::id_prefix::IdPrefix;
-use crate::output::{self, Table};
 use crate::remote::Remote;
 use crate::site::UNKNOWN_NODES;
-use crate::{CommandResult, Failure, format, terminal};
+use crate::{CommandResult, Failure, format, output, terminal};
 
 /// List the members of a cluster.
 #[derive(Debug, Args)]
@@ -61,15 +60,12 @@ impl Members {
 impl List {
     async fn run(self, environment: &Environment) -> CommandResult {
         let members = all_members(&self.remote.member_client(environment).await?).await?;
-        if self.remote.json {
-            return members.iter().try_for_each(output::json);
-        }
-        let mut table = Table::new(["NAME", "STATE", "ADDRESS", "FIRST STARTED", "VERSION", "ID"]);
-        for Member { id, name, state, address, joined, version, .. } in members {
+        let heading = ["NAME", "STATE", "ADDRESS", "FIRST STARTED", "VERSION", "ID"];
+        output::list(&members, self.remote.json, heading, |member| {
+            let Member { id, name, state, address, joined, version, .. } = member.clone();
             let joined = if joined == 0 { String::new() } else { format::time(joined) };
-            table.row([name, state, address, joined, version, format::id(id)]);
-        }
-        table.print()
+            [name, state, address, joined, version, format::id(id)]
+        })
     }
 }
 

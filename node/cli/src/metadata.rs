@@ -110,9 +110,8 @@ impl Stat {
             return output::json(&metadata);
         }
         let names = account_names(&client).await;
-        let name = |id: Option<Uuid>| match id {
-            None => "-".to_owned(),
-            Some(id) => names.get(&id).cloned().unwrap_or_else(|| id.to_string()),
+        let name = |id: Option<Uuid>| {
+            id.and_then(|id| names.get(&id).cloned()).unwrap_or_else(|| format::or_dash(id))
         };
         let time = |millis| format!("{} ({})", format::relative_time(millis), format::utc(millis));
         let (acks, sites) = (metadata.acks, metadata.sites);
@@ -224,8 +223,7 @@ impl Target {
     async fn patch_key(&self, client: &Client, key: &str, patch: &MetadataPatch) -> CommandResult {
         let metadata = client.patch_metadata(key, patch).await;
         let metadata = metadata.map_err(|error| Failure::for_key(key, error))?;
-        let id = |id: Option<Uuid>| id.map_or_else(|| "-".to_owned(), |id| id.to_string());
-        let (owner, group) = (id(metadata.owner), id(metadata.group));
+        let (owner, group) = (format::or_dash(metadata.owner), format::or_dash(metadata.group));
         output::even_if_closed(if self.remote.json {
             output::json(&metadata)
         } else {

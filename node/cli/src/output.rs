@@ -25,6 +25,21 @@ pub fn json(value: &impl Serialize) -> CommandResult {
     bytes(&line)
 }
 
+/// Prints one JSON object a line, or else a table with a row for each item.
+pub fn list<T: Serialize, const N: usize>(
+    items: &[T],
+    is_json: bool,
+    heading: [&str; N],
+    row: impl Fn(&T) -> [String; N],
+) -> CommandResult {
+    if is_json {
+        return items.iter().try_for_each(json);
+    }
+    let mut table = Table::new(heading);
+    table.rows.extend(items.iter().map(|item| row(item).to_vec()));
+    table.print()
+}
+
 pub fn bytes(bytes: &[u8]) -> CommandResult {
     let mut out = io::stdout().lock();
     out.write_all(bytes)?;

@@ -4,9 +4,8 @@ use clap::{Args, Subcommand};
 use kvs_config::Duration;
 use kvs_system::config::Environment;
 
-use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, format, terminal};
+use crate::{CommandResult, format, output, terminal};
 
 /// Keep every version of the keys of a prefix for a period.
 ///
@@ -67,15 +66,10 @@ impl Retentions {
 
 async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
     let retentions = remote.client(environment).await?.retentions("").await?;
-    if remote.json {
-        return retentions.iter().try_for_each(output::json);
-    }
-    let mut table = Table::new(["PERIOD", "PREFIX"]);
-    for retention in retentions {
+    output::list(&retentions, remote.json, ["PERIOD", "PREFIX"], |retention| {
         let prefix = if retention.prefix.is_empty() { "/" } else { &retention.prefix };
-        table.row([retention.period.clone(), format::key(prefix).into_owned()]);
-    }
-    table.print()
+        [retention.period.clone(), format::key(prefix).into_owned()]
+    })
 }
 
 impl Change {

@@ -11,9 +11,8 @@ use serde_json::value::RawValue;
 
 use crate::acks::AckOptions;
 use crate::format::{self, counted};
-use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure};
+use crate::{CommandResult, Failure, output};
 
 /// Refuse values that violate a JSON Schema.
 ///
@@ -113,14 +112,9 @@ impl Below {
     async fn list(self, environment: &Environment) -> CommandResult {
         let schemas =
             self.remote.client(environment).await?.schemas(self.prefix.trim_matches('/')).await?;
-        if self.remote.json {
-            return schemas.iter().try_for_each(output::json);
-        }
-        let mut table = Table::new(["WRITTEN", "KEYS"]);
-        for schema in schemas {
-            table.row([format::time(schema.timestamp), format::key(&schema.pattern).into_owned()]);
-        }
-        table.print()
+        output::list(&schemas, self.remote.json, ["WRITTEN", "KEYS"], |schema| {
+            [format::time(schema.timestamp), format::key(&schema.pattern).into_owned()]
+        })
     }
 
     async fn check(self, environment: &Environment) -> CommandResult {

@@ -137,25 +137,18 @@ impl Instance {
     }
 
     fn cells(&self) -> [String; 8] {
-        let none = || "-".to_owned();
-        let location = self.location.as_ref();
-        let config = location.map_or_else(none, |at| at.config.display().to_string());
-        let name = self.name.clone();
-        match &self.process {
-            None => {
-                [name, none(), none(), none(), "not running".to_owned(), none(), none(), config]
-            }
-            Some(Process { pid, uptime_seconds, mode, cluster, .. }) => [
-                name,
-                pid.to_string(),
-                uptime_seconds.map_or_else(none, format::duration),
-                location.map_or_else(none, |at| at.address.clone()),
-                mode.clone(),
-                cluster.members.map_or_else(none, |count| count.to_string()),
-                cluster.lag.clone().unwrap_or_else(none),
-                config,
-            ],
-        }
+        let (process, location) = (self.process.as_ref(), self.location.as_ref());
+        [
+            Some(self.name.clone()),
+            process.map(|process| process.pid.to_string()),
+            process.and_then(|process| process.uptime_seconds).map(format::duration),
+            process.and(location).map(|at| at.address.clone()),
+            Some(process.map_or("not running", |process| &process.mode).to_owned()),
+            process.and_then(|process| process.cluster.members).map(|count| count.to_string()),
+            process.and_then(|process| process.cluster.lag.clone()),
+            location.map(|at| at.config.display().to_string()),
+        ]
+        .map(format::or_dash)
     }
 }
 

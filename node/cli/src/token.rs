@@ -10,9 +10,8 @@ use kvs_types::name::ROOT_USER;
 use crate::accounts::ChangeTarget;
 use crate::id_prefix::IdPrefix;
 use crate::local_nodes::LocalNodes;
-use crate::output::{self, Table};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format};
+use crate::{CommandResult, Failure, format, output};
 
 /// Create, list and revoke tokens.
 ///
@@ -152,11 +151,10 @@ impl Create {
         let client = target.client(environment).await?;
         let has_user = user.is_some();
         let created = client.create_token(&NewToken { user, scopes, ttl }).await;
-        let created = created.map_err(|error| match (error.status(), Failure::from(error)) {
-            (Some(422), Failure::Reason { text, code }) if !has_user => {
-                Failure::with_code(format!("{text}; give --user NAME, or --root"), code)
-            }
-            (_, failure) => failure,
+        let created = created.map_err(|error| {
+            let lacks_user = error.status() == Some(422) && !has_user;
+            let hint = if lacks_user { "; give --user NAME, or --root" } else { "" };
+            Failure::from(error).map_reason(|text| text + hint)
         })?;
         if target.remote.json { output::json(&created) } else { output::line(&created.token) }
     }
@@ -209,14 +207,8 @@ fn print_whoami(whoami: &WhoAmI) -> CommandResult {
 }
 
 fn print_tokens(tokens: &[Token], remote: &Remote) -> CommandResult {
-    if remote.json {
-        return tokens.iter().try_for_each(output::json);
-    }
-    let mut table = Table::new(["ID", "USER", "SCOPES", "EXPIRES"]);
-    for token in tokens {
-        let user = token.user.clone().unwrap_or_else(|| "-".to_owned());
-        let expires = format::time(token.expires);
-        table.row([format::id(token.id), user, format::names(&token.scopes), expires]);
-    }
-    table.print()
+    output::list(tokens, remote.json, ["ID", "USER", "SCOPES", "EXPIRES"], |token| {
+        let (user, scopes) = (format::or_dash(token.user.clone()), format::names(&token.scopes));
+        [format::id(token.id), user, scopes, format::time(token.expires)]
+    })
 }

@@ -26,11 +26,9 @@ pub fn set(path: &Path, settings: &[(&str, Value)]) -> CommandResult {
     let files = kvs_config::Files { main: Some((path, &changed)), live: None };
     kvs_config::load(files, std::iter::empty(), std::iter::empty())
         .map_err(|error| failed(error.to_string()))?;
-    let is_changed = replace(path, &changed, None).map_err(|failure| match failure {
-        Failure::Reason { text, .. } => failed(text),
-        other => other,
-    })?;
-    if is_changed {
+    let unwritten =
+        |failure: Failure| failure.map_reason(|text| format!("cannot {action}: {text}"));
+    if replace(path, &changed, None).map_err(unwritten)? {
         output::notice(&action);
     }
     Ok(())

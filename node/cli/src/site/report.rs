@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kvs_client::full::{ClusterStatus, SiteStatus};
 
+use crate::format::or_dash;
 use crate::output::{self, Table};
 use crate::{CommandResult, format};
 
@@ -47,10 +48,6 @@ fn links(status: &ClusterStatus) -> Table {
         ]);
     }
     table
-}
-
-fn or_dash(text: Option<String>) -> String {
-    text.unwrap_or_else(|| "-".to_owned())
 }
 
 pub fn unusual_lag(site: &SiteStatus) -> Option<String> {
