@@ -28,13 +28,11 @@ pub(super) async fn run(
     }
     let mut ticks = tokio::time::interval(database.settings().sync_interval.into());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
+    loop {
+        ticks.tick().await;
         let reachable: Vec<NodeId> =
             failure_detector.view().reachable().map(|node| node.info.node).collect();
-        let checking = Box::pin(check_all(&database, &connections, reachable));
-        if database.lifecycle().ending_tasks().run_until_cancelled(checking).await.is_none() {
-            return;
-        }
+        Box::pin(check_all(&database, &connections, reachable)).await;
     }
 }
 

@@ -72,10 +72,7 @@ impl Links {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let database = &self.api.database;
-        database
-            .lifecycle()
-            .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(task));
+        self.api.database.lifecycle().spawn_until_stop(task);
     }
 }
 

@@ -53,8 +53,7 @@ impl Cluster {
             engine: self.engine.clone(),
             connections: self.connections.clone(),
         };
-        let ending = database.lifecycle().ending_tasks().clone();
-        database.lifecycle().spawn(ending.run_until_cancelled_owned(leave.run(sender)));
+        database.lifecycle().spawn_until_stop(leave.run(sender));
         Ok(begun.insert(remaining).clone())
     }
 }

@@ -73,8 +73,7 @@ impl Cluster {
             connections: self.connections.clone(),
             members,
         };
-        let ending = database.lifecycle().ending_tasks().clone();
-        database.lifecycle().spawn(ending.run_until_cancelled_owned(rejoin.run(start_over)));
+        database.lifecycle().spawn_until_stop(rejoin.run(start_over));
         Ok(())
     }
 }

@@ -179,11 +179,9 @@ fn start_with(
     database.lifecycle().spawn(server.serve(serving, shutdown));
     let acks = Arc::new(Acks::new(engine.clone(), connections.clone()));
     let spread = Arc::new(Spread::new(engine.clone(), connections.clone()));
-    database.lifecycle().spawn(audit_heads::run(
-        database.clone(),
-        connections.clone(),
-        failure_detector.clone(),
-    ));
+    let checking =
+        audit_heads::run(database.clone(), connections.clone(), failure_detector.clone());
+    database.lifecycle().spawn_until_stop(checking);
     let addresses = local::cluster::addresses(database.store())?;
     let discovery = Discovery::new(
         database.clone(),
@@ -199,14 +197,10 @@ fn start_with(
         seeds,
         addresses: discovery.addresses().peers.clone(),
     };
-    database
-        .lifecycle()
-        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(search.run()));
+    database.lifecycle().spawn_until_stop(search.run());
     database.lifecycle().spawn(discovery.run());
     let following = address::follow_name(database.clone(), failure_detector.clone());
-    database
-        .lifecycle()
-        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(following));
+    database.lifecycle().spawn_until_stop(following);
 
     let id = file.borrow().cluster();
     database.audit().set_cluster(id);
@@ -227,10 +221,7 @@ fn start_with(
     };
     // This runs once for each node.
     let _already_set = slot.cluster.set(cluster);
-    let reporting = secrets::report(database.clone(), slot.clone());
-    database
-        .lifecycle()
-        .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(reporting));
+    database.lifecycle().spawn_until_stop(secrets::report(database.clone(), slot.clone()));
     Ok(())
 }
 

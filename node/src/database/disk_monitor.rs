@@ -11,7 +11,7 @@ use std::time::Duration;
 use kvs_core::engine::DiskFault;
 use kvs_system::time::monotonic;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Database;
 use crate::storage::store::Store;
@@ -107,13 +107,7 @@ pub(super) async fn run(database: Arc<Database>) {
             Finding::NotResumed | Finding::NeedsReopening => break,
         };
         database.record_disk(found);
-        if database
-            .lifecycle()
-            .ending_tasks()
-            .run_until_cancelled(sleep(CHECK_INTERVAL))
-            .await
-            .is_none()
-        {
+        if database.lifecycle().pause(CHECK_INTERVAL).await.is_none() {
             return;
         }
     }

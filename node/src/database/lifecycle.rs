@@ -1,6 +1,7 @@
 //! How one run of a node ends: a restart, the stages of a stop, a fatal error, and the tasks that it waits for.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
@@ -116,6 +117,16 @@ impl Lifecycle {
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
         self.tasks.spawn(task)
+    }
+
+    /// Runs a task that may be interrupted anywhere, until [`Self::ending_tasks`] is cancelled.
+    pub fn spawn_until_stop(&self, task: impl Future<Output: Send> + Send + 'static) {
+        self.spawn(self.ending_tasks.clone().run_until_cancelled_owned(task));
+    }
+
+    /// Sleeps between two steps of a task that must finish each of them. `None` if the task has to end.
+    pub async fn pause(&self, time: Duration) -> Option<()> {
+        self.ending_tasks.run_until_cancelled(tokio::time::sleep(time)).await
     }
 
     /// Like [`Self::spawn`], from a thread outside the runtime.

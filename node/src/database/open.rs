@@ -129,7 +129,7 @@ impl Opened {
         });
         let lifecycle = database.lifecycle();
         lifecycle.spawn(tasks::save_time(database.clone()));
-        lifecycle.spawn(tasks::prune(database.clone()));
+        lifecycle.spawn_until_stop(tasks::prune(database.clone()));
         lifecycle.spawn(tasks::scrub(database.clone()));
         lifecycle.spawn(disk_monitor::run(database.clone()));
         lifecycle.spawn(tasks::reclaim_space(database.clone()));

@@ -49,13 +49,7 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
 pub(crate) async fn scrub(database: Arc<Database>) {
     let mut at = ScrubPosition::default();
     let mut pause = Duration::ZERO;
-    while database
-        .lifecycle()
-        .ending_tasks()
-        .run_until_cancelled(tokio::time::sleep(pause))
-        .await
-        .is_some()
-    {
+    while database.lifecycle().pause(pause).await.is_some() {
         let began = monotonic();
         let scrubbed = scrub_part(&database, &at).await;
         pause = ((monotonic() - began) * SCRUB_PAUSE_FACTOR).clamp(SCRUB_PAUSE.0, SCRUB_PAUSE.1);
@@ -93,13 +87,7 @@ async fn scrub_part(
 
 /// Saves the running time, so that a crash does not delay deletion.
 pub(crate) async fn save_time(database: Arc<Database>) {
-    while database
-        .lifecycle()
-        .ending_tasks()
-        .run_until_cancelled(tokio::time::sleep(PURGE_EVERY))
-        .await
-        .is_some()
-    {
+    while database.lifecycle().pause(PURGE_EVERY).await.is_some() {
         let saving = database.clone();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || saving.save_time()).await {
             tracing::debug!(%error, "cannot save the running time");
@@ -109,24 +97,21 @@ pub(crate) async fn save_time(database: Arc<Database>) {
 
 /// Deletes versions whose retention period has ended.
 pub(crate) async fn prune(database: Arc<Database>) {
-    let passes = async {
-        let mut next_pass = monotonic();
-        loop {
-            tokio::time::sleep(PURGE_EVERY).await;
-            let began = monotonic();
-            if began < next_pass && !database.is_disk_full() {
-                continue;
-            }
-            if let Err(error) = prune_all(&database).await {
-                static FAILURES: LogThrottle<()> = LogThrottle::new();
-                if let Some(withheld) = FAILURES.admit(()) {
-                    tracing::warn!(%error, withheld, "cannot delete versions whose retention has ended");
-                }
-            }
-            next_pass = began + began.elapsed() * PRUNE_PAUSE_FACTOR;
+    let mut next_pass = monotonic();
+    loop {
+        tokio::time::sleep(PURGE_EVERY).await;
+        let began = monotonic();
+        if began < next_pass && !database.is_disk_full() {
+            continue;
         }
-    };
-    database.lifecycle().ending_tasks().run_until_cancelled(passes).await;
+        if let Err(error) = prune_all(&database).await {
+            static FAILURES: LogThrottle<()> = LogThrottle::new();
+            if let Some(withheld) = FAILURES.admit(()) {
+                tracing::warn!(%error, withheld, "cannot delete versions whose retention has ended");
+            }
+        }
+        next_pass = began + began.elapsed() * PRUNE_PAUSE_FACTOR;
+    }
 }
 
 async fn prune_all(database: &Database) -> Result<(), SubmitError> {
@@ -147,13 +132,8 @@ async fn prune_all(database: &Database) -> Result<(), SubmitError> {
 pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(PURGE_EVERY);
     loop {
-        tokio::select! {
-            () = database.lifecycle().ending_tasks().cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let purged =
-            database.lifecycle().ending_tasks().run_until_cancelled(purge_alone(&database)).await;
-        match purged.unwrap_or(Ok(0)) {
+        ticks.tick().await;
+        match purge_alone(&database).await {
             Ok(0) => {}
             Ok(count) => tracing::debug!(count, "purged deleted and expired records"),
             Err(error) => {

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_system::time::monotonic;
-use tokio::time::sleep;
 
 use crate::audit::verify::{self, VerifyError, VerifyOptions};
 use crate::cluster;
@@ -170,6 +169,6 @@ impl Checks {
     }
 
     async fn pause(&self, time: Duration) -> Option<()> {
-        self.node.database.lifecycle().ending_tasks().run_until_cancelled(sleep(time)).await
+        self.node.database.lifecycle().pause(time).await
     }
 }

@@ -146,7 +146,7 @@ impl Running {
             database.authenticator().set_cluster_file(&file);
         }
         if auth || plan.is_some() {
-            node.database().lifecycle().spawn(accounts::maintain(node.clone()));
+            database.lifecycle().spawn_until_stop(accounts::maintain(node.clone()));
         }
         let scheduled = node.clone();
         // The newest backup in a shared target must not be one of old data.
@@ -155,17 +155,15 @@ impl Running {
                 let _still_due = scheduled.begin_backup();
             }
         };
-        node.database()
-            .lifecycle()
-            .spawn(node.backups().clone().run_schedule(database.clone(), begin));
+        database.lifecycle().spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
         } else if is_only_node {
             // With other members, clustering is only switched off: they still have to receive deletes.
-            database.lifecycle().spawn(purge_without_cluster(database.clone()));
+            database.lifecycle().spawn_until_stop(purge_without_cluster(database.clone()));
         }
         edge::runner::start(&node);
-        database.lifecycle().spawn(problems::log_changes(node.clone()));
+        database.lifecycle().spawn_until_stop(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })
     }
 

@@ -161,9 +161,7 @@ impl Acks {
         }
         progress.is_asked = true;
         let asking = self.clone().ask_until_confirmed(database.identity().node, path);
-        database
-            .lifecycle()
-            .spawn(database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(asking));
+        database.lifecycle().spawn_until_stop(asking);
     }
 
     async fn ask_until_confirmed(self: Arc<Self>, me: NodeId, path: Path) {

@@ -215,7 +215,6 @@ pub fn start(
         saved_status: watch::Sender::new((engine.status(now), now.uptime)),
         forwarded: Arc::default(),
     };
-    database.lifecycle().spawn(send_ticks(database.clone(), wake_times, handle.clone()));
     let driver = Driver {
         engine,
         host,
@@ -230,6 +229,7 @@ pub fn start(
         streams_opened: 0,
         runtime: Handle::current(),
     };
+    driver.spawn(send_ticks(wake_times, handle.clone()));
     driver.spawn(send_disk_faults(handle.clone()));
     let builder = thread::Builder::new().name("kvs-engine".into());
     let thread = builder.spawn(move || driver.run(waiting))?;
@@ -454,30 +454,22 @@ async fn send_disk_faults(handle: EngineHandle) {
     }
 }
 
-/// Sends a tick whenever the engine wants to be woken, until the node stops.
-async fn send_ticks(
-    database: Arc<Database>,
-    mut wake_times: watch::Receiver<Duration>,
-    handle: EngineHandle,
-) {
-    let started = Instant::now() - database.uptime();
+/// Sends a tick whenever the engine wants to be woken.
+async fn send_ticks(mut wake_times: watch::Receiver<Duration>, handle: EngineHandle) {
+    let started = Instant::now() - handle.database.uptime();
     loop {
         let at = *wake_times.borrow_and_update();
         // `Duration::MAX` stands for never, and cannot be added to an instant.
         let at = started + at.min(Duration::from_hours(24 * 365));
-        tokio::select! {
-            () = database.lifecycle().ending_tasks().cancelled() => return,
-            changed = wake_times.changed() => {
-                if changed.is_err() {
-                    return;
-                }
-            }
+        let changed = tokio::select! {
+            changed = wake_times.changed() => changed,
             () = tokio::time::sleep_until(at) => {
                 handle.input(Input::Tick).await;
-                if wake_times.changed().await.is_err() {
-                    return;
-                }
+                wake_times.changed().await
             }
+        };
+        if changed.is_err() {
+            return;
         }
     }
 }

@@ -107,10 +107,7 @@ impl Spread {
         let progress = members.entry(member).or_default();
         progress.wanted.merge(content);
         if !std::mem::replace(&mut progress.is_asked, true) {
-            let (spread, shutdown) = (self.clone(), database.lifecycle().ending_tasks().clone());
-            database
-                .lifecycle()
-                .spawn(shutdown.run_until_cancelled_owned(spread.ask_repeatedly(member)));
+            database.lifecycle().spawn_until_stop(self.clone().ask_repeatedly(member));
         }
     }
 

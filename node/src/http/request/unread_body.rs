@@ -133,12 +133,6 @@ impl Lingering {
     pub(crate) fn discard_in_background(&self, node: &Node, body: Body) {
         let Some(permit) = self.try_acquire() else { return };
         let discarding = self.clone().discard(body.into_data_stream(), permit);
-        node.database().lifecycle().spawn(
-            node.database()
-                .lifecycle()
-                .ending_tasks()
-                .clone()
-                .run_until_cancelled_owned(discarding),
-        );
+        node.database().lifecycle().spawn_until_stop(discarding);
     }
 }

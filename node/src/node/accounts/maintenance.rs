@@ -32,16 +32,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maintains the accounts of a node until it stops. Without authentication, only signing keys are maintained: the
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
-    let shutdown = node.database().lifecycle().ending_tasks().clone();
-    if shutdown.run_until_cancelled(prepare_accounts(&node)).await.is_none() {
-        return;
-    }
+    prepare_accounts(&node).await;
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut changes = node.database().authenticator().changes();
     loop {
         tokio::select! {
-            () = shutdown.cancelled() => return,
             _ = ticks.tick() => {}
             changed = changes.changed() => if changed.is_err() { return },
         }

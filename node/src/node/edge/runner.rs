@@ -33,15 +33,13 @@ pub(in crate::node) fn start(node: &Arc<Node>) {
         return;
     }
     let (database, node) = (node.database.clone(), node.clone());
-    database.lifecycle().spawn(
-        database.lifecycle().ending_tasks().clone().run_until_cancelled_owned(async move {
-            node.wait_until_synced().await;
-            let Some(path) = path else { return resign(&node).await };
-            let invitation = first_invitation(&node, &path).await;
-            let (standby, saved) = Default::default();
-            Box::pin(Runner { node, path, invitation, waited: 0, standby, saved }.run()).await;
-        }),
-    );
+    database.lifecycle().spawn_until_stop(async move {
+        node.wait_until_synced().await;
+        let Some(path) = path else { return resign(&node).await };
+        let invitation = first_invitation(&node, &path).await;
+        let (standby, saved) = Default::default();
+        Box::pin(Runner { node, path, invitation, waited: 0, standby, saved }.run()).await;
+    });
 }
 
 /// Waits until the file can be used. Meanwhile, the node serves the keys that it has.

@@ -14,20 +14,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 type Current = BTreeMap<(Code, Subject), Vec<Problem>>;
 
 pub(in crate::node) async fn log_changes(node: Arc<Node>) {
-    let checks = async {
-        let mut before = Current::new();
-        loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let mut now = Current::new();
-            for problem in node.problems().await.0 {
-                now.entry((problem.code, problem.subject.clone())).or_default().push(problem);
-            }
-            only_in(&before, &now).for_each(log_end);
-            only_in(&now, &before).for_each(log_beginning);
-            before = now;
+    let mut before = Current::new();
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let mut now = Current::new();
+        for problem in node.problems().await.0 {
+            now.entry((problem.code, problem.subject.clone())).or_default().push(problem);
         }
-    };
-    node.database.lifecycle().ending_tasks().run_until_cancelled(checks).await;
+        only_in(&before, &now).for_each(log_end);
+        only_in(&now, &before).for_each(log_beginning);
+        before = now;
+    }
 }
 
 /// Among several problems with the same code and subject, such as two certificates, only the cause shows which is new.
