@@ -26,17 +26,16 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
+use kvs_core::NodeId;
 use kvs_core::engine::{Input, LinkEvent, Twin};
 use kvs_core::failure_detector::Liveness;
 use kvs_core::seal::KeyRing;
-use kvs_core::site::SiteName;
-use kvs_core::{Format, NodeId};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 pub use address::{advertised as advertised_address, link_port, peer_port};
 pub use cluster_file::{STANDALONE_CLUSTER_FILE, standalone as standalone_cluster_file};
-pub use error::{ClusterError, ForgetMemberError, ReloadError, UpgradeFormatError};
+pub use error::{ClusterError, ReloadError};
 pub use own_file::{
     UnusableFile, check as check_own_file, load as load_own_file, path as own_file_path,
 };
@@ -165,34 +164,10 @@ impl Cluster {
         self.engine.input(Input::CreateCluster).await;
     }
 
-    /// Starts to leave the cluster for good. Writes of clients are refused from now on.
-    pub async fn leave(&self, database: &Database) {
-        database.start_leaving();
-        self.engine.input(Input::Leave).await;
-    }
-
     /// Gives up the store and joins as a new node: at once beside a store that was founded apart, and after leaving as
     /// soon as a member serves. Otherwise it does nothing.
     pub async fn rejoin(&self) {
         self.engine.input(Input::Rejoin).await;
-    }
-
-    /// Removes a member that does not come back.
-    pub async fn forget_member(&self, node: NodeId) -> Result<(), ForgetMemberError> {
-        let result = self.engine.forget(Input::Forget(node)).await;
-        Ok(result.ok_or(ForgetMemberError::NoResponse)??)
-    }
-
-    /// Removes all members of a site that does not come back.
-    pub async fn forget_site(&self, site: SiteName) -> Result<(), ForgetMemberError> {
-        let result = self.engine.forget(Input::ForgetSite(site)).await;
-        Ok(result.ok_or(ForgetMemberError::NoResponse)??)
-    }
-
-    /// Makes the cluster write in the newest format that all members read. Returns the format in force.
-    pub async fn upgrade_format(&self) -> Result<Format, UpgradeFormatError> {
-        let result = self.engine.upgrade_format().await;
-        Ok(result.ok_or(UpgradeFormatError::NoResponse)??)
     }
 
     /// Whether no other node can be reached.

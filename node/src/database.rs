@@ -21,7 +21,6 @@ use kvs_core::engine::{Cause, StartOver};
 use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_system::time::Clock as _;
-use thiserror::Error;
 use tokio::sync::watch;
 
 use self::attempts::RecordLocks;
@@ -29,7 +28,7 @@ use self::edges::Edges;
 use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
-use crate::database::admin::{AdminState, Departure, ReadOnlyByConfiguration};
+use crate::database::admin::{AdminState, Departure};
 use crate::storage::clock::NodeClock;
 use crate::storage::digest::Digest;
 use crate::storage::local::{self, Identity, LogEpochs};
@@ -43,15 +42,6 @@ pub use self::lifecycle::Lifecycle;
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
-
-/// Why a node stays read-only, or does not become it.
-#[derive(Debug, Error)]
-pub enum SetModeError {
-    #[error(transparent)]
-    Configured(#[from] ReadOnlyByConfiguration),
-    #[error(transparent)]
-    Writer(#[from] SubmitError),
-}
 
 /// See the module.
 #[derive(Debug)]
@@ -138,10 +128,7 @@ impl Database {
     /// # Errors
     ///
     /// Nothing changed.
-    pub async fn set_read_only(self: &Arc<Self>, read_only: bool) -> Result<(), SetModeError> {
-        if self.settings.read_only && !read_only {
-            return Err(ReadOnlyByConfiguration.into());
-        }
+    pub async fn set_read_only(self: &Arc<Self>, read_only: bool) -> Result<(), SubmitError> {
         let database = self.clone();
         let row = local::read_only_row(read_only);
         let saving = tokio::task::spawn_blocking(move || {

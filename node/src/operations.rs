@@ -8,10 +8,12 @@
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
 //! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `rollback`, `import`, `merge` | work on many keys: copies and moves, rollbacks, files, other stores |
+//! | `cluster` | administers this node and its cluster |
 //! | `hub` | answers the edges of this store |
 
 pub(crate) mod acks;
 mod client_address;
+pub(crate) mod cluster;
 pub(crate) mod cursor_cipher;
 pub(crate) mod denial;
 mod error;
@@ -36,6 +38,7 @@ use std::sync::Arc;
 use kvs_core::{Key, Right};
 
 pub use self::client_address::ClientAddress;
+pub use self::cluster::NotForgotten;
 pub use self::denial::Denial;
 use self::denial::DeniedRequest;
 pub use self::error::Error;

@@ -3,7 +3,6 @@
 use std::io;
 use std::path::PathBuf;
 
-use kvs_core::engine::{ForgetError, UpgradeError};
 use kvs_network::failure_detector;
 use kvs_network::peer::CredentialsError;
 use kvs_system::listener::BindError;
@@ -97,22 +96,4 @@ pub enum ReloadError {
     OtherCluster { path: PathBuf, found: Uuid, wanted: Uuid },
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
-}
-
-#[derive(Debug, Error)]
-pub enum ForgetMemberError {
-    #[error(transparent)]
-    Refused(#[from] ForgetError),
-    /// The member may be forgotten or not.
-    #[error("the node is stopping or its store failed; see its log")]
-    NoResponse,
-}
-
-#[derive(Debug, Error)]
-pub enum UpgradeFormatError {
-    #[error(transparent)]
-    Refused(#[from] UpgradeError),
-    /// The format may be raised or not.
-    #[error("the node is stopping or its store failed; see its log")]
-    NoResponse,
 }

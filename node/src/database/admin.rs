@@ -3,13 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use kvs_client::full::Departure;
-use thiserror::Error;
 use tokio::sync::watch;
-
-/// The setting `read_only` takes precedence over requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("this node's configuration has `read_only: true`, which takes precedence; change it there")]
-pub struct ReadOnlyByConfiguration;
 
 #[derive(Debug)]
 pub struct AdminState {

@@ -1,13 +1,11 @@
 //! Problems: all errors of the API, with their status codes and problem documents (RFC 9457). Clients of
 //! Consul get them in their own form: `routes/consul/error.rs`.
 
-mod conversions;
-
 use axum::body::Body;
 use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
 use kvs_client::{Absence as AbsenceView, ErrorCode, Problem as ProblemView};
-use kvs_core::engine::{ForgetError, UpgradeError};
+use kvs_core::engine::ForgetError;
 use kvs_core::json::JsonError;
 use kvs_core::session::InvalidSession;
 use kvs_core::{Absence, KeyError};
@@ -16,12 +14,11 @@ use thiserror::Error;
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
 use crate::backup::BeginError;
-use crate::cluster::{LeaveSiteError, RejoinSiteError};
-use crate::database::admin::ReadOnlyByConfiguration;
+use crate::backup::storage::BackupStorageError;
 use crate::node::Unwritable;
 use crate::node::accounts::AccountError;
 use crate::node::sessions::Behind;
-use crate::operations::{Denial, Error};
+use crate::operations::{Denial, Error, NotForgotten};
 
 /// Why a request fails: in its operation, or for a reason that only a route knows.
 /// `Display` is the `detail` that clients receive.
@@ -91,29 +88,6 @@ pub enum Problem {
          that may change values"
     )]
     CrossOrigin,
-    #[error(transparent)]
-    ReadOnlyByConfiguration(#[from] ReadOnlyByConfiguration),
-    #[error(
-        "this node is the only member of its cluster, so its data would be lost; let another node join \
-         first, or just stop this one"
-    )]
-    OnlyMember,
-    #[error("this node is not a member of its cluster yet")]
-    NotMember,
-    #[error(
-        "this node has not left its cluster, and reaches no node of another store, so there is nothing \
-         for it to join; a site can rejoin once `kvs site list` shows that its link is refused, and \
-         `kvs cluster status` shows the progress of a node that rejoins"
-    )]
-    NothingToRejoin,
-    #[error(transparent)]
-    NotForgotten(#[from] NotForgotten),
-    #[error("the site stays in its cluster: {0}")]
-    SiteStays(#[from] LeaveSiteError),
-    #[error("the site keeps its store: {0}")]
-    SiteKeepsStore(#[from] RejoinSiteError),
-    #[error("the cluster keeps its current data format: {0}")]
-    NotUpgraded(UpgradeError),
     #[error("header kvs-session: {0}")]
     Session(#[from] InvalidSession),
     #[error(transparent)]
@@ -127,23 +101,17 @@ pub enum Problem {
     Consul(#[from] ConsulError),
 }
 
-/// Why a member is not removed from the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum NotForgotten {
-    #[error("no member has the ID or name {0}; `kvs member list` and GET /cluster show them")]
-    Unknown(String),
-    #[error("several members are named {name}; use an ID: {ids}")]
-    Ambiguous { name: String, ids: String },
-    #[error("a node cannot remove itself: send this to another member, or let this node leave")]
-    Itself,
-    #[error(
-        "{0} is reachable and would lose its data: let it leave (`kvs cluster remove` on it), or stop it first"
-    )]
-    Reachable(String),
-    #[error("this node is not a member of the cluster itself; use another node")]
-    NotMember,
-    #[error(transparent)]
-    Site(ForgetError),
+impl<E: Into<Error>> From<E> for Problem {
+    fn from(error: E) -> Self {
+        Self::Operation(error.into())
+    }
+}
+
+impl From<BackupStorageError> for Problem {
+    fn from(error: BackupStorageError) -> Self {
+        tracing::warn!(error = &error as &dyn std::error::Error, "the backup storage failed");
+        Self::BackupStorage(error.to_string())
+    }
 }
 
 const fn operation_code(error: &Error) -> ErrorCode {
@@ -175,6 +143,15 @@ const fn operation_code(error: &Error) -> ErrorCode {
         Error::Incomplete(_) => C::Incomplete,
         Error::Contended => C::Contended,
         Error::ReadOnly => C::ReadOnly,
+        Error::ReadOnlyByConfiguration => C::ReadOnlyConfigured,
+        Error::OnlyMember => C::OnlyMember,
+        Error::NotMember => C::NotAMember,
+        Error::NothingToRejoin | Error::SiteKeepsStore(_) => C::NothingToRejoin,
+        Error::NotForgotten(NotForgotten::Unknown(_)) => C::MemberUnknown,
+        Error::NotForgotten(NotForgotten::Site(ForgetError::UnknownSite)) => C::SiteUnknown,
+        Error::NotForgotten(_) => C::MemberKept,
+        Error::SiteStays(_) => C::SiteStays,
+        Error::NotUpgraded(_) => C::NotUpgraded,
         Error::Departing(_) => C::Departing,
         Error::NotLocal => C::NotHere,
         Error::Denied(denial) => denial.code(),
@@ -264,15 +241,6 @@ impl Problem {
             Self::WeakTag => C::ConditionFailed,
             Self::IssuerUnreachable(_) | Self::SignInFailed(_) => C::IssuerUnreachable,
             Self::CrossOrigin => C::ForeignPage,
-            Self::ReadOnlyByConfiguration(_) => C::ReadOnlyConfigured,
-            Self::OnlyMember => C::OnlyMember,
-            Self::NotMember => C::NotAMember,
-            Self::NothingToRejoin | Self::SiteKeepsStore(_) => C::NothingToRejoin,
-            Self::NotForgotten(NotForgotten::Unknown(_)) => C::MemberUnknown,
-            Self::NotForgotten(NotForgotten::Site(ForgetError::UnknownSite)) => C::SiteUnknown,
-            Self::NotForgotten(_) => C::MemberKept,
-            Self::SiteStays(_) => C::SiteStays,
-            Self::NotUpgraded(_) => C::NotUpgraded,
             Self::Session(_) => C::SessionInvalid,
             Self::Behind(_) => C::SessionBehind,
             Self::TooManyStreams { .. } => C::TooManyStreams,

@@ -14,7 +14,7 @@ pub(super) mod pages;
 use kvs_core::Right;
 
 use self::accounts::{groups, permissions, sign_in, tokens, users};
-use self::cluster::{admin, site, upgrade};
+use self::cluster::{admin, site};
 use self::history::{conflicts, recent, retention, rollback};
 use self::keys::listing::{self, tree};
 use self::keys::{batch, export, import, kv, metadata, schemas, transfer};
@@ -222,9 +222,9 @@ pub static ROUTES: &[Route] = &[
         .access(CLUSTER)
         .body(BodyRule::Value)
         .describe(site::describe_forget),
-    Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&upgrade::upgrade))
+    Route::post("cluster_upgrade", "/cluster/upgrade", Endpoint::Plain(&admin::upgrade))
         .access(CLUSTER)
-        .describe(upgrade::describe),
+        .describe(admin::describe_upgrade),
     Route::get("list_edges", "/api/edges", Endpoint::Plain(&edges::list))
         .access(Access::Reading(Right::ReadCluster))
         .describe(edges::describe_list),

@@ -1,12 +1,14 @@
 //! The errors of operations. `http/problem.rs` gives each its status code.
 
 use kvs_core::decide::Rejection;
+use kvs_core::engine::UpgradeError;
 use kvs_core::json::{JsonError, PatchError};
 use kvs_core::value::BadContentType;
 use kvs_core::{Absence, KeyError, VersionId};
 use thiserror::Error;
 
-use super::{Denial, TooManyRequests};
+use super::{Denial, NotForgotten, TooManyRequests};
+use crate::cluster::{LeaveSiteError, RejoinSiteError};
 use crate::database::admin::Departure;
 use crate::database::{Contended, ReadError};
 use crate::node::Unwritable;
@@ -76,6 +78,31 @@ pub enum Error {
     Contended,
     #[error("this node is in read-only mode: it refuses writes of clients")]
     ReadOnly,
+    #[error(
+        "this node's configuration has `read_only: true`, which takes precedence; change it there"
+    )]
+    ReadOnlyByConfiguration,
+    #[error(
+        "this node is the only member of its cluster, so its data would be lost; let another node join \
+         first, or just stop this one"
+    )]
+    OnlyMember,
+    #[error("this node is not a member of its cluster yet")]
+    NotMember,
+    #[error(
+        "this node has not left its cluster, and reaches no node of another store, so there is nothing \
+         for it to join; a site can rejoin once `kvs site list` shows that its link is refused, and \
+         `kvs cluster status` shows the progress of a node that rejoins"
+    )]
+    NothingToRejoin,
+    #[error(transparent)]
+    NotForgotten(#[from] NotForgotten),
+    #[error("the site stays in its cluster: {0}")]
+    SiteStays(#[from] LeaveSiteError),
+    #[error("the site keeps its store: {0}")]
+    SiteKeepsStore(#[from] RejoinSiteError),
+    #[error("the cluster keeps its current data format: {0}")]
+    NotUpgraded(UpgradeError),
     #[error("{}; use another node", describe_departure(*.0))]
     Departing(Departure),
     #[error(

@@ -2,10 +2,8 @@
 
 pub(crate) mod admin;
 pub(crate) mod site;
-pub(crate) mod upgrade;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use kvs_client::full::{self as api, ClusterStatus};
 use kvs_client::{Member, Members};
@@ -13,13 +11,12 @@ use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;
 
-use crate::cluster::{Cluster, StoreSummary};
+use crate::cluster::StoreSummary;
 use crate::database::ReadError;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
-use crate::http::{Call, HandlerResult, Problem};
-use crate::node::Node;
-use crate::operations::Error;
+use crate::http::{Call, HandlerResult};
+use crate::operations::cluster::{cluster_of, status_of};
 
 /// `GET /cluster`: replication lag and state of this node and its peers.
 pub(crate) async fn status(call: Call) -> HandlerResult {
@@ -52,7 +49,7 @@ pub(crate) fn describe_store(operation: Description) -> Description {
 /// `POST /cluster/sync`: starts a comparison with every reachable peer.
 pub(crate) async fn sync(call: Call) -> HandlerResult {
     call.query.finish()?;
-    let cluster = cluster(&call.node)?;
+    let cluster = cluster_of(&call.node)?;
     // Taken first, so that clients can recognize comparisons that begin after this request.
     let now = call.database().now().0;
     cluster.sync_all().await;
@@ -85,20 +82,6 @@ pub(crate) fn describe_members(operation: Description) -> Description {
         .summary("Lists the nodes that this node knows")
         .answers::<Members>(200, "The known nodes of this site, including this one.")
         .refuses(&[404])
-}
-
-pub(crate) async fn status_of(node: &Arc<Node>) -> Result<ClusterStatus, Problem> {
-    cluster(node)?.status(node.database()).await?.ok_or(Error::Stopping.into())
-}
-
-pub(crate) fn cluster(node: &Arc<Node>) -> Result<&Cluster, Problem> {
-    match node.cluster() {
-        Some(cluster) => Ok(cluster),
-        None if node.phase().is_some() => {
-            Err(Error::NotReady("it is waiting for its cluster file").into())
-        }
-        None => Err(Error::SwitchedOff { switch: "clustering_enabled" }.into()),
-    }
 }
 
 fn this_node(call: &Call) -> Member {

@@ -21,14 +21,13 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::cluster::admin;
 use super::node::health;
 use crate::http::app::DetachedApp;
-use crate::http::problem::NotForgotten;
-use crate::http::{App, Problem, respond};
+use crate::http::{App, respond};
 use crate::node::Node;
 use crate::node::problems::Stops;
-use crate::operations::Error;
+use crate::operations::cluster::{begin_drain, begin_leave, forget_member};
+use crate::operations::{Error, NotForgotten};
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::local::kept;
 
@@ -170,7 +169,7 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
         return Err(ErrorReply::of(ErrorCode::Stopping, "it is no member of a cluster yet"));
     };
     match order {
-        DutyOrder::Drain => admin::begin_drain(node),
+        DutyOrder::Drain => begin_drain(node),
         DutyOrder::Serve => node.database().admin().set_draining(false),
         DutyOrder::Compare => cluster.sync_all().await,
         DutyOrder::Join if node.database().admin().has_left() => cluster.rejoin().await,
@@ -183,30 +182,26 @@ async fn carry_out(node: &Arc<Node>, order: DutyOrder) -> Result<(), ErrorReply>
                 .map_err(|error| ErrorReply::new(503, "tokens-uncheckable", error.to_string()))?;
         }
         DutyOrder::Found => cluster.create_cluster().await,
-        DutyOrder::Leave => {
-            admin::begin_leave(node, cluster).await.map_err(|problem| refusal(&problem))?;
-        }
+        DutyOrder::Leave => begin_leave(node, cluster).await.map_err(|error| refusal(&error))?,
         DutyOrder::Forget(member) => {
-            admin::forget_member(node, cluster, NodeId::new(member))
+            forget_member(node, cluster, NodeId::new(member))
                 .await
-                .map_err(|problem| refusal(&problem))?;
+                .map_err(|error| refusal(&error))?;
         }
     }
     Ok(())
 }
 
 /// The codes that released operators know.
-fn refusal(problem: &Problem) -> ErrorReply {
-    let code = match problem {
-        Problem::Operation(Error::Stopping) => {
-            return ErrorReply::of(ErrorCode::Stopping, problem.to_string());
-        }
-        Problem::OnlyMember => ErrorCode::OnlyMember.name(),
-        Problem::NotMember => "not-member",
-        Problem::NotForgotten(NotForgotten::Reachable(_)) => "reachable",
+fn refusal(error: &Error) -> ErrorReply {
+    let code = match error {
+        Error::Stopping => return ErrorReply::of(ErrorCode::Stopping, error.to_string()),
+        Error::OnlyMember => ErrorCode::OnlyMember.name(),
+        Error::NotMember => "not-member",
+        Error::NotForgotten(NotForgotten::Reachable(_)) => "reachable",
         _ => "not-forgotten",
     };
-    ErrorReply::new(409, code, problem.to_string())
+    ErrorReply::new(409, code, error.to_string())
 }
 
 /// The paths that the operator may use, with all below them.

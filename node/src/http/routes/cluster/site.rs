@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
 
-use super::{cluster, status_of};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};
-use crate::operations::Error;
+use crate::operations::cluster::{cluster_of, forget_site, status_of};
 
 /// How long a request waits for the site to leave, before it returns the progress.
 const LEAVE_WAIT: Duration = Duration::from_secs(5);
@@ -18,7 +17,7 @@ const LEAVE_WAIT: Duration = Duration::from_secs(5);
 pub(crate) async fn leave(call: Call) -> HandlerResult {
     call.query.finish()?;
     let status = status_of(&call.node).await?;
-    let mut remaining = cluster(&call.node)?.leave_site(call.database(), &status)?;
+    let mut remaining = cluster_of(&call.node)?.leave_site(call.database(), &status)?;
     // Either way, the response has the progress.
     let _ = tokio::time::timeout(LEAVE_WAIT, remaining.wait_for(Vec::is_empty)).await;
     let remaining = remaining.borrow().iter().map(|member| member.uuid()).collect();
@@ -38,7 +37,7 @@ pub(crate) fn describe_leave(operation: Description) -> Description {
 pub(crate) async fn rejoin(call: Call) -> HandlerResult {
     call.query.finish()?;
     let status = status_of(&call.node).await?;
-    cluster(&call.node)?.rejoin_site(call.database(), &status).await?;
+    cluster_of(&call.node)?.rejoin_site(call.database(), &status).await?;
     json(&status)
 }
 
@@ -55,9 +54,7 @@ pub(crate) fn describe_rejoin(operation: Description) -> Description {
 pub(crate) async fn forget(call: Call) -> HandlerResult {
     call.query.finish()?;
     let ForgetSiteRequest { site } = json_body::read(&call)?;
-    let name = site.parse().map_err(|error| Error::Content(format!("site: {error}")))?;
-    cluster(&call.node)?.forget_site(name).await?;
-    tracing::warn!(site, "a site was removed from the cluster");
+    forget_site(&call.node, &site).await?;
     json(&status_of(&call.node).await?)
 }
 

@@ -22,10 +22,10 @@ use self::scrape::Scrape;
 use crate::database::ReadError;
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{Description, response_with, text};
-use crate::http::routes::cluster::status_of;
 use crate::http::{Call, HandlerResult, Problem, ROUTES, Route};
 use crate::node::problems::Problems;
 use crate::operations::Error;
+use crate::operations::cluster::status_of;
 
 /// After this time, the response has only the problems, which explain the delay. Prometheus waits for 10 seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
