@@ -4,7 +4,7 @@
 //! | modules | what they do |
 //! | --- | --- |
 //! | `write` | the one path by which values change: permissions, schemas, the session's context, retries |
-//! | `scopes`, `key_access`, `denial` | decide what a caller may do, and record refusals in the audit log |
+//! | `scopes`, `key_access`, `denial`, `explain` | decide and explain what a caller may do, and record refusals in the audit log |
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
 //! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `rollback`, `import`, `merge` | work on many keys: copies and moves, rollbacks, files, other stores |
@@ -17,6 +17,7 @@ pub(crate) mod cluster;
 pub(crate) mod cursor_cipher;
 pub(crate) mod denial;
 mod error;
+pub(crate) mod explain;
 pub(crate) mod history;
 pub(crate) mod hub;
 pub(crate) mod import;

@@ -8,7 +8,7 @@ mod maintenance;
 mod revocations;
 mod tokens;
 
-pub use change::{AccountAdmin, GroupChange, MembershipChange, UserChange};
+pub use change::{AccountAdmin, MembershipChange, UserChange, find_group, find_user};
 pub use error::AccountError;
 pub use maintenance::{ROOT_TOKEN, maintain};
 pub use tokens::{CreatedToken, NewToken};

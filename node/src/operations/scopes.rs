@@ -1,10 +1,21 @@
 //! Checks of the scopes of a caller. `key_access.rs` adds the modes of single keys.
 
+use kvs_core::access::AccessSettings;
 use kvs_core::{Key, Prefix, Right};
 
 use super::Denial;
 use crate::node::Node;
 use crate::storage::caller::Caller;
+
+/// The settings that authorization depends on, on a node with authentication.
+pub(crate) fn access_settings(node: &Node) -> AccessSettings {
+    let settings = node.database().settings();
+    AccessSettings {
+        auth: true,
+        anonymous_read: settings.allow_anonymous_read,
+        anonymous_write: settings.allow_anonymous_write,
+    }
+}
 
 pub(crate) fn check_admin_right(caller: &Caller, right: Right) -> Result<(), Denial> {
     if caller.permits(right) {

@@ -52,7 +52,7 @@ pub(crate) async fn authenticate(
         Transport::AdminSocket => Ok(Caller::local_admin()),
         Transport::Network(_) if !auth_enabled => Ok(Caller::without_auth()),
         Transport::Network(_) if is_public(node, route) => {
-            Ok(Caller::anonymous(access_settings(node)))
+            Ok(Caller::anonymous(scopes::access_settings(node)))
         }
         Transport::Network(client) => check_credentials(node, client, route, credentials).await,
     }
@@ -73,7 +73,7 @@ async fn check_credentials(
     route: &Route,
     credentials: &RequestCredentials<'_>,
 ) -> Result<Caller, Problem> {
-    let settings = access_settings(node);
+    let settings = scopes::access_settings(node);
     let token = bearer_token(credentials.headers)?;
     if token.is_none() && credentials.certificate.is_none() {
         return Ok(Caller::anonymous(settings));
@@ -172,16 +172,6 @@ fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Denial> {
             let is_bearer = scheme.eq_ignore_ascii_case("bearer");
             if is_bearer { Ok(Some(token.trim())) } else { Err(Denial::MalformedCredentials) }
         }
-    }
-}
-
-/// The settings that authorization depends on, on a node with authentication.
-pub(crate) fn access_settings(node: &Node) -> AccessSettings {
-    let settings = node.database().settings();
-    AccessSettings {
-        auth: true,
-        anonymous_read: settings.allow_anonymous_read,
-        anonymous_write: settings.allow_anonymous_write,
     }
 }
 

@@ -19,7 +19,7 @@ use super::AccountError;
 use crate::database::Attempts;
 use crate::node::Node;
 use crate::storage::caller::Caller;
-use crate::storage::writer::{Write, WriteError, WriteResult};
+use crate::storage::writer::{Write, WriteError};
 
 /// Changes of a user; `None` keeps a field.
 #[derive(Clone, Debug, Default)]
@@ -28,12 +28,6 @@ pub struct UserChange {
     pub scopes: Option<ScopeSet>,
     /// Whether the user's tokens are refused.
     pub disabled: Option<bool>,
-}
-
-/// Changes of a group.
-#[derive(Clone, Debug, Default)]
-pub struct GroupChange {
-    pub scopes: Option<ScopeSet>,
 }
 
 /// Whether a user joins a group or leaves it.
@@ -110,10 +104,8 @@ impl AccountAdmin<'_> {
             _ => Condition::Absent,
         };
         let write = put(&record, condition, now)?;
-        match self.write(vec![write]).await {
-            Err(AccountError::Contended) => Err(AccountError::Exists { what, name }),
-            done => done,
-        }
+        let is_written = self.try_write(&self.node.database().attempts(), vec![write]).await?;
+        if is_written { Ok(()) } else { Err(AccountError::Exists { what, name }) }
     }
 
     /// Changes a user.
@@ -147,7 +139,7 @@ impl AccountAdmin<'_> {
         }
     }
 
-    /// Changes a group.
+    /// Changes the scopes of a group; `None` keeps them.
     ///
     /// # Errors
     ///
@@ -155,15 +147,15 @@ impl AccountAdmin<'_> {
     pub async fn update_group(
         &self,
         name: &Name,
-        change: GroupChange,
+        scopes: Option<ScopeSet>,
     ) -> Result<Group, AccountError> {
         let mut attempts = self.node.database().attempts();
         loop {
             let (version, group) = self.group_record(name).await?;
             let mut changed = group.clone();
-            changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
+            changed.scopes = scopes.clone().unwrap_or(changed.scopes);
             may_change(&self.scopes, &group.scopes, &changed.scopes)?;
-            let fields = change.scopes.iter().map(|_| Field::Scopes).collect();
+            let fields = scopes.iter().map(|_| Field::Scopes).collect();
             if self
                 .edit(&mut attempts, &AccountRecord::Group(changed.clone()), version, fields)
                 .await?
@@ -230,8 +222,8 @@ impl AccountAdmin<'_> {
     ) -> Result<(), AccountError> {
         let write = {
             let directory = self.node.database().authenticator().directory();
-            let user = user(&directory, user_name, self.node.database().now())?;
-            let group = group(&directory, group_name)?;
+            let user = find_user(&directory, user_name, self.node.database().now())?;
+            let group = find_group(&directory, group_name)?;
             let (group_id, user_id) = (group.id, user.id);
             // Includes the scopes of the group in either case, since a removal revokes them.
             let most = directory.scopes_of(user).union(&group.scopes);
@@ -312,37 +304,24 @@ impl AccountAdmin<'_> {
         attempts: &Attempts<'_>,
         writes: Vec<Write>,
     ) -> Result<bool, AccountError> {
-        match check_written(attempts.write(self.subject, writes).await?) {
-            Ok(()) => Ok(true),
-            Err(AccountError::Contended) => Ok(false),
-            Err(error) => Err(error),
+        for result in attempts.write(self.subject, writes).await? {
+            match result {
+                // Deleting an absent record succeeds.
+                Ok(_) | Err(WriteError::Rejected(Rejection::Absent(_))) => {}
+                Err(WriteError::Rejected(_)) => return Ok(false),
+                Err(refused @ (WriteError::Damaged | WriteError::Full)) => {
+                    return Err(refused.into());
+                }
+            }
         }
+        Ok(true)
     }
 
+    /// Writes records, each on its own.
     pub(super) async fn write(&self, writes: Vec<Write>) -> Result<(), AccountError> {
-        write(self.node, self.subject, writes).await
+        let is_written = self.try_write(&self.node.database().attempts(), writes).await?;
+        if is_written { Ok(()) } else { Err(AccountError::Contended) }
     }
-}
-
-/// Writes records, each on its own.
-pub(super) async fn write(
-    node: &Node,
-    subject: Subject,
-    writes: Vec<Write>,
-) -> Result<(), AccountError> {
-    check_written(node.database().write_for(subject, writes).await?)
-}
-
-fn check_written(results: Vec<WriteResult>) -> Result<(), AccountError> {
-    for result in results {
-        match result {
-            // Deleting an absent record succeeds.
-            Ok(_) | Err(WriteError::Rejected(Rejection::Absent(_))) => {}
-            Err(WriteError::Rejected(_)) => return Err(AccountError::Contended),
-            Err(refused @ (WriteError::Damaged | WriteError::Full)) => return Err(refused.into()),
-        }
-    }
-    Ok(())
 }
 
 pub(super) fn put(
@@ -372,7 +351,7 @@ fn delete_account(place: &AccountPath, version: VersionId) -> Result<Write, Acco
     Ok(Write { record: RecordId::value(place.key()?), command })
 }
 
-pub(super) fn user<'d>(
+pub fn find_user<'d>(
     directory: &'d Directory,
     name: &Name,
     now: UnixMillis,
@@ -381,7 +360,7 @@ pub(super) fn user<'d>(
     directory.user(name, now).ok_or_else(unknown)
 }
 
-fn group<'d>(directory: &'d Directory, name: &Name) -> Result<&'d Group, AccountError> {
+pub fn find_group<'d>(directory: &'d Directory, name: &Name) -> Result<&'d Group, AccountError> {
     let unknown = || AccountError::Unknown { what: "group", name: name.to_string() };
     directory.group(name).ok_or_else(unknown)
 }

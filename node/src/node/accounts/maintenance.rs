@@ -7,14 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
-use kvs_core::audit::Subject;
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
 use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
 use tokio::time::MissedTickBehavior;
 
-use super::change::{put, write};
+use super::change::put;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
 use crate::node::Node;
 use crate::storage::writer::{Applied, SubmitError, Write};
@@ -54,7 +53,7 @@ async fn reseal_keys(node: &Arc<Node>) -> Result<(), AccountError> {
     let writes = keys
         .map(|key| put(&AccountRecord::SigningKey(key), Condition::Always, node.database().now()));
     let writes = writes.collect::<Result<Vec<_>, _>>()?;
-    if writes.is_empty() { Ok(()) } else { write(node, Subject::Node, writes).await }
+    if writes.is_empty() { Ok(()) } else { AccountAdmin::for_node(node).write(writes).await }
 }
 
 /// Waits until the node has caught up with its cluster. Then repeats the revocations of an earlier store, and creates the

@@ -11,7 +11,7 @@ use kvs_core::token::{Claims, Lifetimes};
 use kvs_core::{Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis};
 use uuid::Uuid;
 
-use super::change::{delete, put, user};
+use super::change::{delete, find_user, put};
 use super::{AccountAdmin, AccountError};
 use crate::auth::ISSUER;
 use crate::node::Node;
@@ -111,7 +111,7 @@ impl AccountAdmin<'_> {
     ) -> Result<&'d User, AccountError> {
         let own = || self.user.and_then(|id| directory.user_by_id(id, now));
         let found = match named {
-            Some(name) => user(directory, name, now)?,
+            Some(name) => find_user(directory, name, now)?,
             None => own().ok_or(AccountError::UserMissing)?,
         };
         if found.disabled { Err(AccountError::Disabled(found.name.clone())) } else { Ok(found) }

@@ -10,7 +10,7 @@ use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
-use crate::node::accounts::{AccountError, GroupChange, MembershipChange};
+use crate::node::accounts::{MembershipChange, find_group};
 
 /// `GET /api/groups`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
@@ -49,8 +49,7 @@ pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish()?;
     let name = existing_name("group", &text)?;
     let directory = call.database().authenticator().directory();
-    let group = directory.group(&name);
-    json(&view(group.ok_or(AccountError::Unknown { what: "group", name: text })?))
+    json(&view(find_group(&directory, &name)?))
 }
 
 pub(crate) fn describe_read(operation: Description) -> Description {
@@ -61,8 +60,8 @@ pub(crate) fn describe_read(operation: Description) -> Description {
 pub(crate) async fn update(mut call: Call, name: String) -> HandlerResult {
     let acks = acks::of_parameter(&mut call).await?;
     let GroupPatch { scopes } = json_body::read_patch(&call)?;
-    let change = GroupChange { scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()? };
-    let group = admin(&call).update_group(&existing_name("group", &name)?, change).await?;
+    let scopes = scopes.map(|texts| parse_scopes(&texts)).transpose()?;
+    let group = admin(&call).update_group(&existing_name("group", &name)?, scopes).await?;
     let response = json(&view(&group))?;
     Ok(acks::wait(&call, acks, response).await)
 }
@@ -104,8 +103,7 @@ pub(crate) async fn list_members(mut call: Call, text: String) -> HandlerResult 
     call.query.finish()?;
     let name = existing_name("group", &text)?;
     let directory = call.database().authenticator().directory();
-    let group = directory.group(&name);
-    let group = group.ok_or(AccountError::Unknown { what: "group", name: text })?;
+    let group = find_group(&directory, &name)?;
     let members = directory.members_of(group.id).filter_map(|id| {
         let name = directory.user_by_id(id, call.database().now())?.name.to_string();
         Some((name.clone(), GroupMember { id: UserId::uuid(id), name }))

@@ -5,7 +5,7 @@ use kvs_client::{
     CreatedToken, NewToken as NewTokenBody, Page, RotateKeys, RotatedKeys, Token as TokenView,
     TokenKey,
 };
-use kvs_core::account::{Directory, Name, Token};
+use kvs_core::account::{Directory, Token};
 use kvs_core::{TokenId, UnixMillis, UserId};
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
@@ -13,7 +13,7 @@ use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::node::accounts::{AccountError, NewToken};
+use crate::node::accounts::{AccountError, NewToken, find_user};
 use crate::operations::Error;
 
 /// `GET /api/tokens`.
@@ -23,8 +23,9 @@ pub(crate) async fn list(mut call: Call) -> HandlerResult {
     call.query.finish()?;
     let now = call.database().now();
     let directory = call.database().authenticator().directory();
-    let user: Option<UserId> = user.map(|name| user_id(&directory, &name, now)).transpose()?;
-    let selected = directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user));
+    let user = user.map(|name| find_user(&directory, &name, now)).transpose()?;
+    let selected =
+        directory.tokens(now).filter(|token| user.is_none_or(|user| token.user == user.id));
     json(&page.select(selected.map(|token| (token.id.to_string(), view(&directory, token, now)))))
 }
 
@@ -98,11 +99,6 @@ pub(crate) fn describe_revoke(operation: Description) -> Description {
 fn parse_id(text: &str) -> Result<TokenId, Problem> {
     let unknown = |_malformed| AccountError::Unknown { what: "token", name: text.to_owned() };
     Ok(text.parse().map_err(unknown)?)
-}
-
-fn user_id(directory: &Directory, name: &Name, now: UnixMillis) -> Result<UserId, Problem> {
-    let unknown = || AccountError::Unknown { what: "user", name: name.to_string() };
-    Ok(directory.user(name, now).ok_or_else(unknown)?.id)
 }
 
 fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {

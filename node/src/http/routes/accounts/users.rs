@@ -10,7 +10,7 @@ use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
-use crate::node::accounts::{AccountError, UserChange};
+use crate::node::accounts::{UserChange, find_user};
 
 /// `GET /api/users`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
@@ -53,9 +53,7 @@ pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
     call.query.finish()?;
     let name = existing_name("user", &text)?;
     let directory = call.database().authenticator().directory();
-    let user = directory.user(&name, call.database().now());
-    let user = user.ok_or(AccountError::Unknown { what: "user", name: text })?;
-    json(&view(&directory, user))
+    json(&view(&directory, find_user(&directory, &name, call.database().now())?))
 }
 
 pub(crate) fn describe_read(operation: Description) -> Description {
