@@ -1,5 +1,6 @@
 //! Handles the requests of peers: those of replication go to the engine or are served from the store.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use kvs_core::failure_detector::NodeInfo;
 use kvs_core::wire::{PeerRequest, PeerResponse, Refusal};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
+use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::{ClusterSlot, site_leave, site_rejoin, wrong_seeds};
@@ -68,7 +70,7 @@ impl PeerHandler for PeerApi {
                 (PeerRoute::Rejoin, PeerRole::Node(_)) => {
                     site_rejoin::rejoin_with_site(&self.database, &body)
                         .map(|()| json(&()))
-                        .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))
+                        .map_err(malformed)
                 }
                 (route, PeerRole::Node(node)) => self.replicate(node, route, &body).await,
                 _ => Err(ErrorReply::new(403, "not-a-node", "this route is for nodes")),
@@ -82,8 +84,7 @@ type Reply = Result<PeerReply, ErrorReply>;
 
 impl PeerApi {
     async fn replicate(&self, peer: NodeId, route: PeerRoute, body: &[u8]) -> Reply {
-        let request = PeerRequest::decode(route, body)
-            .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))?;
+        let request = PeerRequest::decode(route, body).map_err(malformed)?;
         let response = tokio::select! {
             biased;
             () = self.database.until_withdrawn() => Some(PeerResponse::Refused(Refusal::StoreFailed)),
@@ -141,8 +142,7 @@ impl PeerApi {
 
     /// Exchanges lists of known nodes.
     async fn members(&self, caller: NodeId, body: &[u8]) -> Reply {
-        let node: NodeInfo = serde_json::from_slice(body)
-            .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))?;
+        let node: NodeInfo = parse(body)?;
         if node.node != caller {
             let text = "a node can only introduce itself";
             return Err(ErrorReply::new(403, "not-yourself", text));
@@ -163,8 +163,7 @@ impl PeerApi {
 
     /// Returns the signed head of the audit log.
     async fn audit_head(&self, peer: Option<NodeId>, body: &[u8]) -> Reply {
-        let request: audit_log::HeadRequest = serde_json::from_slice(body)
-            .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))?;
+        let request: audit_log::HeadRequest = parse(body)?;
         let audit = self.database.audit().clone();
         let reading = tokio::task::spawn_blocking(move || audit.answer(peer, request));
         match reading.await {
@@ -215,7 +214,15 @@ fn stopping() -> ErrorReply {
     ErrorReply::of(ErrorCode::Stopping, "the node is stopping")
 }
 
-fn json(body: &impl serde::Serialize) -> PeerReply {
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorReply> {
+    serde_json::from_slice(body).map_err(malformed)
+}
+
+pub(crate) fn malformed(reason: impl Display) -> ErrorReply {
+    ErrorReply::new(400, "malformed", reason.to_string())
+}
+
+pub(crate) fn json(body: &impl serde::Serialize) -> PeerReply {
     // Plain structs always serialize.
     PeerReply::Message(serde_json::to_vec(body).unwrap_or_default().into())
 }

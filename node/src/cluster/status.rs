@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_client::Convergence;
 use kvs_client::full::{self as api, ClusterStatus, Membership, PeerStatus, StreamState};
-use kvs_client::{Convergence, KeptStore};
 use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::timekeeper::Now;
@@ -44,15 +44,15 @@ impl Cluster {
         let (dead_waiting, kept_stores) = counting.await?;
         let dead_waiting = dead_waiting?;
         let status = self.engine.status().await;
-        Ok(status.map(|status| self.describe(database, &status, dead_waiting, kept_stores)))
+        let status = status.map(|status| self.describe(database, &status));
+        Ok(status.map(|status| ClusterStatus { dead_waiting, kept_stores, ..status }))
     }
 
+    /// The status without what is read from the disk.
     pub(crate) fn describe(
         &self,
         database: &Database,
         status: &ReplicationStatus,
-        dead_waiting: u64,
-        kept_stores: Vec<KeptStore>,
     ) -> ClusterStatus {
         let me = database.identity().node;
         let now = database.times();
@@ -92,7 +92,6 @@ impl Cluster {
             held_age: millis(now.age_of(held)),
             horizon: status.purge_horizon.millis().0,
             horizon_held_by: status.purge_blocker.map(NodeId::uuid),
-            dead_waiting,
             clock_ahead: status.clock_ahead,
             twin: duplicate.map(|duplicate| duplicate.to_string()).or_else(|| {
                 status.twin.map(|_| "a process that has connected over a link".to_owned())
@@ -100,13 +99,12 @@ impl Cluster {
             waiting: self.waits_to_join(status).or(stall),
             cut_off: status.is_cut_off,
             audit_fills_disk: database.audit().metrics().is_some_and(|log| log.archives.fills_disk),
-            kept_stores,
-            problems: None,
             site: status.site.as_ref().map(ToString::to_string),
             sites: status.sites.iter().map(sites::site).collect(),
             links: status.links.iter().map(sites::link).collect(),
             secrets: if status.site.is_some() { self.secrets(database) } else { Vec::new() },
             peers: met.chain(unmet).map(|peer| sites::with_record(peer, &status.members)).collect(),
+            ..ClusterStatus::default()
         }
     }
 
@@ -207,7 +205,6 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, now: Now) -> P
         newest_format: peer.newest_format,
         stream: stream.name().to_owned(),
         refusal: peer.refusal.as_ref().map(ToString::to_string).or(suspended),
-        note: None,
         versions_behind: peer.positions_behind,
         bytes_behind: peer.bytes_behind,
         complete_age: activity.log_complete_at.map(|at| millis(now.uptime.saturating_sub(at))),
@@ -218,9 +215,8 @@ fn met_peer(peer: &PeerReplication, metrics: &ReplicationMetrics, now: Now) -> P
         agreed_age: peer.sync_age.map(millis),
         clock_offset: peer.clock_offset,
         founded_apart: peer.is_founded_apart,
-        site: None,
         remote: peer.is_remote,
-        secrets: Vec::new(),
+        ..PeerStatus::default()
     }
 }
 
@@ -230,24 +226,8 @@ fn unmet_member(member: &Member) -> PeerStatus {
         id: member.node.uuid(),
         name: Some(member.name.clone()),
         standing: Some(member_state_name(member.state).to_owned()),
-        reachable: false,
-        life: None,
-        newest_format: None,
         stream: StreamState::Off.name().to_owned(),
-        refusal: None,
-        note: None,
-        versions_behind: 0,
-        bytes_behind: 0,
-        complete_age: None,
-        compared: None,
-        last_repair: None,
-        agreed: None,
-        agreed_age: None,
-        clock_offset: None,
-        founded_apart: false,
-        site: None,
-        remote: false,
-        secrets: Vec::new(),
+        ..PeerStatus::default()
     }
 }
 

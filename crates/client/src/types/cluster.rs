@@ -12,7 +12,7 @@ pub const BUILD_PROFILE_HEADER: &str = "kvs-build-profile";
 pub const CUT_OFF_HEADER: &str = "kvs-cut-off";
 
 /// The response of `GET /health`, `GET /livez` and `GET /readyz`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Health {
     /// `ok`, or why the node is not ready: `stopping`, `draining`, `leaving`, `left`.
@@ -202,7 +202,7 @@ pub struct KeptStore {
 }
 
 /// Another node, as seen by this one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PeerStatus {
     /// The id.

@@ -42,9 +42,7 @@ enum Request {
     LinkClosed { link: PeerConnection, error: String },
     LogMessage { stream: StreamId, message: LogMessage },
     LogStreamEnded { stream: StreamId, reason: Result<Refusal, String> },
-    Peer { peer: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
-    Forget { input: Input, reply: oneshot::Sender<Result<(), ForgetError>> },
-    UpgradeFormat(oneshot::Sender<Result<Format, UpgradeError>>),
+    Ask { input: Input, reply: oneshot::Sender<Effect> },
     Checkpoint { writes: Session, earlier: Timestamp, reply: oneshot::Sender<Option<Timestamp>> },
     Status(oneshot::Sender<ReplicationStatus>),
     Stop,
@@ -91,7 +89,8 @@ impl EngineHandle {
 
     /// The response to a peer's request.
     pub async fn respond(&self, peer: NodeId, request: PeerRequest) -> Option<PeerResponse> {
-        self.call(|reply| Request::Peer { peer, request, reply }).await
+        let answer = self.ask(Input::Request { peer, request }).await?;
+        if let Effect::Respond(response) = answer { Some(response) } else { None }
     }
 
     /// Takes [`Input::Forget`] or [`Input::ForgetSite`]. Nothing if the store failed: the members may be forgotten or not.
@@ -100,12 +99,13 @@ impl EngineHandle {
         let mut snapshot = self.snapshot();
         let compared = snapshot.wait_for(|latest| !latest.coverage.awaits_seen);
         drop(tokio::time::timeout(RECEIPT_WAIT, compared).await);
-        self.call(|reply| Request::Forget { input, reply }).await
+        if let Effect::ForgetResult(result) = self.ask(input).await? { Some(result) } else { None }
     }
 
     /// The format in force. Nothing if the store failed: the format may be raised or not.
     pub async fn upgrade_format(&self) -> Option<Result<Format, UpgradeError>> {
-        self.call(Request::UpgradeFormat).await
+        let answer = self.ask(Input::UpgradeFormat).await?;
+        if let Effect::UpgradeResult(result) = answer { Some(result) } else { None }
     }
 
     /// A checkpoint with these writes, see [`Engine::checkpoint_with`]. Nothing if they need none, or the store failed.
@@ -142,6 +142,11 @@ impl EngineHandle {
     /// The engine's state after its last step. While it is borrowed, the engine waits.
     pub fn latest(&self) -> watch::Ref<'_, EngineSnapshot> {
         self.snapshot.borrow()
+    }
+
+    /// The effect with which the engine answers an input.
+    async fn ask(&self, input: Input) -> Option<Effect> {
+        self.call(|reply| Request::Ask { input, reply }).await
     }
 
     async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
@@ -184,14 +189,6 @@ struct Driver {
     streams: HashMap<NodeId, (StreamId, CancellationToken)>,
     streams_opened: u64,
     runtime: Handle,
-}
-
-/// What the engine returns to the sender of an input.
-#[derive(Default)]
-struct Results {
-    response: Option<PeerResponse>,
-    forget: Option<Result<(), ForgetError>>,
-    upgrade: Option<Result<Format, UpgradeError>>,
 }
 
 /// Starts the thread, which runs until [`EngineHandle::stop`]. Call within a Tokio runtime, which
@@ -273,17 +270,8 @@ impl Driver {
                 Request::LogStreamEnded { stream, reason } => {
                     self.step_for(stream, |peer| Input::LogStreamEnded { peer, reason });
                 }
-                Request::Peer { peer, request, reply } => {
-                    let response = self.step(Input::Request { peer, request }).response;
-                    let _ = response.map(|response| reply.send(response));
-                }
-                Request::Forget { input, reply } => {
-                    let result = self.step(input).forget;
-                    let _ = result.map(|result| reply.send(result));
-                }
-                Request::UpgradeFormat(reply) => {
-                    let result = self.step(Input::UpgradeFormat).upgrade;
-                    let _ = result.map(|result| reply.send(result));
+                Request::Ask { input, reply } => {
+                    let _ = self.step(input).map(|answer| reply.send(answer));
                 }
                 Request::Checkpoint { writes, earlier, reply } => {
                     self.step(Input::Checkpoint { writes: writes.clone(), earlier });
@@ -304,20 +292,16 @@ impl Driver {
         }
     }
 
-    fn step(&mut self, input: Input) -> Results {
+    /// Returns the answer for the sender of the input, if it has one.
+    fn step(&mut self, input: Input) -> Option<Effect> {
         let now = self.database.times();
         if let Input::Frame { peer, frame } = &input {
             self.metrics.record_frame(*peer, frame, now);
         }
         let is_tick = matches!(input, Input::Tick);
-        let mut results = Results::default();
+        let mut answer = None;
         for effect in self.engine.step(input, now, rand::random(), &mut self.host) {
-            match effect {
-                Effect::Respond(response) => results.response = Some(response),
-                Effect::ForgetResult(result) => results.forget = Some(result),
-                Effect::UpgradeResult(result) => results.upgrade = Some(result),
-                effect => self.carry_out(effect),
-            }
+            answer = self.carry_out(effect).or(answer);
         }
         self.compare_clocks();
         self.snapshot.send_replace(take_snapshot(&self.engine, &self.host));
@@ -327,10 +311,11 @@ impl Driver {
         let wake_at = self.engine.wake_at().max(now.uptime + MIN_WAKE_INTERVAL);
         // Most steps leave the time as it is. After a tick, `send_ticks` waits for the next one in any case.
         self.wake_at.send_if_modified(|at| std::mem::replace(at, wake_at) != wake_at || is_tick);
-        results
+        answer
     }
 
-    fn carry_out(&mut self, effect: Effect) {
+    /// Returns the effect if it is an answer.
+    fn carry_out(&mut self, effect: Effect) -> Option<Effect> {
         match effect {
             Effect::SendRequest { request_id, peer, request } => {
                 let (connections, handle) = (self.connections.clone(), self.handle.clone());
@@ -375,8 +360,11 @@ impl Driver {
                 self.metrics.record(&report, self.database.now());
                 reports::log(&report);
             }
-            Effect::Respond(_) | Effect::ForgetResult(_) | Effect::UpgradeResult(_) => {}
+            Effect::Respond(_) | Effect::ForgetResult(_) | Effect::UpgradeResult(_) => {
+                return Some(effect);
+            }
         }
+        None
     }
 
     /// Replaces an earlier stream of the same log.

@@ -16,12 +16,11 @@ use kvs_client::{ErrorCode, RelayAnswer, RelayRequest};
 use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::{NodeId, Right};
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::node::health;
+use crate::cluster::peer_api::{json, malformed, parse};
 use crate::http::app::DetachedApp;
 use crate::http::{App, respond};
 use crate::node::Node;
@@ -78,16 +77,6 @@ impl PeerHandler for OperatorApi {
             answer.unwrap_or_else(PeerReply::Error)
         })
     }
-}
-
-fn json(body: &impl Serialize) -> PeerReply {
-    // Plain structs, whose serialization cannot fail.
-    PeerReply::Message(serde_json::to_vec(body).unwrap_or_default().into())
-}
-
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorReply> {
-    serde_json::from_slice(body)
-        .map_err(|error| ErrorReply::new(400, "malformed", error.to_string()))
 }
 
 /// Refuses what is meant for another node: addresses of pods are used again.
@@ -225,9 +214,7 @@ async fn relay(app: App, operator: String, body: &[u8]) -> Result<RelayAnswer, E
 /// Returns the request with the entry of [`RELAYED`] that permits it.
 fn parse_request(request: RelayRequest) -> Result<(Request<Body>, &'static str), ErrorReply> {
     let RelayRequest { method, path, body, .. } = request;
-    let malformed =
-        |what: &str| ErrorReply::new(400, "malformed", format!("{what} cannot be read"));
-    let uri: Uri = path.parse().map_err(|_malformed| malformed("the path"))?;
+    let uri: Uri = path.parse().map_err(|_malformed| malformed("the path cannot be read"))?;
     let relayed =
         relayed_path(uri.path()).filter(|_| uri.authority().is_none()).ok_or_else(|| {
             let text = format!("only {} are relayed", RELAYED.join(", "));
@@ -235,7 +222,7 @@ fn parse_request(request: RelayRequest) -> Result<(Request<Body>, &'static str),
         })?;
     let body = body.map_or_else(Body::empty, |body| Body::from(body.to_string()));
     let request = Request::builder().method(method.as_str()).uri(uri).body(body);
-    Ok((request.map_err(|_malformed| malformed("the method"))?, relayed))
+    Ok((request.map_err(|_malformed| malformed("the method cannot be read"))?, relayed))
 }
 
 /// The entry of [`RELAYED`] that a path belongs to.

@@ -45,8 +45,7 @@ impl<'a> Facts<'a> {
         let Probes { replication, disk, .. } = &node.probes;
         let (replication, disk) = tokio::join!(replication.ask(status), disk.ask(read_disk(node)));
         let cluster = node.cluster().zip(replication.as_ref());
-        let cluster =
-            cluster.map(|(of, status)| of.describe(&node.database, status, 0, Vec::new()));
+        let cluster = cluster.map(|(of, status)| of.describe(&node.database, status));
         Self { node, replication, cluster, disk }
     }
 

@@ -133,12 +133,6 @@ fn health(node: &Node) -> Health {
         status: OK.to_owned(),
         mode: node.health_mode().name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        format: None,
-        node_id: None,
-        members: None,
-        convergence: None,
-        filled: None,
-        reason: None,
-        problems: None,
+        ..Health::default()
     }
 }
