@@ -179,52 +179,32 @@ fn view_peer(node: NodeId, seen: &ObservedLog, silent: Option<UnixMillis>) -> Au
 
 fn view_entry(entry: &Entry, row: &[u8], proof: Option<&[Hash]>) -> AuditEntry {
     let (hash, bytes) = row.split_at_checked(32).unwrap_or_default();
-    let mut view = AuditEntry {
+    let (event, uuid, right, count) = match entry.event {
+        Event::Write(version) => ("write", Some(version.uuid()), None, None),
+        Event::Delete(version) => ("delete", Some(version.uuid()), None, None),
+        Event::Metadata(version) => ("metadata", Some(version.uuid()), None, None),
+        Event::AccountApplied(version) => ("account-applied", Some(version.uuid()), None, None),
+        Event::TokenUse(token) => ("token-use", Some(token.uuid()), None, None),
+        Event::PeerRewrote(node) => ("peer-rewrote", Some(node.uuid()), None, None),
+        Event::Denial(right) => ("denial", None, Some(right.to_string()), None),
+        Event::Admin(right) => ("admin", None, Some(right.to_string()), None),
+        Event::LoginFailures(count) => ("login-failures", None, None, Some(count)),
+        Event::Started => ("started", None, None, None),
+    };
+    AuditEntry {
         sequence: entry.sequence,
         time: entry.time.0,
-        event: String::new(),
-        uuid: None,
-        right: None,
-        count: None,
+        event: event.to_owned(),
+        uuid,
+        right,
+        count,
         subject: subject(entry.subject),
         key: entry.key.map(|key| hex(&key.0)),
         outcome: outcome(entry.outcome).to_owned(),
         hash: hex(hash),
         bytes: hex(bytes),
         proof: proof.map(hashes),
-    };
-    name_event(&mut view, entry.event);
-    view
-}
-
-fn name_event(view: &mut AuditEntry, event: Event) {
-    let name = match event {
-        Event::Write(uuid) => set_uuid(view, uuid.uuid(), "write"),
-        Event::Delete(uuid) => set_uuid(view, uuid.uuid(), "delete"),
-        Event::Metadata(uuid) => set_uuid(view, uuid.uuid(), "metadata"),
-        Event::AccountApplied(uuid) => set_uuid(view, uuid.uuid(), "account-applied"),
-        Event::TokenUse(token) => set_uuid(view, token.uuid(), "token-use"),
-        Event::PeerRewrote(node) => set_uuid(view, node.uuid(), "peer-rewrote"),
-        Event::Denial(right) => {
-            view.right = Some(right.to_string());
-            "denial"
-        }
-        Event::Admin(right) => {
-            view.right = Some(right.to_string());
-            "admin"
-        }
-        Event::LoginFailures(count) => {
-            view.count = Some(count);
-            "login-failures"
-        }
-        Event::Started => "started",
-    };
-    name.clone_into(&mut view.event);
-}
-
-fn set_uuid(view: &mut AuditEntry, uuid: uuid::Uuid, name: &'static str) -> &'static str {
-    view.uuid = Some(uuid);
-    name
+    }
 }
 
 fn subject(subject: Subject) -> String {

@@ -33,14 +33,6 @@ struct Request {
     max_items: usize,
 }
 
-impl<'de> DeserializeSeed<'de> for Request {
-    type Value = Vec<Object<Item<'de>>>;
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
-        from.deserialize_map(self)
-    }
-}
-
 impl<'de> Visitor<'de> for Request {
     type Value = Vec<Object<Item<'de>>>;
 
@@ -137,7 +129,7 @@ pub(super) fn operations(
 ) -> Result<Vec<Result<Operation, Problem>>, Problem> {
     let mut from = serde_json::Deserializer::from_slice(body);
     let request = Request { max_items: settings.limits.batch_items };
-    let items = request.deserialize(&mut from).and_then(|items| from.end().map(|()| items));
+    let items = from.deserialize_map(request).and_then(|items| from.end().map(|()| items));
     let items = items.map_err(|error| malformed(&error))?;
     Ok(items.into_iter().map(|Object(item)| operation(item, body, settings)).collect())
 }
@@ -155,11 +147,11 @@ fn operation(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Operat
     let key = Key::client(&item.key)?;
     match item.op {
         Op::Get => {
-            refuse_fields(&item, "get", &[PUT_FIELDS, &["if_match"]])?;
+            refuse_fields(&item, "get")?;
             Ok(Operation::Get(key))
         }
         Op::Delete => {
-            refuse_fields(&item, "delete", &[PUT_FIELDS])?;
+            refuse_fields(&item, "delete")?;
             let condition = condition::parse(item.if_match.as_deref(), None)?;
             Ok(Operation::Write(Intent::new(key, Change::Delete, condition)))
         }
@@ -167,20 +159,18 @@ fn operation(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Operat
     }
 }
 
-const PUT_FIELDS: &[&str] = &["value", "content_type", "data_base64", "ttl", "if_none_match"];
-
-/// Refuses fields that an operation does not support.
-fn refuse_fields(item: &Item<'_>, op: &str, fields: &[&[&str]]) -> Result<(), Error> {
-    let given = |field: &str| match field {
-        "value" => item.value.is_some(),
-        "content_type" => item.content_type.is_some(),
-        "data_base64" => item.data_base64.is_some(),
-        "ttl" => item.ttl.is_some(),
-        "if_none_match" => item.if_none_match.is_some(),
-        _ => item.if_match.is_some(),
-    };
-    match fields.iter().copied().flatten().find(|field| given(field)) {
-        Some(field) => Err(Error::Content(format!("`{field}` is not allowed for `{op}`"))),
+/// Refuses the fields that a get or a delete does not support.
+fn refuse_fields(item: &Item<'_>, op: &str) -> Result<(), Error> {
+    let fields = [
+        ("value", item.value.is_some()),
+        ("content_type", item.content_type.is_some()),
+        ("data_base64", item.data_base64.is_some()),
+        ("ttl", item.ttl.is_some()),
+        ("if_none_match", item.if_none_match.is_some()),
+        ("if_match", item.if_match.is_some() && matches!(item.op, Op::Get)),
+    ];
+    match fields.into_iter().find(|(_, is_refused)| *is_refused) {
+        Some((field, _)) => Err(Error::Content(format!("`{field}` is not allowed for `{op}`"))),
         None => Ok(()),
     }
 }

@@ -20,86 +20,49 @@ const TYPICAL_SIZE: usize = 112;
 /// The response to a batch after all writes.
 pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
     let limit = call.database().settings().limits.answer_size.as_len();
-    let text = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
-        let write = move |view: &View<'_>| {
-            let mut hidden = Vec::new();
-            let text = text(Some(view), items, limit, &mut hidden);
-            Ok((text, hidden))
-        };
-        let (text, hidden) = call.view(write).await?;
-        for key in &hidden {
-            denial::record_hidden(call, key, Right::Read);
-        }
-        text
+    let (text, hidden) = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
+        call.view(move |view| Ok(text(Some(view), items, limit))).await?
     } else {
-        text(None, items, limit, &mut Vec::new())
+        text(None, items, limit)
     };
+    for key in &hidden {
+        denial::record_hidden(call, key, Right::Read);
+    }
     Ok(with_type(JSON_CONTENT_TYPE, text))
 }
 
-/// Writes all results. Adds keys that the caller may not read to `hidden`.
-fn text(
-    view: Option<&View<'_>>,
-    items: Vec<Finished>,
-    limit: usize,
-    hidden: &mut Vec<Key>,
-) -> Vec<u8> {
+/// Writes each result or, if it fails or does not fit into the response, a problem. Also returns the keys that the caller
+/// may not read.
+fn text(view: Option<&View<'_>>, items: Vec<Finished>, limit: usize) -> (Vec<u8>, Vec<Key>) {
     let mut out = Vec::with_capacity(12 + items.len() * TYPICAL_SIZE);
+    let mut hidden = Vec::new();
+    let too_large = || Problem::from(Error::TooLarge { what: "answer", limit });
     out.extend_from_slice(b"{\"items\":[");
     for (at, item) in items.into_iter().enumerate() {
         if at > 0 {
             out.push(b',');
         }
-        add(&mut out, view, item, limit, hidden);
+        let start = out.len();
+        match item {
+            Finished::Refused(problem) => write_problem(&mut out, &problem),
+            Finished::NoContent => write_status(&mut out, StatusCode::NO_CONTENT),
+            Finished::Put(receipt) => write_receipt(&mut out, &receipt),
+            // Nothing more fits, so it need not be read.
+            Finished::Get(_) if start >= limit => write_problem(&mut out, &too_large()),
+            Finished::Get(key) => {
+                let result = read(&mut out, view, key, &mut hidden);
+                // With its closing brace.
+                let fits = out.len() < limit;
+                if let Some(problem) = result.err().or_else(|| (!fits).then(too_large)) {
+                    out.truncate(start);
+                    write_problem(&mut out, &problem);
+                }
+            }
+        }
+        out.push(b'}');
     }
     out.extend_from_slice(b"]}");
-    out
-}
-
-/// Writes a result or, if it fails or does not fit into the response, a problem.
-fn add(
-    out: &mut Vec<u8>,
-    view: Option<&View<'_>>,
-    item: Finished,
-    limit: usize,
-    hidden: &mut Vec<Key>,
-) {
-    let start = out.len();
-    let is_get = matches!(item, Finished::Get(_));
-    let mut result = write(out, view, item, limit, hidden);
-    if is_get && out.len() > limit {
-        result = Err(Error::TooLarge { what: "answer", limit }.into());
-    }
-    if let Err(problem) = result {
-        out.truncate(start);
-        write_problem(out, &problem);
-    }
-}
-
-fn write(
-    out: &mut Vec<u8>,
-    view: Option<&View<'_>>,
-    item: Finished,
-    limit: usize,
-    hidden: &mut Vec<Key>,
-) -> Result<(), Problem> {
-    match item {
-        Finished::Refused(problem) => Err(problem),
-        // Nothing more fits, so it need not be read.
-        Finished::Get(_) if out.len() >= limit => {
-            Err(Error::TooLarge { what: "answer", limit }.into())
-        }
-        Finished::Get(key) => read(out, view, key, hidden),
-        Finished::NoContent => {
-            write_status(out, StatusCode::NO_CONTENT);
-            out.push(b'}');
-            Ok(())
-        }
-        Finished::Put(receipt) => {
-            write_receipt(out, &receipt);
-            Ok(())
-        }
-    }
+    (out, hidden)
 }
 
 fn read(
@@ -123,19 +86,16 @@ fn read(
     };
     write_status(out, StatusCode::OK);
     out.push(b',');
-    value::write_members(out, version.uuid, version.timestamp.millis(), value)?;
-    out.push(b'}');
-    Ok(())
+    value::write_members(out, version.uuid, version.timestamp.millis(), value)
 }
 
 fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
     write_status(out, if receipt.created { StatusCode::CREATED } else { StatusCode::OK });
     out.push(b',');
     value::write_identity(out, receipt.uuid, receipt.timestamp.millis());
-    out.push(b'}');
 }
 
-/// Writes the beginning of a result.
+/// Writes the beginning of a result, which [`text`] closes.
 fn write_status(out: &mut Vec<u8>, status: StatusCode) {
     out.extend_from_slice(b"{\"status\":");
     out.extend_from_slice(status.as_str().as_bytes());
@@ -149,5 +109,4 @@ fn write_problem(out: &mut Vec<u8>, problem: &Problem) {
     // Writing plain structs to memory cannot fail.
     let _ = write!(out, ",\"problem\":");
     let _ = serde_json::to_writer(&mut *out, &problem.view(None));
-    out.push(b'}');
 }

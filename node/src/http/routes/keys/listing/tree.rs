@@ -27,6 +27,8 @@ pub(crate) const MAX_DEPTH: usize = 64;
 /// The media type of JSON lines.
 const LINES: &str = "application/x-ndjson";
 
+type Entries = Page<Entry, ListPosition>;
+
 /// The format of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -107,62 +109,65 @@ fn take_format(query: &mut Query, lines: bool) -> Result<Format, Problem> {
 
 fn write(
     prefix: &Prefix,
-    page: &Page<Entry, ListPosition>,
+    page: &Entries,
     format: Format,
     answer_size: usize,
     cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
-    // `cut` is the last entry that the response has room for, if that is not the last one.
-    let next = |cut: Option<&Entry>| match cut {
-        Some(entry) => Some(cursors.write(&ListPosition::after_value(&entry.key))),
-        None => page.next.as_ref().map(|next| cursors.write(next)),
-    };
     match format {
-        Format::Items => items(&page.items, answer_size, RenderedValue::of, next),
-        Format::Bytes => items(&page.items, answer_size, RenderedValue::bytes_of, next),
-        Format::Nested => nested(prefix, &page.items, answer_size, next),
-        Format::Lines => lines(&page.items, answer_size, next),
+        Format::Items => items(page, answer_size, RenderedValue::of, cursors),
+        Format::Bytes => items(page, answer_size, RenderedValue::bytes_of, cursors),
+        Format::Nested => nested(prefix, page, answer_size, cursors),
+        Format::Lines => lines(page, answer_size, cursors),
     }
+}
+
+/// Adds entries until one does not fit, which is never the first. Returns the cursor of the next page.
+fn fill(
+    page: &Entries,
+    cursors: &CursorCipher,
+    mut add: impl FnMut(&Entry) -> Result<bool, StoreError>,
+) -> Result<Option<String>, StoreError> {
+    let mut last = None;
+    for entry in &page.items {
+        if !add(entry)? {
+            return Ok(last.map(|key| cursors.write(&ListPosition::after_value(key))));
+        }
+        last = Some(&entry.key);
+    }
+    Ok(page.next.as_ref().map(|next| cursors.write(next)))
 }
 
 fn items(
-    entries: &[Entry],
+    page: &Entries,
     answer_size: usize,
     render: fn(&Entry) -> Result<RenderedValue, StoreError>,
-    next: impl Fn(Option<&Entry>) -> Option<String>,
+    cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
-    let mut body = ListBody::new(answer_size);
-    let mut item = Vec::new();
-    let mut last = None;
-    for entry in entries {
+    let (mut body, mut item) = (ListBody::new(answer_size), Vec::new());
+    let next = fill(page, cursors, |entry| {
         write_item(entry, &render(entry)?, &mut item);
-        if !body.add(&item) {
-            return Ok(body.finish(next(last).as_deref()));
-        }
-        last = Some(entry);
-    }
-    Ok(body.finish(next(None).as_deref()))
+        Ok(body.add(&item))
+    })?;
+    Ok(body.finish(next.as_deref()))
 }
 
 fn lines(
-    entries: &[Entry],
+    page: &Entries,
     answer_size: usize,
-    next: impl Fn(Option<&Entry>) -> Option<String>,
+    cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
     let (mut text, mut line) = (Vec::new(), Vec::new());
-    let mut last = None;
-    let mut cut = None;
-    for entry in entries {
+    let next = fill(page, cursors, |entry| {
         write_item(entry, &RenderedValue::of(entry)?.compact(), &mut line);
-        if !text.is_empty() && text.len() + line.len() + LIST_END > answer_size {
-            cut = last;
-            break;
+        let fits = text.is_empty() || text.len() + line.len() + LIST_END <= answer_size;
+        if fits {
+            text.extend_from_slice(&line);
+            text.push(b'\n');
         }
-        text.extend_from_slice(&line);
-        text.push(b'\n');
-        last = Some(entry);
-    }
-    if let Some(next) = next(cut) {
+        Ok(fits)
+    })?;
+    if let Some(next) = next {
         text.extend_from_slice(format!("{{\"next\":\"{next}\"}}\n").as_bytes());
     }
     Ok(text)
@@ -170,21 +175,13 @@ fn lines(
 
 fn nested(
     prefix: &Prefix,
-    entries: &[Entry],
+    page: &Entries,
     answer_size: usize,
-    next: impl Fn(Option<&Entry>) -> Option<String>,
+    cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
     let mut tree = TreeWriter::new(prefix.depth(), answer_size.saturating_sub(LIST_END));
-    let mut last = None;
-    let mut cut = None;
-    for entry in entries {
-        if !tree.add(&entry.key, &RenderedValue::of(entry)?) {
-            cut = last;
-            break;
-        }
-        last = Some(entry);
-    }
-    let next = next(cut).map_or_else(|| "null".to_owned(), |next| format!("\"{next}\""));
+    let next = fill(page, cursors, |entry| Ok(tree.add(&entry.key, &RenderedValue::of(entry)?)))?;
+    let next = next.map_or_else(|| "null".to_owned(), |next| format!("\"{next}\""));
     let mut text = br#"{"tree":"#.to_vec();
     text.extend_from_slice(&tree.finish());
     text.extend_from_slice(format!(",\"next\":{next}}}").as_bytes());
