@@ -62,26 +62,17 @@ pub struct App {
     pub(crate) certificate: Option<Arc<Certificate>>,
 }
 
-/// An [`App`] without its node, for owners that must not keep the node alive.
-#[derive(Clone, Debug)]
-pub(crate) struct DetachedApp(Arc<SharedState>);
-
-impl DetachedApp {
-    pub(crate) fn attach(&self, node: Arc<Node>) -> App {
-        App {
-            node,
-            shared: self.0.clone(),
-            transport: Transport::Network(ClientAddress::default()),
-            behind_proxy: false,
-            certificate: None,
-        }
-    }
-}
-
 impl App {
     /// The API of `node`.
     pub fn new(node: Arc<Node>) -> Self {
-        DetachedApp(Arc::new(SharedState::new(node.database().settings()))).attach(node)
+        let shared = Arc::new(SharedState::new(node.database().settings()));
+        Self::with_state(node, shared)
+    }
+
+    /// For owners of the state that must not keep the node alive.
+    pub(crate) fn with_state(node: Arc<Node>, shared: Arc<SharedState>) -> Self {
+        let transport = Transport::Network(ClientAddress::default());
+        Self { node, shared, transport, behind_proxy: false, certificate: None }
     }
 
     /// Sets the address that the server listens on.
@@ -122,10 +113,6 @@ impl App {
             self.transport = Transport::Network(client);
         }
         self
-    }
-
-    pub(crate) fn detach(&self) -> DetachedApp {
-        DetachedApp(self.shared.clone())
     }
 
     /// The node that answers.

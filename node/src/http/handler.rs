@@ -10,6 +10,7 @@ pub(super) mod validators;
 pub(super) mod value;
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -89,6 +90,13 @@ impl Deref for Call {
 }
 
 impl Call {
+    /// The address that the server listens on.
+    pub fn address(&self) -> SocketAddr {
+        let settings = self.database().settings();
+        let configured = SocketAddr::new(settings.bind_address, settings.port);
+        self.shared.address.get().copied().unwrap_or(configured)
+    }
+
     /// Whether the header `Accept` names a media type.
     pub fn accepts(&self, media_type: &str) -> Result<bool, Problem> {
         let accept = self.header("accept")?.unwrap_or_default();

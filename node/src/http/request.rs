@@ -18,8 +18,8 @@ pub(super) mod unread_body;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use http::Response;
 use http::request::Parts;
-use http::{HeaderMap, Response};
 
 use self::checks::RoutedRequest;
 use self::exchange::Exchange;
@@ -86,35 +86,16 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     if !head.method.is_safe() {
         session.state.begin_writes(&app.node, session.is_of_data).await?;
     }
-    let rules = ResultRules::of(&head.headers);
+    let is_strict = strict::is_preferred(&head.headers);
+    let has_weak_tag = condition::has_weak_tag(&head.headers);
     let App { node, shared, transport, .. } = app;
     let context =
         Context { node, caller, client: transport.client(), session: session.state.clone() };
     let call = Call { context, query, headers: head.headers, body, shared };
-    rules.apply(target.call(call).await)
-}
-
-/// What the headers of a request change about the result of its handler.
-#[derive(Clone, Copy)]
-struct ResultRules {
-    is_strict: bool,
-    has_weak_tag: bool,
-}
-
-impl ResultRules {
-    fn of(headers: &HeaderMap) -> Self {
-        Self {
-            is_strict: strict::is_preferred(headers),
-            has_weak_tag: condition::has_weak_tag(headers),
-        }
-    }
-
-    fn apply(self, result: HandlerResult) -> HandlerResult {
-        let result = if self.is_strict { result.and_then(strict::check) } else { result };
-        result.map_err(|problem| match problem {
-            Problem::Operation(Error::Precondition(_)) if self.has_weak_tag => Problem::WeakTag,
-            problem => problem,
-        })
+    match target.call(call).await {
+        Ok(response) if is_strict => strict::check(response),
+        Err(Problem::Operation(Error::Precondition(_))) if has_weak_tag => Err(Problem::WeakTag),
+        result => result,
     }
 }
 

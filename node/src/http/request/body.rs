@@ -3,7 +3,6 @@
 use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
-use kvs_config::Settings;
 use kvs_edge::message::transfer_time;
 
 use crate::http::{BodyRule, Problem};
@@ -18,28 +17,25 @@ pub(super) async fn read_in_time(
     caller: &Caller,
     body: &mut Body,
 ) -> Result<Bytes, Problem> {
-    if matches!(rule, BodyRule::Ignored) {
-        // Most requests end here, without the cost of a timer.
-        return Ok(Bytes::new());
-    }
     let settings = node.database().settings();
+    let (what, limit) = match rule {
+        // Most requests end here, without the cost of a timer.
+        BodyRule::Ignored => return Ok(Bytes::new()),
+        BodyRule::Value => ("value", settings.limits.value_size.as_len()),
+        BodyRule::Batch => ("batch", settings.limits.batch_size.as_len()),
+        BodyRule::File => ("file", settings.limits.value_size.as_len()),
+    };
     let mut timeout = settings.limits.request_timeout.into();
     if rule == BodyRule::Batch
         && caller.user().is_some_and(|user| node.database().edges().is_edge(user))
     {
         timeout += transfer_time(body.size_hint().lower());
     }
-    let body = tokio::time::timeout(timeout, read_body(rule, settings, body));
+    let body = tokio::time::timeout(timeout, read_body(what, limit, body));
     body.await.map_err(|_elapsed| Problem::TooSlow(timeout))?
 }
 
-async fn read_body(rule: BodyRule, settings: &Settings, body: &mut Body) -> Result<Bytes, Problem> {
-    let (what, limit) = match rule {
-        BodyRule::Ignored => return Ok(Bytes::new()),
-        BodyRule::Value => ("value", settings.limits.value_size.as_len()),
-        BodyRule::Batch => ("batch", settings.limits.batch_size.as_len()),
-        BodyRule::File => ("file", settings.limits.value_size.as_len()),
-    };
+async fn read_body(what: &'static str, limit: usize, body: &mut Body) -> Result<Bytes, Problem> {
     let too_large = || Error::TooLarge { what, limit }.into();
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());

@@ -3,8 +3,6 @@
 pub(crate) mod admin;
 pub(crate) mod site;
 
-use std::net::SocketAddr;
-
 use kvs_client::full::{self as api, ClusterStatus};
 use kvs_client::{Member, Members};
 use kvs_core::engine::{PeerReplication, ReplicationStatus};
@@ -85,10 +83,8 @@ pub(crate) fn describe_members(operation: Description) -> Description {
 }
 
 fn this_node(call: &Call) -> Member {
-    let settings = call.database().settings();
     let identity = call.database().identity();
-    let configured = SocketAddr::new(settings.bind_address, settings.port);
-    let bound = call.shared.address.get().copied().unwrap_or(configured);
+    let bound = call.address();
     // Nobody can connect to 0.0.0.0: show the address that the other nodes show.
     let address = match call.node.cluster() {
         Some(cluster) if bound.ip().is_unspecified() => cluster.failure_detector.view().me.client,

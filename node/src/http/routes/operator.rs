@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::node::health;
 use crate::cluster::peer_api::{json, malformed, parse};
-use crate::http::app::DetachedApp;
+use crate::http::app::SharedState;
 use crate::http::{App, respond};
 use crate::node::Node;
 use crate::node::problems::Stops;
@@ -35,12 +35,12 @@ use crate::storage::local::kept;
 pub(crate) struct OperatorApi {
     /// Weak, since the node's port for peers holds this.
     node: Weak<Node>,
-    app: DetachedApp,
+    shared: Arc<SharedState>,
 }
 
 impl OperatorApi {
     pub(crate) fn new(app: &App) -> Self {
-        Self { node: Arc::downgrade(app.node()), app: app.detach() }
+        Self { node: Arc::downgrade(app.node()), shared: app.shared.clone() }
     }
 }
 
@@ -60,7 +60,7 @@ impl PeerHandler for OperatorApi {
                 // Another node may never be sent what is written from here on.
                 return PeerReply::Error(stopping());
             }
-            let app = self.app.attach(node.clone()).for_admin_socket();
+            let app = App::with_state(node.clone(), self.shared.clone()).for_admin_socket();
             // What was begun is finished even if the operator closes the connection.
             let answering = node.database().lifecycle().spawn(async move {
                 match (route, caller.role) {

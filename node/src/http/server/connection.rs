@@ -87,9 +87,7 @@ impl Connections {
         let unread = Arc::<UnreadBytes>::default();
         let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
         let requests = Requests::for_admin_socket(app, unread);
-        let (shutdown, closed) = (self.shutdown.child_token(), self.closed.child_token());
-        let serving = serve(self.builder.clone(), stream, requests, shutdown, self.timeouts);
-        self.tasks.spawn(closed.run_until_cancelled_owned(serving));
+        self.spawn(serve(stream, self.connection(requests)));
     }
 
     /// Serves a connection from `address` in a task of its own.
@@ -97,22 +95,30 @@ impl Connections {
         let app = self.app.clone().for_connection(address);
         let unread = Arc::<UnreadBytes>::default();
         let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
-        let requests = Requests::new(app, unread);
-        // Child tokens avoid contention: a connection locks its token at each poll.
-        let (shutdown, closed) = (self.shutdown.child_token(), self.closed.child_token());
-        let builder = self.builder.clone();
-        let timeouts = self.timeouts;
+        let connection = self.connection(Requests::new(app, unread));
         match self.tls.clone() {
-            None => {
-                let serving = serve(builder, stream, requests, shutdown, timeouts);
-                self.tasks.spawn(closed.run_until_cancelled_owned(serving));
-            }
-            Some(tls) => {
-                let serving = serve_tls(tls, builder, stream, requests, shutdown, timeouts);
-                self.tasks.spawn(closed.run_until_cancelled_owned(serving));
-            }
+            None => self.spawn(serve(stream, connection)),
+            Some(tls) => self.spawn(serve_tls(tls, stream, connection)),
         }
     }
+
+    fn connection(&self, requests: Requests) -> Connection {
+        // Child tokens avoid contention: a connection locks its token at each poll.
+        let shutdown = self.shutdown.child_token();
+        Connection { builder: self.builder.clone(), requests, shutdown, timeouts: self.timeouts }
+    }
+
+    fn spawn(&self, serving: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(self.closed.child_token().run_until_cancelled_owned(serving));
+    }
+}
+
+/// What the task of one connection needs besides its stream.
+struct Connection {
+    builder: Arc<Builder<Tracked>>,
+    requests: Requests,
+    shutdown: CancellationToken,
+    timeouts: Timeouts,
 }
 
 fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
@@ -136,22 +142,17 @@ fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
 }
 
 /// Serves a connection with TLS. Closes it if the handshake fails or takes too long.
-async fn serve_tls(
-    tls: Tls,
-    builder: Arc<Builder<Tracked>>,
-    stream: Socket<TcpStream>,
-    requests: Requests,
-    shutdown: CancellationToken,
-    timeouts: Timeouts,
-) {
+async fn serve_tls(tls: Tls, stream: Socket<TcpStream>, mut connection: Connection) {
     // Subscribed before the handshake, so that no change is missed.
     let mut changes = tls.changes();
     let accepting = tls.acceptor().accept(stream);
-    let Ok(Ok(stream)) = tokio::time::timeout(timeouts.request, accepting).await else { return };
+    let accepting = tokio::time::timeout(connection.timeouts.request, accepting);
+    let Ok(Ok(stream)) = accepting.await else { return };
     let certificate = client_certificate(&tls, &stream);
     let has_certificate = certificate.is_some();
-    let requests = requests.with_certificate(certificate);
-    let mut serving = pin!(serve(builder, stream, requests, shutdown.clone(), timeouts));
+    connection.requests = connection.requests.with_certificate(certificate);
+    let shutdown = connection.shutdown.clone();
+    let mut serving = pin!(serve(stream, connection));
     tokio::select! {
         () = serving.as_mut() => return,
         // The certificate may be revoked now, so its client has to connect again.
@@ -166,17 +167,14 @@ fn client_certificate(tls: &Tls, stream: &TlsStream<Socket<TcpStream>>) -> Optio
 }
 
 async fn serve(
-    builder: Arc<Builder<Tracked>>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    requests: Requests,
-    shutdown: CancellationToken,
-    timeouts: Timeouts,
+    connection: Connection,
 ) {
     let (stream, returned) = Lent::new(stream);
     let (mut stream, body) = tokio::select! {
         biased;
         // On the heap, so that an endless response does not keep its memory.
-        () = Box::pin(serve_requests(builder, stream, requests, shutdown, timeouts)) => return,
+        () = Box::pin(serve_requests(stream, connection)) => return,
         Ok(endless) = returned => endless,
     };
     // Errors of a connection only concern its client.
@@ -184,11 +182,8 @@ async fn serve(
 }
 
 async fn serve_requests(
-    builder: Arc<Builder<Tracked>>,
     stream: Lent<impl AsyncRead + AsyncWrite + Unpin + Send + 'static>,
-    requests: Requests,
-    shutdown: CancellationToken,
-    timeouts: Timeouts,
+    Connection { builder, requests, shutdown, timeouts }: Connection,
 ) {
     let mut builder = Builder::clone(&builder);
     builder.http1().timer(HeaderTimer::new(requests.unread().clone(), timeouts));

@@ -50,6 +50,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_free_space_of_a_disk_is_known() {
+        assert!(free_space(Path::new("/")).is_ok());
+        assert_eq!(free_space(Path::new("/no/such/folder")).ok(), None);
+    }
+
+    #[test]
     fn deletes_may_use_half_of_the_reserve() {
         let allowed = |free| {
             let space = DiskSpace { free, reserve: 100 };

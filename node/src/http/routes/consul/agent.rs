@@ -1,7 +1,5 @@
 //! What clients ask for besides keys: the names of the datacenter and the node.
 
-use std::net::SocketAddr;
-
 use axum::body::Body;
 use http::Response;
 use serde_json::{Value, json};
@@ -16,7 +14,7 @@ pub(crate) async fn this_node(call: Call) -> HandlerResult {
     let settings = call.database().settings();
     let name = call.database().name();
     let datacenter = &settings.consul_datacenter;
-    let address = address(&call).ip().to_string();
+    let address = call.address().ip().to_string();
     let body = json!({
         "Config": { "Datacenter": datacenter, "NodeName": name },
         "Member": { "Name": name, "Addr": address },
@@ -26,7 +24,7 @@ pub(crate) async fn this_node(call: Call) -> HandlerResult {
 
 /// `GET /v1/status/leader`. Clients check with this whether the cluster works.
 pub(crate) async fn leader(call: Call) -> HandlerResult {
-    let address = address(&call).to_string();
+    let address = call.address().to_string();
     constant(call, address.into()).await
 }
 
@@ -51,10 +49,4 @@ async fn constant(mut call: Call, body: Value) -> HandlerResult {
     let mut response: Response<Body> = response::json(&body)?;
     add_headers(&call.node, response.headers_mut(), 1);
     Ok(response)
-}
-
-fn address(call: &Call) -> SocketAddr {
-    let settings = call.database().settings();
-    let configured = || SocketAddr::new(settings.bind_address, settings.port);
-    call.shared.address.get().copied().unwrap_or_else(configured)
 }

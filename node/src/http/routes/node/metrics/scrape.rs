@@ -1,6 +1,5 @@
 //! Collects all metrics for a request to `/metrics`.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use crate::audit::PeerLogMetrics;
 use crate::http::app::SharedState;
 use crate::node::{DenialCounts, HealthMode, Node};
+use crate::storage::store::free_space;
 
 #[derive(Debug)]
 pub(super) struct Scrape {
@@ -136,7 +136,7 @@ impl Scrape {
         let reserve = settings.disk_reserve.as_len() as u64;
         let help = "Free disk space below which writes are refused with status 507";
         encoder.gauge("disk_reserve", help, BYTES, &reserve)?;
-        match free_bytes(&settings.data_dir) {
+        match free_space(&settings.data_dir).ok() {
             Some(free) => encoder.gauge(
                 "disk_free",
                 "Free space on the disk of the data directory",
@@ -227,21 +227,9 @@ fn parse_resident(status: &str) -> Option<u64> {
     Some(kibibytes * 1_024)
 }
 
-/// The space that this process can still use on the disk of `path`.
-fn free_bytes(path: &Path) -> Option<u64> {
-    let stat = rustix::fs::statvfs(path).ok()?;
-    Some(stat.f_bavail.saturating_mul(stat.f_frsize))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_free_space_of_a_disk_is_known() {
-        assert!(free_bytes(Path::new("/")).is_some());
-        assert_eq!(free_bytes(Path::new("/no/such/folder")), None);
-    }
 
     #[test]
     fn resident_memory_is_parsed_from_the_process_status() {
