@@ -32,7 +32,7 @@ use crate::storage::audit_log::archive::ArchiveError;
 use crate::storage::audit_log::{AuditEvent, PublicKey, json, layout};
 use crate::storage::clock::NodeClock;
 use crate::storage::local::Identity;
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError};
+use crate::storage::store::{Batch, Flush, Store, StoreError};
 use crate::storage::writer::{SubmitError, Writer};
 
 /// Interval between signed heads while there are new entries. A node could only rewrite unnoticed what it wrote since
@@ -188,9 +188,7 @@ impl Audit {
     pub fn close(&self) -> Result<(), StoreError> {
         let Some(log) = &self.log else { return Ok(()) };
         let Some(head) = log.next_head()? else { return Ok(()) };
-        let mut batch = Batch::default();
-        batch.put(Column::Local, layout::HEAD, &json(&head));
-        log.store.write(&batch, Flush::Synced)
+        log.store.write(&Batch::local(layout::HEAD, &json(&head)), Flush::Synced)
     }
 
     /// Maintains the log until `shutdown`.

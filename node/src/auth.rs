@@ -20,7 +20,7 @@ use std::time::Duration;
 use kvs_client::ClusterFile;
 use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
 use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
-use kvs_core::{Body, Key, Kind, Prefix, TokenId, UnixMillis, Version, key};
+use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
@@ -365,15 +365,11 @@ pub(crate) fn hash(token: &str) -> [u8; 32] {
 /// Reads the records of accounts. Those that have expired are omitted, except for revocations, which are identified by
 /// their keys.
 pub(crate) fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Version)>, StoreError> {
-    let malformed = |error: kvs_core::KeyError| StoreError::Failed(error.to_string());
-    let prefix = Prefix::Under(Key::system(key::SYSTEM).map_err(malformed)?);
-    let (start, end) = prefix.range(Kind::Value);
+    let (start, end) = rows::system_range(key::SYSTEM)?;
     let mut cursor = store.scan(Column::Data, &start, &end);
     let mut records = Vec::new();
     while let Some((row, value)) = cursor.next()? {
-        let record = kvs_core::RecordId::decode(row).map_err(|_key| {
-            rows::damaged(Column::Data, row, kvs_core::codec::DecodeError::Field("the key"))
-        })?;
+        let record = rows::record_of(row)?;
         let Some(path) = AccountPath::parse(&record.key) else { continue };
         let (_, version) = crate::storage::records::decode(row, value.to_vec())?;
         let is_absent = version.absence(now).is_some();

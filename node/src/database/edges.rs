@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use kvs_core::{
-    Body, Command, Condition, ContentType, Expiry, Key, KeyError, Kind, NodeId, Prefix, RecordId,
-    Timestamp, UnixMillis, UserId, Value, Version, VersionId, rules,
+    Body, Command, Condition, ContentType, Expiry, Key, KeyError, NodeId, RecordId, Timestamp,
+    UnixMillis, UserId, Value, Version, VersionId, rules,
 };
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::Report;
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::storage::records;
-use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::storage::store::{Read, StoreError, rows};
 use crate::storage::writer::{CommitObserver, Outcome, Write};
 
 const FOLDER: &str = "_system/edges";
@@ -107,14 +107,8 @@ impl Received {
 impl Edges {
     pub(super) fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let edges = Self::default();
-        let range = Key::system(FOLDER).map(|key| Prefix::Under(key).range(Kind::Value));
-        let (start, end) = range.unwrap_or_default();
-        let mut rows = store.scan(Column::Data, &start, &end);
-        while let Some((row_key, value)) = rows.next()? {
-            edges.update(
-                &rows::record_of(row_key)?.key,
-                &records::decode(row_key, value.to_vec())?.1,
-            );
+        for (row_key, version) in records::versions_in(store, rows::system_range(FOLDER)?)? {
+            edges.update(&rows::record_of(&row_key)?.key, &version);
         }
         Ok(edges)
     }

@@ -219,9 +219,8 @@ fn rebuild(store: &Arc<dyn Store>, digest: &Arc<Digest>, state: &LocalState) -> 
 impl Database {
     /// Saves what the node has learned about its clock. Blocks.
     pub(super) fn save_time(&self) -> Result<(), StoreError> {
-        let ((name, value), mut batch) = (self.clock.to_row(), Batch::default());
-        batch.put(Column::Local, &name, &value);
-        self.store.write(&batch, Flush::Later)
+        let (name, value) = self.clock.to_row();
+        self.store.write(&Batch::local(&name, &value), Flush::Later)
     }
 
     /// Closes the store after all tasks have ended. If that fails, the next start recovers it as after a crash.

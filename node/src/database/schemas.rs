@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::ReadError;
 use crate::storage::records;
-use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::storage::store::{Read, StoreError, rows};
 use crate::storage::writer::{CommitObserver, Outcome};
 
 /// The value of a record of [`RuleKind::Schema`].
@@ -70,13 +70,8 @@ impl Schemas {
     pub(super) fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get).div_ceil(2);
         let schemas = Self { rules: RwLock::default(), threads: Arc::new(Semaphore::new(threads)) };
-        let (start, end) = RuleKind::Schema.range();
-        let mut rows = store.scan(Column::Data, &start, &end);
-        while let Some((row_key, value)) = rows.next()? {
-            schemas.update(
-                &rows::record_of(row_key)?.key,
-                &records::decode(row_key, value.to_vec())?.1,
-            );
+        for (row_key, version) in records::versions_in(store, RuleKind::Schema.range())? {
+            schemas.update(&rows::record_of(&row_key)?.key, &version);
         }
         Ok(schemas)
     }

@@ -168,8 +168,7 @@ pub fn derive(read: &dyn Read, key: &DigestKey) -> Result<Summary, StoreError> {
     }
     let mut data = read.scan(Column::Data, &[], &[0xff]);
     while let Some((row_key, value)) = data.next()? {
-        let named = |error| rows::damaged(Column::Data, row_key, error);
-        let (_, head) = kvs_core::codec::decode_row_head(value).map_err(named)?;
+        let (_, head) = rows::read_head(row_key, value)?;
         stored.add(key.item_hash(row_key, &VersionRef::from(&head)));
     }
     if indexed == stored {

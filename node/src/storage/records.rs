@@ -134,15 +134,26 @@ fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Versi
 
 /// Decodes a row of [`Column::Data`] without its body.
 fn head_of(row_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
-    let named = |error| rows::damaged(Column::Data, row_key, error);
-    let (_, head) = codec::decode_row_head(value).map_err(named)?;
-    Ok(head)
+    Ok(rows::read_head(row_key, value)?.1)
 }
 
 /// Decodes a row of [`Column::Data`].
 pub fn decode(row_key: &[u8], value: Vec<u8>) -> Result<(LocalFields, Version), StoreError> {
     let value = Bytes::from(value);
     codec::decode_row_value(&value).map_err(|error| rows::damaged(Column::Data, row_key, error))
+}
+
+/// The newest versions in a small range of [`Column::Data`], each with the key of its row.
+pub fn versions_in(
+    store: &dyn Read,
+    (start, end): (Vec<u8>, Vec<u8>),
+) -> Result<Vec<(Vec<u8>, Version)>, StoreError> {
+    let mut data = store.scan(Column::Data, &start, &end);
+    let mut found = Vec::new();
+    while let Some((row_key, value)) = data.next()? {
+        found.push((row_key.to_vec(), decode(row_key, value.to_vec())?.1));
+    }
+    Ok(found)
 }
 
 /// The version that clients see at `now`, or why they see none.

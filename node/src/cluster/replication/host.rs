@@ -8,13 +8,13 @@ use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
 use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
 use kvs_core::members::{self, Member, MemberRecords, NodeRecord};
 use kvs_core::reconciliation::{IndexRow, Replica};
-use kvs_core::rules::RuleKind;
+use kvs_core::rules::{self, RuleKind};
 use kvs_core::seen::Interval;
 use kvs_core::seen::Seen;
 use kvs_core::wire::{Admission, EncodedVersion, MAX_RECORD_BYTES};
 use kvs_core::{
-    Body, Command, ContentType, Format, Key, KeyError, Kind, Prefix, RecordId, Timestamp,
-    UnixMillis, Value, Version, VersionId,
+    Body, Command, ContentType, Format, KeyError, Kind, RecordId, Timestamp, UnixMillis, Value,
+    Version, VersionId,
 };
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -23,6 +23,7 @@ use super::EngineSnapshot;
 use crate::database::Database;
 use crate::storage::digest::Digest;
 use crate::storage::local::{self, Identity, InitialState, cluster};
+use crate::storage::records;
 use crate::storage::store::{Column, Flush, OwnedRow, Store, StoreError, rows};
 use crate::storage::writer::{SubmitError, Write, WriteResult};
 
@@ -400,8 +401,7 @@ impl<C: Commit> NodeHost<C> {
         revisions_since: UnixMillis,
         sent: &mut Vec<EncodedVersion>,
     ) -> Result<usize, StoreError> {
-        let damaged = |error| rows::damaged(Column::Data, record, error);
-        let (local, _) = codec::decode_row_head(value).map_err(damaged)?;
+        let (local, _) = rows::read_head(record, value)?;
         let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
         let room = MAX_RECORD_BYTES.saturating_sub(current.len());
         let older = self.revisions(record, &local, revisions_since, room)?;
@@ -450,22 +450,8 @@ fn stored_records<T: DeserializeOwned>(
     store: &dyn Store,
     prefix: &str,
 ) -> Result<Vec<T>, StoreError> {
-    let prefix = Key::system(prefix).map_err(|error| StoreError::Failed(error.to_string()))?;
-    let (start, end) = Prefix::Under(prefix).range(Kind::Value);
-    let mut data = store.scan(Column::Data, &start, &end);
-    let mut found = Vec::new();
-    while let Some((row_key, value)) = data.next()? {
-        let value = Bytes::copy_from_slice(value);
-        let damaged = |error| rows::damaged(Column::Data, row_key, error);
-        let (_, version) = codec::decode_row_value(&value).map_err(damaged)?;
-        if let Body::Value(value) = &version.body
-            && let Ok(json) = value.bytes()
-            && let Ok(record) = serde_json::from_slice(&json)
-        {
-            found.push(record);
-        }
-    }
-    Ok(found)
+    let versions = records::versions_in(store, rows::system_range(prefix)?)?;
+    Ok(versions.iter().filter_map(|(_, version)| rules::parse(version)).collect())
 }
 
 fn local_rows(updates: &[LocalStateUpdate<'_>]) -> Vec<OwnedRow> {

@@ -343,8 +343,7 @@ fn read_tail(tail: &RecentWrites, position: u64, bytes: usize) -> Option<LogPart
 /// The current version of a record, if `node` accepted it or the write of one of its fields.
 fn own_version(read: &dyn Read, node: NodeId, record: &[u8]) -> Result<Option<Bytes>, StoreError> {
     let Some(value) = read.get(Column::Data, record)? else { return Ok(None) };
-    let damaged = |error| rows::damaged(Column::Data, record, error);
-    let (_, head) = codec::decode_row_head(&value).map_err(damaged)?;
+    let (_, head) = rows::read_head(record, &value)?;
     let is_own = head.writes().any(|(origin, _)| origin == node);
     Ok(codec::version_in_row_value(&value).filter(|_| is_own).map(Bytes::from))
 }

@@ -161,9 +161,7 @@ pub(crate) fn is_broken(
     }
     let (size, signed) = (log.sizes().size, head.head.size);
     tracing::error!(size, signed, "the audit log does not extend its last signed head");
-    let mut batch = Batch::default();
-    batch.put(Column::Local, layout::BROKEN, &json(head));
-    store.write(&batch, Flush::Synced)?;
+    store.write(&Batch::local(layout::BROKEN, &json(head)), Flush::Synced)?;
     Ok(true)
 }
 

@@ -4,7 +4,7 @@ use kvs_core::account::AccountPath;
 use kvs_core::members;
 use kvs_core::seen::Seen;
 use kvs_core::watermarks::SavedWatermarks;
-use kvs_core::{Format, Key, Kind, NodeId, Prefix, Timestamp, UnixMillis, codec};
+use kvs_core::{Format, NodeId, Timestamp, UnixMillis};
 use uuid::Uuid;
 
 use super::cluster::{identity_row, seen_row, watermarks_row};
@@ -130,12 +130,10 @@ fn delete_records(
     identity: &Identity,
     batch: &mut Batch,
 ) -> Result<(), StoreError> {
-    let prefix = Key::system(prefix).map_err(|error| StoreError::Failed(error.to_string()))?;
-    let (start, end) = Prefix::Under(prefix).range(Kind::Value);
+    let (start, end) = rows::system_range(prefix)?;
     let mut data = store.scan(Column::Data, &start, &end);
     while let Some((row_key, value)) = data.next()? {
-        let named = |error| rows::damaged(Column::Data, row_key, error);
-        let (local_fields, head) = codec::decode_row_head(value).map_err(named)?;
+        let (local_fields, head) = rows::read_head(row_key, value)?;
         batch.delete(Column::Data, row_key);
         rows::delete_index(batch, row_key, &head, local_fields.sequence);
         let position = identity.digest_key.position(row_key);

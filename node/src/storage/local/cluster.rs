@@ -7,7 +7,7 @@ use kvs_core::account::AccountPath;
 use kvs_core::engine::{BootstrapProgress, LogPosition, PersistedState};
 use kvs_core::seen::{LogInterval, Seen};
 use kvs_core::watermarks::SavedWatermarks;
-use kvs_core::{Head, NodeId, RecordId, Timestamp, codec, format, members};
+use kvs_core::{Head, NodeId, RecordId, Timestamp, format, members};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -65,9 +65,7 @@ pub fn forget_cluster(store: &dyn Store) -> Result<(), StoreError> {
 pub fn count_start(store: &dyn Store) -> Result<u64, StoreError> {
     let before = store.get(Column::Local, local::STARTS)?;
     let starts = before.as_deref().and_then(number).unwrap_or(0) + 1;
-    let mut batch = Batch::default();
-    batch.put(Column::Local, local::STARTS, &starts.to_be_bytes());
-    store.write(&batch, Flush::Synced)?;
+    store.write(&Batch::local(local::STARTS, &starts.to_be_bytes()), Flush::Synced)?;
     Ok(starts)
 }
 
@@ -79,9 +77,7 @@ pub fn may_share_file(store: &dyn Read) -> Result<bool, StoreError> {
 
 /// Saves that no administrator placed the cluster file.
 pub fn allow_sharing_file(store: &dyn Store) -> Result<(), StoreError> {
-    let mut batch = Batch::default();
-    batch.put(Column::Local, local::MAY_SHARE_CLUSTER_FILE, &[1]);
-    store.write(&batch, Flush::Synced)
+    store.write(&Batch::local(local::MAY_SHARE_CLUSTER_FILE, &[1]), Flush::Synced)
 }
 
 /// Whether the store has only a part of an initial sync. It may then have values without the modes that protect them.
@@ -93,8 +89,7 @@ pub fn is_partial(store: &dyn Read) -> Result<bool, StoreError> {
 pub fn is_unused(store: &dyn Read) -> Result<bool, StoreError> {
     let mut data = store.scan(Column::Data, &[], &[0xff]);
     while let Some((row_key, value)) = data.next()? {
-        let named = |error| rows::damaged(Column::Data, row_key, error);
-        let (_, head) = codec::decode_row_head(value).map_err(named)?;
+        let (_, head) = rows::read_head(row_key, value)?;
         if !RecordId::decode(row_key).is_ok_and(|record| is_of_nodes(&record, &head)) {
             return Ok(false);
         }

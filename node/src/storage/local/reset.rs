@@ -26,9 +26,7 @@ const NODE_COLUMNS: [Column; 2] = [Column::Local, Column::Audit];
 /// Resets a node that was an unused cluster of its own at its next start, so that it can join another one.
 pub fn schedule_reset_to_join(store: &dyn Store) -> Result<(), StoreError> {
     super::cluster::forget_cluster(store)?;
-    let mut batch = Batch::default();
-    batch.put(Column::Local, local::RESET, &[1]);
-    store.write(&batch, Flush::Synced)
+    store.write(&Batch::local(local::RESET, &[1]), Flush::Synced)
 }
 
 /// Resets the store if that was scheduled. Must precede everything that depends on its content, such as loading the

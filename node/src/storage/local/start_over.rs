@@ -5,7 +5,7 @@
 
 use kvs_core::engine::{Cause, Rejoining, StartOver};
 use kvs_core::store_merge::revocations::is_revocation;
-use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, Version, codec};
+use kvs_core::{RecordId, Timestamp, Version, codec};
 
 use super::cluster::is_unused;
 use super::{put_json, read_json};
@@ -60,8 +60,7 @@ pub fn carry_out<E: From<StoreError>>(
 pub fn save_revocations(store: &dyn Store) -> Result<(), StoreError> {
     let mut batch = Batch::default();
     for folder in ["_system/revoked", "_system/users", "_system/memberships"] {
-        let Ok(folder) = Key::system(folder) else { continue };
-        let (start, end) = Prefix::Under(folder).range(Kind::Value);
+        let (start, end) = rows::system_range(folder)?;
         let mut rows = store.scan(Column::Data, &start, &end);
         while let Some((row_key, row)) = rows.next()? {
             let version = decode(row_key, row)?;

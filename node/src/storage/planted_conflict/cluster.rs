@@ -7,13 +7,13 @@ use kvs_client::ClusterFile;
 use kvs_core::digest::DigestKey;
 use kvs_core::members::{Member, MemberRecords, MemberState, PREFIX};
 use kvs_core::watermarks::SavedWatermarks;
-use kvs_core::{Body, Key, Kind, Prefix, RecordId, Timestamp, Version};
+use kvs_core::{Body, RecordId, Timestamp, Version};
 use kvs_system::config;
 
 use super::{ConflictError, EVERY_REVISION, Site};
 use crate::storage::local::{self, cluster};
 use crate::storage::records;
-use crate::storage::store::{Batch, Column, Flush, Read as _, Store as _, StoreError};
+use crate::storage::store::{Batch, Column, Flush, Read as _, Store as _, StoreError, rows};
 use crate::storage::writer::Applier;
 
 /// The cluster that nodes join.
@@ -105,14 +105,10 @@ impl Site {
 
     /// Adds this directory's records of members, where they are newer.
     fn add_members(&self, to: &mut Records) -> Result<(), StoreError> {
-        let prefix = Key::system(PREFIX).map_err(|error| StoreError::Failed(error.to_string()))?;
-        let (start, end) = Prefix::Under(prefix).range(Kind::Value);
-        let mut data = self.store.scan(Column::Data, &start, &end);
-        while let Some((row, value)) = data.next()? {
-            let (_, version) = records::decode(row, value.to_vec())?;
-            let Ok(record) = RecordId::decode(row) else { continue };
-            if to.get(row).is_none_or(|(_, known)| known.rank() < version.rank()) {
-                to.insert(row.to_vec(), (record, version));
+        for (row, version) in records::versions_in(&self.store, rows::system_range(PREFIX)?)? {
+            let Ok(record) = RecordId::decode(&row) else { continue };
+            if to.get(&row).is_none_or(|(_, known)| known.rank() < version.rank()) {
+                to.insert(row, (record, version));
             }
         }
         Ok(())

@@ -246,8 +246,7 @@ impl View<'_> {
             return Ok(None);
         }
         let Some(value) = self.read.get(Column::Data, row_key)? else { return Ok(None) };
-        let named = |error| rows::damaged(Column::Data, row_key, error);
-        let (_, head) = kvs_core::codec::decode_row_head(&value).map_err(named)?;
+        let (_, head) = rows::read_head(row_key, &value)?;
         if !self.may_see(&record, &head)? {
             return Ok(None);
         }
@@ -314,11 +313,7 @@ impl View<'_> {
         match record.kind {
             Kind::Value => self.may_read(&record.key, Some(head)),
             Kind::Meta if self.caller.is_unrestricted() => self.may_read(&record.key, None),
-            Kind::Meta => {
-                let value = self.row(&RecordId::value(record.key.clone()))?;
-                let value = value.map(|(_, version)| version.head());
-                self.may_read(&record.key, value.as_ref())
-            }
+            Kind::Meta => self.may_read_metadata(&record.key),
         }
     }
 

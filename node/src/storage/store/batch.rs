@@ -40,6 +40,13 @@ impl Batch {
         Self { buffer: Vec::with_capacity(bytes), ..Self::default() }
     }
 
+    /// A batch with one row of [`Column::Local`].
+    pub fn local(name: &[u8], value: &[u8]) -> Self {
+        let mut batch = Self::default();
+        batch.put(Column::Local, name, value);
+        batch
+    }
+
     pub fn put(&mut self, column: Column, key: &[u8], value: &[u8]) {
         self.put_parts(column, &[key], &[value]);
     }

@@ -1,9 +1,9 @@
 //! The columns, and the format of their rows. Integers in keys are big-endian, so that keys sort by them.
 
-use kvs_core::codec::{self, DecodeError, RevisionId};
+use kvs_core::codec::{self, DecodeError, LocalFields, RevisionId};
 use kvs_core::digest::{TreePosition, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Head, Kind, RecordId, Superseded, Timestamp, Version, VersionId};
+use kvs_core::{Head, Key, Kind, Prefix, RecordId, Superseded, Timestamp, Version, VersionId};
 
 use super::{Batch, StoreError};
 
@@ -76,6 +76,17 @@ impl Column {
 pub fn record_of(row_key: &[u8]) -> Result<RecordId, StoreError> {
     RecordId::decode(row_key)
         .map_err(|_key| damaged(Column::Data, row_key, DecodeError::Field("the key")))
+}
+
+/// Decodes a row of [`Column::Data`] without its body.
+pub fn read_head(row_key: &[u8], value: &[u8]) -> Result<(LocalFields, Head), StoreError> {
+    codec::decode_row_head(value).map_err(|error| damaged(Column::Data, row_key, error))
+}
+
+/// The range of [`Column::Data`] with the system records below `folder`.
+pub fn system_range(folder: &str) -> Result<(Vec<u8>, Vec<u8>), StoreError> {
+    let folder = Key::system(folder).map_err(|error| StoreError::Failed(error.to_string()))?;
+    Ok(Prefix::Under(folder).range(Kind::Value))
 }
 
 /// Key in [`Column::Log`].

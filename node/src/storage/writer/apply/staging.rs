@@ -197,8 +197,7 @@ impl Group<'_> {
         }
         let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
         self.loaded_bytes += value.len();
-        let named = |error| rows::damaged(Column::Data, key, error);
-        let (local_fields, head) = codec::decode_row_head(&value).map_err(named)?;
+        let (local_fields, head) = rows::read_head(key, &value)?;
         Ok(Some(Current { head, local_fields, value, last_received: None }))
     }
 
