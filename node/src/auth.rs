@@ -122,26 +122,6 @@ impl Authenticator {
         Ok(authenticator)
     }
 
-    #[cfg(test)]
-    pub fn empty() -> Self {
-        let (hour, month) = (Duration::from_hours(1), Duration::from_hours(720));
-        let lifetimes = Lifetimes { default: hour, max: month };
-        Self {
-            directory: RwLock::default(),
-            generation: watch::Sender::new(0),
-            cache: Cache::new(1),
-            cluster_keys: OnceLock::new(),
-            lifetimes,
-            drift: Duration::from_mins(1),
-            clock: Arc::new(NodeClock::new(
-                Arc::new(kvs_system::time::ManualClock::at(0)),
-                kvs_core::timekeeper::Start::default(),
-            )),
-            ready: watch::Sender::new(false),
-            created_root_token: AtomicBool::new(false),
-        }
-    }
-
     /// Applies committed records of accounts; other records are ignored.
     pub fn apply(&self, changes: &[(Key, Version)]) {
         let mut records = changes

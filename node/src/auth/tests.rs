@@ -1,7 +1,10 @@
 use super::keys::ClusterKeys;
 use super::*;
+use crate::storage::store::MemoryStore;
+use kvs_core::timekeeper::Start;
 use kvs_core::token::{TokenError, UnixSeconds};
 use kvs_core::{ScopeSet, TokenId, UserId};
+use kvs_system::time::ManualClock;
 use uuid::Uuid;
 
 fn file(secrets: &[u8]) -> ClusterFile {
@@ -58,7 +61,11 @@ fn a_key_is_sealed_again_once_for_a_secret_that_does_not_open_it() {
 
 #[test]
 fn credentials_are_not_verified_without_a_cluster_file() {
-    let authenticator = Authenticator::empty();
+    let lifetimes = Lifetimes { default: Duration::from_hours(1), max: Duration::from_hours(720) };
+    let clock = Arc::new(NodeClock::new(Arc::new(ManualClock::at(0)), Start::default()));
+    let drift = Duration::from_mins(1);
+    let authenticator =
+        Authenticator::load(&MemoryStore::default(), lifetimes, drift, clock).unwrap();
     assert_eq!(authenticator.authenticate("a.b.c", UnixMillis(1)), Err(AuthError::NotReady));
     authenticator.set_cluster_file(&file(&[3]));
     let refused = authenticator.authenticate("a.b.c", UnixMillis(1)).unwrap_err();

@@ -18,11 +18,6 @@ pub struct AclContext {
 }
 
 impl AclContext {
-    /// For a key that no metadata governs.
-    pub fn of(head: Option<Head>) -> Self {
-        Self { head, own: None, above: None }
-    }
-
     /// Reads the metadata that governs `key`, whose value's newest version is `head`. `current` reads the current
     /// version of a record.
     ///
