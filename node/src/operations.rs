@@ -7,7 +7,7 @@
 //! | `scopes`, `key_access`, `denial`, `explain` | decide and explain what a caller may do, and record refusals in the audit log |
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
 //! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
-//! | `transfer`, `rollback`, `import`, `merge` | work on many keys: copies and moves, rollbacks, files, other stores |
+//! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
 //! | `cluster` | administers this node and its cluster |
 //! | `hub` | answers the edges of this store |
 
@@ -15,6 +15,7 @@ pub(crate) mod acks;
 mod client_address;
 pub(crate) mod cluster;
 pub(crate) mod cursor_cipher;
+pub(crate) mod delete;
 pub(crate) mod denial;
 mod error;
 pub(crate) mod explain;

@@ -7,7 +7,7 @@ use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slas
 use kvs_core::decide::Condition;
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, Key, KeyError, Prefix, Timestamp, UnixMillis};
+use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
@@ -15,10 +15,10 @@ use crate::http::handler::query::Query;
 use crate::http::handler::{acks, response};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::node::Node;
-use crate::operations::Error;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::{self, offload_if_large};
-use crate::operations::write::{Change, Intent, commit, prepare, submit};
+use crate::operations::write::{Change, Intent, commit};
+use crate::operations::{Error, delete};
 use crate::storage::records::Revision;
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
@@ -86,7 +86,7 @@ pub(crate) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
         },
     };
     let acks = Acks::check(&call, AckParameters::default(), std::iter::once(&key)).await?;
-    if delete_key(&call, &key, condition).await? {
+    if delete::delete_key(&call, &key, condition).await? {
         acknowledge(&call, acks).await
     } else {
         response::json(&false)
@@ -124,57 +124,17 @@ async fn check_spelling(call: &Call, key: &Key, with_double_slash: bool) -> Resu
 /// Deletes all keys that begin with `path` and that the caller can read, or none if some of them may not be deleted.
 /// Consul's response is only `true`, so a header reports that other keys remain.
 async fn delete_prefix(call: &Call, path: KeyPath) -> HandlerResult {
-    let subtree = match path.as_str().trim_end_matches('/') {
-        "" => Some(Prefix::Root),
-        key => Key::client(key).ok().map(Prefix::Under),
-    };
     let limit = call.database().settings().limits.scan_keys;
-    let found = call.view(move |view| {
-        let mut keys = Vec::new();
-        view.visit_prefix(&path.rows_of_prefix(), |key, head, _row| {
-            if head.absence(view.now).is_none() {
-                keys.push(key);
-            }
-            Ok(keys.len() <= limit)
-        })?;
-        Ok((keys, subtree.map_or(Ok(None), |prefix| view.has_hidden(&prefix))?))
-    });
-    let (keys, hidden) = found.await?;
+    let (keys, hidden) = delete::find(call, path, limit).await?;
     if keys.len() > limit {
         return Err(ConsulError::TooManyKeys(limit).into());
     }
-    let mut writes = Vec::with_capacity(keys.len());
-    for key in &keys {
-        let intent = Intent::new(key.clone(), Change::Tombstone, Condition::Always);
-        writes.push(prepare(call, &intent).await?);
-    }
-    let acks = Acks::check(call, AckParameters::default(), keys.iter()).await?;
-    let group = call.database().settings().limits.batch_items;
-    let mut writes = writes.into_iter();
-    for keys in keys.chunks(group) {
-        let group = writes.by_ref().take(group).collect();
-        for (key, is_written) in keys.iter().zip(submit(call, group).await?) {
-            // Otherwise its owner has changed meanwhile.
-            if !is_written {
-                delete_key(call, key, Condition::Always).await?;
-            }
-        }
-    }
+    let acks = delete::delete_all(call, &keys).await?;
     let mut response = acknowledge(call, acks).await?;
     if hidden == Some(true) {
         response.headers_mut().insert("kvs-hidden", HeaderValue::from_static("true"));
     }
     Ok(response)
-}
-
-/// Returns whether the condition holds.
-async fn delete_key(call: &Call, key: &Key, condition: Condition) -> Result<bool, Problem> {
-    match commit(call, &Intent::new(key.clone(), Change::Tombstone, condition)).await {
-        // To this caller, the key does not exist.
-        Ok(_) | Err(Error::Absent(_)) => Ok(true),
-        Err(Error::Precondition(current)) => Ok(current.is_none()),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Waits for other nodes if the metadata of the key asks for that.
