@@ -151,11 +151,6 @@ pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
 }
 
 impl Writer {
-    /// Like [`Self::submit_for`], for an anonymous client.
-    pub async fn submit(&self, writes: Vec<Write>) -> Result<Vec<WriteResult>, SubmitError> {
-        self.submit_for(Subject::Anonymous, writes).await
-    }
-
     /// Applies a client's writes, each on its own but all in one group, and returns once they are as durable as
     /// configured. They are applied even if the future is dropped after its first poll.
     ///

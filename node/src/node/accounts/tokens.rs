@@ -33,7 +33,6 @@ pub struct CreatedToken {
     /// The token itself, which is not stored.
     pub token: String,
     pub record: Token,
-    pub user: Name,
 }
 
 impl std::fmt::Debug for CreatedToken {
@@ -100,7 +99,7 @@ impl AccountAdmin<'_> {
         let claims = Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id };
         let token = cluster_keys.sign(key, &claims).ok_or(AccountError::NoKey)?;
         let write = put(&AccountRecord::Token(record.clone()), Condition::Absent, now)?;
-        Ok((CreatedToken { token, record, user: user.name.clone() }, write))
+        Ok((CreatedToken { token, record }, write))
     }
 
     fn token_user<'d>(

@@ -14,6 +14,12 @@ use crate::storage::local;
 use crate::storage::store::rows::local::CLOCK;
 use crate::storage::store::{Column, FaultyStore, MemoryStore, Read as _};
 
+impl Writer {
+    async fn submit(&self, writes: Vec<Write>) -> Result<Vec<WriteResult>, SubmitError> {
+        self.submit_for(Subject::Anonymous, writes).await
+    }
+}
+
 /// How long acknowledged writes may not be on disk yet.
 const SOON: Duration = Duration::from_millis(1);
 const DEADLINE: Duration = Duration::from_secs(30);
