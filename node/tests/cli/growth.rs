@@ -295,6 +295,10 @@ fn one_command_removes_a_working_node_and_a_lost_one() {
         |node, at| machine.kvs(["cluster", "remove", node, "--yes", "--local", at]).assert();
     one_line(&remove("node3", "node1").code(1), ["node3 is reachable"]);
     assert!(stdout(&remove("node3", "node3").success()).contains("node3 has left"));
+    // The command ends as soon as one member knows, which may be node2.
+    wait::block_until("node1 knows that node3 has left", || {
+        machine.cluster_status(&first)["peers"].to_string().contains(r#""standing":"left""#)
+    });
     machine.run(["stop", "node2"]);
     wait::block_until("node2 is removed", || {
         remove("node2", "node1").get_output().status.success()

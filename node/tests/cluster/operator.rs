@@ -15,7 +15,7 @@ use kvs_network::peer::{
 };
 use kvs_system::time::SystemClock;
 use serde_json::{Value, json};
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -96,6 +96,10 @@ async fn the_operator_can_drain_a_node_and_remove_it_but_not_read_data() {
 
     admin(&to_third, Some(id), Some(DutyOrder::Compare)).await.unwrap();
     let mut idle = TcpStream::connect(SocketAddr::new(site.ip(3), PORT)).await.unwrap();
+    // Connections are accepted in order, so the node has the idle one once it has answered a later one.
+    let mut later = TcpStream::connect(idle.peer_addr().unwrap()).await.unwrap();
+    later.write_all(b"GET /livez HTTP/1.1\r\nhost: kvs\r\n\r\n").await.unwrap();
+    assert_eq!(later.read(&mut [0]).await.unwrap(), 1);
     let leaving = admin(&to_third, Some(id), Some(DutyOrder::Leave)).await.unwrap();
     assert!(leaving.departure.is_some());
     // The client reconnects to another node, which accepts its writes.

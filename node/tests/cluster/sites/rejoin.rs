@@ -42,7 +42,7 @@ async fn a_removed_site_comes_back_with_one_rejoin_and_one_merge() {
     }
     let unconfirmed = sites.iad[1].attempt(["cluster", "rejoin"]);
     assert_eq!(unconfirmed.status.code(), Some(2), "{unconfirmed:?}");
-    let mistyped = sites.iad[1].attempt(["cluster", "rejoin", "iad"]);
+    let mistyped = kvs().args(["cluster", "rejoin", "iad"]).output().unwrap();
     let advice = String::from_utf8(mistyped.stderr).unwrap();
     assert!(advice.contains("on the machine of the node that is to rejoin"), "{advice}");
 
