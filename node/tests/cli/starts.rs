@@ -1,5 +1,7 @@
 //! Each command that looks for the node of this machine, with each way of starting that node.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -36,6 +38,7 @@ type Commands = &'static [(&'static str, &'static str)];
 const REQUESTS: Commands =
     &[("put own 7", ""), ("get own --local FILE", "7"), ("token create --root", "ey")];
 const BY_NAME: Commands = &[("get own --local config", "7")];
+/// In a pod, the operator owns the configuration instead.
 const CHANGES_OF_CONFIGURATION: Commands = &[
     ("edge join edge.json", "catalog"),
     ("edge leave --yes", "has left its hub"),
@@ -107,7 +110,7 @@ fn requests_find_the_node_of_a_pod() {
     let pod: Start = |machine, _| {
         Some(ready(machine.spawn_without_home(["run", POD_FILE, "--live", POD_LIVE_FILE])))
     };
-    with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS, CHANGES_OF_CONFIGURATION]));
+    with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS]));
 }
 
 #[test]
@@ -118,6 +121,7 @@ fn commands_that_change_the_configuration_of_a_pod_name_the_way_and_write_nothin
         start(&hub, "hub", "");
         machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
         machine.file("db.invite", &hub.run(["cluster", "invite", "--address", "127.0.0.1"]));
+        fs::set_permissions(machine.path("db.invite"), Permissions::from_mode(0o600)).unwrap();
         machine.run(["cluster", "new", "--out", "plain.kvs"]);
         let (port, data_dir) = (free_port(), machine.path("installed"));
         let settings =
