@@ -172,6 +172,24 @@ fn a_node_that_leaves_hands_over_its_data_and_stays_out_until_it_is_asked_to_joi
 }
 
 #[test]
+fn a_node_that_has_left_also_tells_a_member_that_it_reaches_only_later() {
+    each_seed("late notice", 10, |seed| {
+        let mut world = cluster(seed, 3);
+        let id = world.machines[0].disk_id();
+        world.network.island = [2].into();
+        world.run(Duration::from_secs(5));
+        world.leave(0);
+        world.run(Duration::from_secs(20));
+        world.expect(world.member_state(1, id) == Some(MemberState::Left), "one member knows")?;
+        world.crash(1);
+        world.network.island.clear();
+        world.run(Duration::from_secs(20));
+        world.expect(world.member_state(2, id) == Some(MemberState::Left), "the other knows")?;
+        Ok(format!("{} writes", world.ledger.len()))
+    });
+}
+
+#[test]
 fn lost_and_restored_disks_bring_no_delete_back() {
     each_seed("disasters", 40, |seed| {
         let count = 3 + usize::try_from(seed % 3).unwrap();

@@ -169,8 +169,10 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        if self.leaving.as_ref().is_none_or(|leave| leave.is_finished) {
-            return Ok(());
+        let Some(leave) = &self.leaving else { return Ok(()) };
+        if leave.is_finished {
+            // The member that knows may be lost before it has told the others.
+            return self.announce_leave(now, host);
         }
         if self.must_stay() {
             self.leaving = None;
@@ -258,9 +260,13 @@ impl Engine {
         if !notices.pending.is_empty() || notices.retry_at > now.uptime {
             return Vec::new();
         }
-        // Its hello tells what a member knew before this notice.
-        let is_met =
-            |peer: &Peer| peer.reachable && (peer.hello.is_some() || peer.refusal.is_some());
+        let me = self.config.node;
+        // Its hello tells what a member knew before this notice. After the leave, only those are told that need it.
+        let is_met = |peer: &Peer| match &peer.hello {
+            _ if !peer.reachable => false,
+            hello if !self.has_finished_leaving() => hello.is_some() || peer.refusal.is_some(),
+            hello => hello.as_ref().is_some_and(|hello| !hello.membership.departed.contains(&me)),
+        };
         self.other_members()
             .filter(|id| {
                 self.peers.get(id).is_some_and(is_met) && !notices.acknowledged.contains(id)
