@@ -11,6 +11,7 @@ mod backup;
 mod crash;
 mod damage;
 mod disk;
+mod flushes;
 mod io_errors;
 mod large_values;
 mod lost_files;

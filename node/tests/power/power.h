@@ -2,6 +2,7 @@
  *
  *   STATE/table   struct slot[SLOTS], memory-mapped: how long each file is on the simulated disk
  *   STATE/ops     changes of directories, one line each, in order
+ *   STATE/syncs   one byte for each fsync and fdatasync that has succeeded
  *   STATE/g.*     hard links to files that a rename or unlink took away and that may come back
  *
  * The shim writes into the page cache, which outlives the killed process: kill -9 loses nothing of

@@ -82,6 +82,7 @@ static char state[PATH_MAX]; /* the state folder */
 static struct slot *table;
 static uint32_t used; /* slots that are not free */
 static int ops = -1;
+static int syncs = -1;
 /* Orders changes of names and of the table. Syncing and writing data take no lock. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static _Atomic uint64_t graves;
@@ -112,6 +113,9 @@ __attribute__((constructor)) static void start(void) {
   snprintf(path, sizeof path, "%s/ops", state);
   ops = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (ops < 0) fail(path);
+  snprintf(path, sizeof path, "%s/syncs", state);
+  syncs = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+  if (syncs < 0) fail(path);
   trap_statfs();
   if (!realpath(watched, dir)) fail(watched); /* last: from here on calls are watched */
 }
@@ -346,6 +350,7 @@ static int synced(int fd, int (*sync)(int)) {
   int result = sync(fd);
   if (result) return result;
   int saved = errno;
+  if (write(syncs, ".", 1) != 1) fail("cannot write syncs");
   struct slot *slot = S_ISREG(file.st_mode) ? find(&file) : NULL;
   if (slot) keep(slot, file.st_size);
   if (S_ISDIR(file.st_mode)) {

@@ -92,6 +92,11 @@ impl Disk {
         fs::remove_file(self.state.join("fails")).unwrap();
     }
 
+    /// How often nodes have flushed a file or folder.
+    pub(crate) fn flushes(&self) -> u64 {
+        self.state.join("syncs").metadata().unwrap().len()
+    }
+
     /// Deletes unsynced data: all of it, or with a seed a random part.
     pub(crate) fn cut(&self, seed: Option<u64>) {
         let mut command = Command::new(self.shim.with_file_name("power-cut"));

@@ -37,7 +37,13 @@ impl RocksOptions {
     pub const SMALL: Self = Self { block_cache: 8 << 20, write_buffer: 16 << 20, disk_reserve: 0 };
 
     pub(super) fn database(&self) -> Options {
-        let mut database = Options::default();
+        // Otherwise RocksDB keeps the previous log open once a memtable has filled. Each synced write then records that log
+        // in the manifest again, and so flushes the disk twice (`MarkLogsSynced` in `db/db_impl/db_impl.cc`). The option
+        // is deprecated, and has no setter. If a later RocksDB lacks it, `tests/faults/flushes.rs` shows whether it is
+        // still needed.
+        let database =
+            Options::default().get_options_from_string("background_close_inactive_wals=true");
+        let mut database = database.unwrap_or_default();
         database.create_missing_column_families(true);
         // A crash leaves an incomplete record at the end of the log. Damage before the end is an error.
         database.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
