@@ -1,13 +1,14 @@
 //! Collects all metrics for a request to `/metrics`.
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use std::{fmt, fs};
 
 use kvs_client::full::ClusterStatus;
 use kvs_core::{NodeId, Superseded};
 use kvs_edge::status::EdgeStatus;
+use kvs_system::memory::resident_bytes;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -212,31 +213,5 @@ impl Scrape {
             encoder.gauge("backup_last_duration", "Duration of the last backup", SECONDS, &took)?;
         }
         Ok(())
-    }
-}
-
-/// The resident memory of this process, where the system reports it.
-fn resident_bytes() -> Option<u64> {
-    parse_resident(&fs::read_to_string("/proc/self/status").ok()?)
-}
-
-/// The line `VmRSS:     1234 kB` (see `proc_pid_status(5)`); the unit is 1,024 bytes.
-fn parse_resident(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kibibytes * 1_024)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn resident_memory_is_parsed_from_the_process_status() {
-        assert_eq!(
-            parse_resident("Name:\tkvs\nVmRSS:\t    1234 kB\nThreads:\t3\n"),
-            Some(1234 * 1024)
-        );
-        assert_eq!(parse_resident("Name:\tkvs\n"), None);
     }
 }
