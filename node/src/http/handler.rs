@@ -2,6 +2,7 @@
 
 pub(super) mod acks;
 pub(super) mod condition;
+pub(super) mod header_value;
 pub(super) mod json_body;
 pub(super) mod query;
 pub(super) mod response;

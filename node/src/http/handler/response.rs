@@ -2,12 +2,15 @@
 
 use axum::body::Body;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use kvs_client::JSON_CONTENT_TYPE;
 use serde::Serialize;
 
 use crate::http::HandlerResult;
 use crate::operations::Error;
+
+/// Room for all headers of most responses. With less, the map would grow and hash them again.
+const HEADERS: usize = 12;
 
 /// 200 with a JSON body.
 pub(crate) fn json(body: &impl Serialize) -> HandlerResult {
@@ -24,14 +27,21 @@ pub(crate) fn json_with_status(status: StatusCode, body: &impl Serialize) -> Han
 
 /// 200 with a body of this media type.
 pub(crate) fn with_type(content_type: &'static str, body: impl Into<Body>) -> Response<Body> {
-    let mut response = Response::new(body.into());
+    let mut response = with_body(body.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// 200 with a body, and without headers so far.
+pub(crate) fn with_body(body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.headers_mut() = HeaderMap::with_capacity(HEADERS);
     response
 }
 
 /// 204.
 pub(crate) fn no_content() -> Response<Body> {
-    let mut response = Response::new(Body::empty());
+    let mut response = with_body(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     response
 }

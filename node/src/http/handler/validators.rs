@@ -7,6 +7,8 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use httpdate::HttpDate;
 use kvs_core::{UnixMillis, VersionId};
 
+use super::header_value;
+
 /// The value of `If-Match` or `If-None-Match`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum TagList {
@@ -85,7 +87,7 @@ pub(crate) fn last_modified(written: UnixMillis, now: UnixMillis) -> Option<Head
     let mut date = [0; "Thu, 01 Jan 1970 00:00:00 GMT".len()];
     let time = UNIX_EPOCH + Duration::from_secs(second);
     write!(&mut date[..], "{}", HttpDate::from(time)).ok()?;
-    HeaderValue::from_bytes(&date).ok()
+    header_value::of_text(&date)
 }
 
 /// The date in a conditional header. Malformed and repeated ones are ignored (13.1.3 and 13.1.4).

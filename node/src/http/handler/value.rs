@@ -17,7 +17,8 @@ use kvs_core::{Body, UnixMillis, Version, VersionId};
 use uuid::Uuid;
 
 use super::json_body::{essence, is_form, refuse_encoded};
-use super::{condition, validators};
+use super::response::{with_body, with_type};
+use super::{condition, header_value, validators};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 use crate::operations::values::{self, offload_if_large};
@@ -49,9 +50,6 @@ fn content_type(call: &Call) -> Result<ContentType, Problem> {
     }
 }
 
-/// Room for all headers of a response to a read. With less, the map would grow and hash them again.
-const HEADERS: usize = 12;
-
 /// The form of a value in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
@@ -68,9 +66,8 @@ pub(crate) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerR
     };
     let written = version.timestamp.millis();
     let now = call.database().now();
-    let mut response = Response::new(HttpBody::empty());
+    let mut response = with_body(HttpBody::empty());
     let headers = response.headers_mut();
-    *headers = HeaderMap::with_capacity(HEADERS);
     if condition::is_not_modified(&call.headers, version, now)? {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     } else {
@@ -165,11 +162,9 @@ pub(crate) fn written(receipt: &Receipt, status: StatusCode) -> Response<HttpBod
     out.push(b'{');
     write_identity(&mut out, receipt.uuid, receipt.timestamp.millis());
     out.push(b'}');
-    let mut response = Response::new(HttpBody::from(out));
+    let mut response = with_type("application/json", out);
     *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(ETAG, tag(receipt.uuid));
+    response.headers_mut().insert(ETAG, tag(receipt.uuid));
     response
 }
 
@@ -178,5 +173,5 @@ pub(crate) fn tag(uuid: VersionId) -> HeaderValue {
     let mut text = [b'"'; 38];
     uuid.uuid().hyphenated().encode_lower(&mut text[1..37]);
     // Hexadecimal digits, dashes and quotes are always a valid header.
-    HeaderValue::from_bytes(&text).unwrap_or(HeaderValue::from_static("\"\""))
+    header_value::of_text(&text).unwrap_or(HeaderValue::from_static("\"\""))
 }

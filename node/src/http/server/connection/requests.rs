@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use futures_util::FutureExt as _;
-use futures_util::future::Either;
+use futures_util::future::{BoxFuture, Either};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::{Method, Request, Response, Version};
@@ -65,19 +65,24 @@ impl Requests {
         self.unread.clear();
         let (node, unread) = (self.node().clone(), self.unread.clone());
         let marker = ResponseMarker { node, version: request.version(), unread };
-        let request = request.map(Body::new);
-        let answering = match &self.with_cors {
-            Some(router) => Either::Left(router.clone().call(request)),
-            // On the heap: the future has some KiB, and is moved several times before it is polled.
-            None => Either::Right(Box::pin(http::respond(self.app.clone(), request)).map(Ok)),
+        // An empty body takes no allocation.
+        let request =
+            request.map(|body| if body.is_end_stream() { Body::empty() } else { Body::new(body) });
+        // On the heap: the future has some KiB, and is moved several times before it is polled.
+        let work: Answering = match &self.with_cors {
+            Some(router) => Box::pin(router.clone().call(request).map(|Ok(answer)| answer)),
+            None => Box::pin(http::respond(self.app.clone(), request)),
         };
-        let answering = answering.map(move |answer| answer.map(|answer| marker.mark(answer)));
-        if is_read {
-            return Either::Left(answering);
-        }
-        Either::Right(RunToCompletion::new(self.node().clone(), answering))
+        let answering = if is_read {
+            Either::Left(work)
+        } else {
+            Either::Right(RunToCompletion { node: self.node().clone(), work: Some(work) })
+        };
+        answering.map(move |answer| Ok(marker.mark(answer)))
     }
 }
+
+type Answering = BoxFuture<'static, Response<Body>>;
 
 /// Tells HTTP/1 clients to close their connection if the node is stopping or draining.
 struct ResponseMarker {
@@ -101,21 +106,15 @@ impl ResponseMarker {
 
 /// A future that always runs to its end: if it is dropped, it continues in a task of its own. Few futures are dropped,
 /// so this costs less than a task for each request.
-struct RunToCompletion<F: Future<Output: Send> + Send + 'static> {
+struct RunToCompletion {
     node: Arc<Node>,
-    work: Option<Pin<Box<F>>>,
+    work: Option<Answering>,
 }
 
-impl<F: Future<Output: Send> + Send + 'static> RunToCompletion<F> {
-    fn new(node: Arc<Node>, work: F) -> Self {
-        Self { node, work: Some(Box::pin(work)) }
-    }
-}
+impl Future for RunToCompletion {
+    type Output = Response<Body>;
 
-impl<F: Future<Output: Send> + Send + 'static> Future for RunToCompletion<F> {
-    type Output = F::Output;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         // Taken out while it is polled, so that it is not polled again after a panic.
         let Some(mut work) = self.work.take() else { return Poll::Pending };
         let polled = work.as_mut().poll(context);
@@ -126,7 +125,7 @@ impl<F: Future<Output: Send> + Send + 'static> Future for RunToCompletion<F> {
     }
 }
 
-impl<F: Future<Output: Send> + Send + 'static> Drop for RunToCompletion<F> {
+impl Drop for RunToCompletion {
     fn drop(&mut self) {
         if let Some(work) = self.work.take() {
             self.node.database().lifecycle().spawn(work);

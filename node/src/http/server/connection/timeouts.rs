@@ -2,8 +2,8 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use hyper::rt::{Sleep, Timer};
@@ -29,25 +29,15 @@ impl From<&Settings> for Timeouts {
 
 /// Completes when a client has not sent the headers of a request in time. Must be polled after each read.
 pub(super) struct HeaderTimeout {
-    unread: Arc<UnreadBytes>,
-    timeout: Duration,
+    timer: Arc<Shared>,
     /// Whether the first byte of the request was received.
     has_started: bool,
-    sleep: Pin<Box<tokio::time::Sleep>>,
+    deadline: Instant,
 }
 
 impl HeaderTimeout {
     pub(super) fn new(unread: Arc<UnreadBytes>, timeouts: Timeouts) -> Self {
-        Self::until(Instant::now() + timeouts.idle, unread, timeouts.request)
-    }
-
-    fn until(deadline: Instant, unread: Arc<UnreadBytes>, timeout: Duration) -> Self {
-        Self {
-            unread,
-            timeout,
-            has_started: false,
-            sleep: Box::pin(tokio::time::sleep_until(deadline)),
-        }
+        HeaderTimer::new(unread, timeouts).until(Instant::now() + timeouts.idle)
     }
 }
 
@@ -55,12 +45,21 @@ impl Future for HeaderTimeout {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        if !self.has_started && self.unread.is_received() {
+        if !self.has_started && self.timer.unread.is_received() {
             self.has_started = true;
-            let deadline = Instant::now() + self.timeout;
-            self.sleep.as_mut().reset(deadline);
+            self.deadline = Instant::now() + self.timer.timeout;
         }
-        self.sleep.as_mut().poll(context)
+        let mut alarm = self.timer.alarm.lock().unwrap_or_else(PoisonError::into_inner);
+        if alarm.deadline() > self.deadline {
+            alarm.as_mut().reset(self.deadline);
+        }
+        loop {
+            ready!(alarm.as_mut().poll(context));
+            if alarm.deadline() >= self.deadline {
+                return Poll::Ready(());
+            }
+            alarm.as_mut().reset(self.deadline);
+        }
     }
 }
 
@@ -69,14 +68,25 @@ impl Sleep for HeaderTimeout {}
 /// The timer of a connection's HTTP/1 parser. The parser has only one timeout, from the end of the previous request to
 /// the end of the headers. This timer shortens it once the first byte was received.
 #[derive(Clone, Debug)]
-pub(super) struct HeaderTimer {
+pub(super) struct HeaderTimer(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
     unread: Arc<UnreadBytes>,
     timeout: Duration,
+    /// Serves the timeouts of all requests, one after the other. Setting it takes a lock that all connections share, so it
+    /// is left at the deadline of an earlier request until that has come.
+    alarm: Mutex<Pin<Box<tokio::time::Sleep>>>,
 }
 
 impl HeaderTimer {
-    pub(super) const fn new(unread: Arc<UnreadBytes>, timeouts: Timeouts) -> Self {
-        Self { unread, timeout: timeouts.request }
+    pub(super) fn new(unread: Arc<UnreadBytes>, timeouts: Timeouts) -> Self {
+        let alarm = Mutex::new(Box::pin(tokio::time::sleep(timeouts.idle)));
+        Self(Arc::new(Shared { unread, timeout: timeouts.request, alarm }))
+    }
+
+    fn until(&self, deadline: Instant) -> HeaderTimeout {
+        HeaderTimeout { timer: self.0.clone(), has_started: false, deadline }
     }
 }
 
@@ -86,7 +96,7 @@ impl Timer for HeaderTimer {
     }
 
     fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn Sleep>> {
-        Box::pin(HeaderTimeout::until(deadline.into(), self.unread.clone(), self.timeout))
+        Box::pin(self.until(deadline.into()))
     }
 
     fn now(&self) -> std::time::Instant {
