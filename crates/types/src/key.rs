@@ -23,7 +23,7 @@ const END: u8 = 0x00;
 
 /// A valid key.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Key(Box<str>);
+pub struct Key(String);
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
@@ -85,7 +85,9 @@ impl Key {
 
     /// A client's key from the path of a URL: split at `/` first, then percent-decoded once.
     pub fn from_url_path(path: &str) -> Result<Self, KeyError> {
-        Self::client(&decode_path(path)?)
+        let text = decode_path(path)?;
+        check(&text, Names::Clients)?;
+        Ok(Self(text.into_owned()))
     }
 
     pub fn as_str(&self) -> &str {
@@ -126,14 +128,28 @@ impl Key {
 
     /// Decodes the key at the beginning of `row`; also returns how many bytes it took with its NUL.
     pub fn decode(row: &[u8]) -> Result<(Self, usize), KeyError> {
+        Self::decode_into(row, Vec::new())
+    }
+
+    /// The key gets the memory of `path`.
+    fn decode_into(row: &[u8], mut path: Vec<u8>) -> Result<(Self, usize), KeyError> {
         let end = row.iter().position(|byte| *byte == END).ok_or(KeyError::BadEncoding)?;
-        let path = row[..end].iter().map(|byte| if *byte == SEPARATOR { b'/' } else { *byte });
         if row[..end].contains(&b'/') {
             return Err(KeyError::BadEncoding);
         }
-        let text = String::from_utf8(path.collect()).map_err(|_bytes| KeyError::BadEncoding)?;
+        path.clear();
+        path.extend(row[..end].iter().map(|byte| if *byte == SEPARATOR { b'/' } else { *byte }));
+        let text = String::from_utf8(path).map_err(|_bytes| KeyError::BadEncoding)?;
         check(&text, Names::System)?;
-        Ok((Self(text.into()), end + 1))
+        Ok((Self(text), end + 1))
+    }
+
+    /// The record of this kind as on disk, like [`RecordId::encode`].
+    pub fn row(&self, kind: Kind) -> Vec<u8> {
+        let mut row = Vec::with_capacity(self.0.len() + 2);
+        row.push(kind as u8);
+        self.encode_into(&mut row);
+        row
     }
 }
 
@@ -202,16 +218,19 @@ impl RecordId {
 
     /// The record as on disk.
     pub fn encode(&self) -> Vec<u8> {
-        let mut row = Vec::with_capacity(self.key.0.len() + 2);
-        self.encode_into(&mut row);
-        row
+        self.key.row(self.kind)
     }
 
     /// Decodes a record that takes all of `row`.
     pub fn decode(row: &[u8]) -> Result<Self, KeyError> {
+        Self::decode_reusing(row, None)
+    }
+
+    /// The same into the memory of a key that is no longer needed, for loops over many rows.
+    pub fn decode_reusing(row: &[u8], spare: Option<Key>) -> Result<Self, KeyError> {
         let (kind, rest) = row.split_first().ok_or(KeyError::BadEncoding)?;
         let kind = Kind::from_byte(*kind).ok_or(KeyError::BadEncoding)?;
-        match Key::decode(rest)? {
+        match Key::decode_into(rest, spare.map(|key| key.0.into_bytes()).unwrap_or_default())? {
             (key, used) if used == rest.len() => Ok(Self { kind, key }),
             _ => Err(KeyError::BadEncoding),
         }
@@ -266,13 +285,14 @@ impl Prefix {
         let (below, end) = self.range(kind);
         match self {
             Self::Root => (below, end),
-            Self::Under(key) => (RecordId { kind, key: key.clone() }.encode(), end),
+            Self::Under(key) => (key.row(kind), end),
         }
     }
 
     /// The rows of `kind` below the prefix, as a half-open range.
     pub fn range(&self, kind: Kind) -> (Vec<u8>, Vec<u8>) {
-        let mut start = vec![kind as u8];
+        let mut start = Vec::with_capacity(self.as_str().len() + 2);
+        start.push(kind as u8);
         if let Self::Under(key) = self {
             encode_path(&key.0, &mut start);
             start.push(SEPARATOR);

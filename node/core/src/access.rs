@@ -261,8 +261,9 @@ fn bypassing_right(
 }
 
 /// The mode that applies to a key, with the owner and group that it refers to.
-struct EffectiveMode {
-    record: MetadataSource,
+struct EffectiveMode<'a> {
+    /// The key whose metadata has it. `None` for the default.
+    source: Option<&'a Key>,
     owner: Option<UserId>,
     group: Option<GroupId>,
     mode: Mode,
@@ -271,14 +272,14 @@ struct EffectiveMode {
 fn bit(
     principal: &Principal<'_>,
     permission: Permission,
-    effective: &EffectiveMode,
+    effective: &EffectiveMode<'_>,
 ) -> AccessDecision {
-    if effective.owner.is_none() && effective.record == MetadataSource::Default {
+    if effective.owner.is_none() && effective.source.is_none() {
         return AccessDecision::Allowed(Reason::NoModeApplies);
     }
     let class = class(principal, effective);
     let mode = effective.mode;
-    let record = effective.record.clone();
+    let record = effective.source.cloned().map_or(MetadataSource::Default, MetadataSource::Of);
     let reason = Reason::Bit { class, permission, mode, record };
     if mode.allows(class, permission) {
         AccessDecision::Allowed(reason)
@@ -287,7 +288,7 @@ fn bit(
     }
 }
 
-fn class(principal: &Principal<'_>, effective: &EffectiveMode) -> Class {
+fn class(principal: &Principal<'_>, effective: &EffectiveMode<'_>) -> Class {
     let Principal::User { id, groups, .. } = principal else { return Class::Others };
     if effective.owner == Some(*id) {
         Class::Owner
@@ -348,7 +349,7 @@ impl<'a> Resource<'a> {
     }
 
     /// The mode that applies to `permission`.
-    fn effective_mode(&self, permission: Permission) -> EffectiveMode {
+    fn effective_mode(&self, permission: Permission) -> EffectiveMode<'a> {
         match permission {
             Permission::Create => self.mode_above(),
             _ => self.mode_for_owner(self.owner()),
@@ -356,35 +357,35 @@ impl<'a> Resource<'a> {
     }
 
     /// The mode that would apply if `owner` had first written the key.
-    fn effective_mode_with_owner(&self, owner: UserId) -> EffectiveMode {
+    fn effective_mode_with_owner(&self, owner: UserId) -> EffectiveMode<'a> {
         let set = self.governing().and_then(|(_, meta)| meta.owner);
         self.mode_for_owner(Some(set.unwrap_or(owner)))
     }
 
-    fn mode_for_owner(&self, owner: Option<UserId>) -> EffectiveMode {
+    fn mode_for_owner(&self, owner: Option<UserId>) -> EffectiveMode<'a> {
         match self.governing() {
-            Some((record, meta)) => mode_of(record, meta, owner),
-            None => mode_of(MetadataSource::Default, &Meta::default(), owner),
+            Some((key, meta)) => mode_of(Some(key), meta, owner),
+            None => mode_of(None, &Meta::default(), owner),
         }
     }
 
-    fn mode_above(&self) -> EffectiveMode {
-        match &self.above {
+    fn mode_above(&self) -> EffectiveMode<'a> {
+        match self.above {
             Some(above) => {
                 let owner = above.meta.owner.or(above.first_writer);
-                mode_of(MetadataSource::Of(above.key.clone()), &above.meta, owner)
+                mode_of(Some(&above.key), &above.meta, owner)
             }
-            None => mode_of(MetadataSource::Default, &Meta::default(), None),
+            None => mode_of(None, &Meta::default(), None),
         }
     }
 
-    fn governing(&self) -> Option<(MetadataSource, &'a Meta)> {
+    fn governing(&self) -> Option<(&'a Key, &'a Meta)> {
         let own = self.own.map(|meta| (self.key, meta));
         let above = self.above.map(|above| (&above.key, &above.meta));
-        own.or(above).map(|(key, meta)| (MetadataSource::Of(key.clone()), meta))
+        own.or(above)
     }
 }
 
-fn mode_of(record: MetadataSource, meta: &Meta, owner: Option<UserId>) -> EffectiveMode {
-    EffectiveMode { record, owner, group: meta.group, mode: meta.effective_mode() }
+fn mode_of<'a>(source: Option<&'a Key>, meta: &Meta, owner: Option<UserId>) -> EffectiveMode<'a> {
+    EffectiveMode { source, owner, group: meta.group, mode: meta.effective_mode() }
 }

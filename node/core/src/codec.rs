@@ -179,6 +179,11 @@ pub fn decode_row_head(bytes: &[u8]) -> Result<(LocalFields, Head), DecodeError>
     Ok((local, head))
 }
 
+/// Decodes the version in the value of a row of `data` without the body.
+pub fn decode_row_version_head(bytes: &[u8]) -> Result<Head, DecodeError> {
+    Ok(decode_head(&mut Reader::after_local(bytes)?)?.1)
+}
+
 /// The version in the value of a row of `data`, as [`encode`] returns it; nothing if it is truncated.
 pub fn version_in_row_value(value: &[u8]) -> Option<Vec<u8>> {
     version_parts(value).map(|parts| parts.concat())
@@ -326,13 +331,12 @@ fn whole_millis(duration: Duration) -> u64 {
 fn decode_local(reader: &mut Reader<'_>) -> Result<LocalFields, DecodeError> {
     let sequence = reader.u64()?;
     let kept = reader.u8()?;
-    let revision = |_| {
-        Ok(RevisionId {
-            timestamp: Timestamp::from_bits(reader.u64()?),
-            uuid: VersionId::from_bytes(reader.array()?),
-        })
-    };
-    let revisions = (0..kept).map(revision).collect::<Result<_, DecodeError>>()?;
+    // With room for the version that the next write replaces.
+    let mut revisions = Vec::with_capacity(if kept > 0 { usize::from(kept) + 1 } else { 0 });
+    for _ in 0..kept {
+        let timestamp = Timestamp::from_bits(reader.u64()?);
+        revisions.push(RevisionId { timestamp, uuid: VersionId::from_bytes(reader.array()?) });
+    }
     Ok(LocalFields { sequence, revisions })
 }
 

@@ -16,6 +16,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use smallvec::SmallVec;
 use thiserror::Error;
 
 use crate::clock::Timestamp;
@@ -92,7 +93,7 @@ impl ClientSession {
         }
     }
 
-    const fn alternative_or_known(&self) -> &Session {
+    fn alternative_or_known(&self) -> &Session {
         if self.alternative.is_empty() { &self.known } else { &self.alternative }
     }
 }
@@ -104,8 +105,7 @@ pub struct InvalidSession;
 impl SessionKey {
     /// The text of a session.
     pub fn seal(&self, ClientSession { known, rules, alternative }: &ClientSession) -> String {
-        let count = known.entries().len() + rules.entries().len();
-        let mut bytes = Vec::with_capacity(1 + ENTRY * count + SIGNATURE);
+        let mut bytes = SmallVec::<[u8; 128]>::new();
         bytes.push(VERSION);
         let rules = rules.entries().filter(|(node, timestamp)| known.includes(*node, *timestamp));
         let entries = known.entries().chain(rules);

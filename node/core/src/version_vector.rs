@@ -1,16 +1,18 @@
 //! Version vectors: for each node, the last timestamp of what it accepted that something includes. A
 //! version has one of what it replaced, a client's session one of what the client knows.
 
+use smallvec::SmallVec;
+
 use crate::clock::Timestamp;
 use crate::id::{NodeId, NodeTag};
 
-/// Sorted by node, with one entry for each.
+/// Sorted by node, with one entry for each. Those of a cluster of three take no allocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VersionVector(Vec<(NodeTag, Timestamp)>);
+pub struct VersionVector(SmallVec<[(NodeTag, Timestamp); 3]>);
 
 impl VersionVector {
     pub const fn new() -> Self {
-        Self(Vec::new())
+        Self(SmallVec::new_const())
     }
 
     pub fn add(&mut self, node: NodeId, timestamp: Timestamp) {
@@ -44,7 +46,7 @@ impl VersionVector {
         found.is_ok_and(|at| timestamp <= self.0[at].1)
     }
 
-    pub const fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

@@ -12,6 +12,7 @@ mod disk_space;
 mod faulty;
 mod memory;
 mod rocks;
+mod row_list;
 pub mod rows;
 mod wal;
 
@@ -31,6 +32,7 @@ pub(crate) use disk_space::free_space;
 pub(crate) use faulty::FaultyStore;
 pub use memory::{MemoryStore, Replaced};
 pub use rocks::{RocksOptions, RocksStore, VerifyPosition};
+pub use row_list::RowList;
 pub use rows::Column;
 
 // Later layers keep these beside the store. They prove that a data directory had one.
@@ -64,11 +66,17 @@ pub trait RowIterator {
 
 /// The result of a read that does not wait for the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cached {
+pub enum Cached<V = Bytes> {
     /// The row's value, or that there is no such row.
-    Known(Option<Bytes>),
+    Known(Option<V>),
     /// It takes a read from disk.
     OnDisk,
+}
+
+impl Cached {
+    fn copy_of(value: Option<&[u8]>) -> Self {
+        Self::Known(value.map(Bytes::copy_from_slice))
+    }
 }
 
 /// Whether a batch is on disk when [`Store::write`] returns.
@@ -142,6 +150,18 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
 
     /// Reads a row without waiting for the disk.
     fn get_cached(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError>;
+
+    /// The rows of [`Column::Data`] with `start <= key < end`, if they are few and in memory. Like a snapshot, they are
+    /// those of one moment.
+    fn list_cached(&self, _start: &[u8], _end: &[u8]) -> Option<RowList> {
+        None
+    }
+
+    /// Tells that [`Self::list_cached`] did not have a range, so that it may have it the next time. Blocks.
+    fn cache_range(&self, _start: &[u8], _end: &[u8]) {}
+
+    /// Reads rows of [`Column::Data`] into memory, which is faster together than one by one. Blocks.
+    fn cache_rows(&self, _keys: Vec<Vec<u8>>) {}
 
     /// Adjusts the size of compactions to the free space. Blocks.
     fn tune_compactions(&self) -> Result<(), StoreError> {

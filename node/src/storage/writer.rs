@@ -102,8 +102,14 @@ pub struct WriterThread {
 
 /// State in memory that is derived from records, such as the accounts.
 pub trait CommitObserver: std::fmt::Debug + Send + Sync {
+    /// Precedes the commits of these writes, which readers see before [`Self::committed`] is called.
+    fn begin_group(&self, _writes: &[(Write, Subject)]) {}
+
     /// Applies a commit. It blocks the writer, which acknowledges the writes afterwards.
     fn committed(&self, outcome: &Outcome);
+
+    /// Follows the last commit of a group, or its failure.
+    fn end_group(&self) {}
 }
 
 /// What the thread works with.

@@ -6,6 +6,7 @@
 //! hashes are computed from them. Appending needs a [`Frontier`] of at most 64 hashes.
 
 use sha2::{Digest as _, Sha256};
+use smallvec::SmallVec;
 use thiserror::Error;
 
 pub type Hash = [u8; 32];
@@ -148,9 +149,9 @@ impl Frontier {
     }
 
     /// Appends a leaf by its hash; returns every subtree that it completes, the leaf first.
-    pub fn append(&mut self, leaf: Hash) -> Vec<Subtree> {
+    pub fn append(&mut self, leaf: Hash) -> SmallVec<[Subtree; 4]> {
         let mut node = Subtree { level: 0, index: self.size, hash: leaf };
-        let mut full = vec![node];
+        let mut full = SmallVec::from_elem(node, 1);
         // A tree of odd size has a peak of one leaf, and so on upwards.
         for _ in 0..self.size.trailing_ones() {
             let Some(left) = self.peaks.pop() else { break };

@@ -11,9 +11,7 @@ const HASH: usize = 32;
 /// A row of the log as stored: the leaf hash, which is also level 0 of the tree, then the encoded
 /// entry.
 pub fn row(entry: &[u8]) -> Vec<u8> {
-    let mut row = leaf_hash(entry).to_vec();
-    row.extend(entry);
-    row
+    [&leaf_hash(entry), entry].concat()
 }
 
 /// How a log was tampered with. All entries before [`Tampered::first`] are intact.

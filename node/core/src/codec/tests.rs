@@ -202,6 +202,7 @@ proptest! {
         prop_assert_eq!(version_in_row_value(&value), Some(encode(&version, format)));
         let version = kept(version, format);
         prop_assert_eq!(decode_row_head(&value), Ok((local.clone(), version.head())));
+        prop_assert_eq!(decode_row_version_head(&value), Ok(version.head()));
         prop_assert_eq!(decode_row_version(&value), Ok(version.clone()));
         let plain = match &version.body {
             Body::Value(Value { data: Data::Plain(bytes), .. }) => Some(&bytes[..]),
@@ -222,6 +223,7 @@ proptest! {
         let _ = decode_row_value(&bytes);
         let _ = decode_row_version(&bytes);
         let _ = decode_row_plain_value(&bytes);
+        let _ = decode_row_version_head(&bytes);
         if let Ok(version) = decode(&bytes) {
             prop_assert_eq!(decode(&encode(&version, Format::NEWEST).into()), Ok(version));
         }

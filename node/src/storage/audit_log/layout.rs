@@ -92,10 +92,8 @@ impl ResumePoint {
 
     /// Size, previous leaf hash, peaks of the tree.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = self.size().to_be_bytes().to_vec();
-        bytes.extend(self.previous);
-        bytes.extend(self.frontier.peaks().iter().flatten());
-        bytes
+        let peaks = self.frontier.peaks().as_flattened();
+        [&self.size().to_be_bytes()[..], &self.previous, peaks].concat()
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {

@@ -35,9 +35,11 @@ impl<'a> Change<'a> {
 }
 
 impl Batch {
-    /// An empty batch with room for keys and values of this total size.
-    pub fn with_capacity(bytes: usize) -> Self {
-        Self { buffer: Vec::with_capacity(bytes), ..Self::default() }
+    /// Removes all changes, and keeps the memory for the next ones.
+    pub fn clear(&mut self) {
+        self.buffer.clear();
+        self.changes.iter_mut().for_each(Vec::clear);
+        self.shrinkage = 0;
     }
 
     /// A batch with one row of [`Column::Local`].

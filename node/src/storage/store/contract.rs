@@ -73,18 +73,22 @@ fn an_iterator_seeks_within_its_range() {
     on_every_store(|store| {
         let puts = [b"a", b"b", b"c", b"d"].map(|key| Change::Put(key, b""));
         store.write(&batch(&puts), Flush::Later).unwrap();
-        let mut rows = store.scan(Column::Data, b"b", b"d");
-        let mut next = |seek: Option<&[u8]>| {
-            if let Some(key) = seek {
-                rows.seek(key);
-            }
-            rows.next().unwrap().map(|(key, _)| key.to_vec())
-        };
-        assert_eq!(next(None), Some(b"b".to_vec()));
-        assert_eq!(next(Some(b"bb")), Some(b"c".to_vec()));
-        assert_eq!(next(Some(b"a")), Some(b"b".to_vec()));
-        assert_eq!(next(Some(b"d")), None);
+        check_seeks(&mut *store.scan(Column::Data, b"b", b"d"));
     });
+}
+
+/// `rows` is the range from `b` to `d` of the keys `a`, `b`, `c` and `d`.
+fn check_seeks(rows: &mut dyn RowIterator) {
+    let mut next = |seek: Option<&[u8]>| {
+        if let Some(key) = seek {
+            rows.seek(key);
+        }
+        rows.next().unwrap().map(|(key, _)| key.to_vec())
+    };
+    assert_eq!(next(None), Some(b"b".to_vec()));
+    assert_eq!(next(Some(b"bb")), Some(b"c".to_vec()));
+    assert_eq!(next(Some(b"a")), Some(b"b".to_vec()));
+    assert_eq!(next(Some(b"d")), None);
 }
 
 #[test]
@@ -104,6 +108,24 @@ fn a_written_row_is_readable_without_the_disk() {
         assert_eq!(cached, Cached::Known(Some(Bytes::from_static(b"1"))));
         assert_eq!(store.get_cached(Column::Data, b"b").unwrap(), Cached::Known(None));
     });
+}
+
+#[test]
+fn rows_and_ranges_that_were_cached_are_read_without_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let puts = [b"a", b"b", b"c", b"d", b"e"].map(|key| Change::Put(key, b"1"));
+    open(dir.path()).write(&batch(&puts), Flush::Synced).unwrap();
+    let store = open(dir.path());
+    assert_eq!(store.get_cached(Column::Data, b"e").unwrap(), Cached::OnDisk);
+    store.cache_rows(vec![b"f".to_vec(), b"e".to_vec(), b"f".to_vec()]);
+    assert_eq!(store.get_cached(Column::Data, b"e").unwrap(), Cached::copy_of(Some(b"1")));
+    assert_eq!(store.get_cached(Column::Data, b"f").unwrap(), Cached::Known(None));
+    assert!(store.list_cached(b"a", b"e").is_none());
+    store.cache_range(b"a", b"e");
+    store.cache_range(b"a", b"e");
+    let list = store.list_cached(b"a", b"e").unwrap();
+    check_seeks(&mut list.scan(b"b", b"d"));
+    assert_eq!(list.scan(b"c", b"a").next().unwrap(), None);
 }
 
 #[test]

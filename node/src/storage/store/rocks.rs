@@ -1,5 +1,6 @@
 //! The store on disk. Only this file and the ones in `rocks/` use RocksDB.
 
+mod cached_reads;
 mod compaction;
 mod damage;
 mod files;
@@ -15,11 +16,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    DBRawIterator, ErrorKind, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    DBRawIterator, ErrorKind, Options, ReadOptions, WriteBatch, WriteOptions, properties,
 };
 
 use self::compaction::Size;
@@ -31,7 +31,7 @@ use self::row_cache::RowCache;
 use self::state::{State, StateFile};
 use super::{
     Batch, Cached, Change, Column, DiskSpace, Flush, OpenError, OwnedRow, Read, Row, RowIterator,
-    Store, StoreError, wal,
+    RowList, Store, StoreError, wal,
 };
 use crate::storage::note;
 
@@ -134,7 +134,8 @@ impl RocksStore {
         let path = Self::directory(data_dir);
         compaction::start_thread();
         // With 0, RocksDB estimates the size of an entry itself.
-        let block_cache = Cache::new_hyper_clock_cache(options.block_cache / 4 * 3, 0);
+        let block_cache =
+            Cache::new_hyper_clock_cache(options.block_cache - options.row_cache(), 0);
         let columns = columns.iter().map(|column| {
             let mut family = options.column(*column, &block_cache);
             // After a compaction has met damage, RocksDB refuses all writes.
@@ -145,7 +146,7 @@ impl RocksStore {
             db: open(&path, columns.collect()).map_err(|error| open_error(&path, error))?,
             path,
             block_cache,
-            row_cache: RowCache::new(options.block_cache / 4),
+            row_cache: RowCache::new(options.row_cache()),
             health: Health::default(),
             damage: KnownDamage::remembered(damage),
             state: None,
@@ -195,16 +196,6 @@ impl RocksStore {
     fn family(&self, column: Column) -> Result<&ColumnFamily, StoreError> {
         let family = self.db.cf_handle(column.name());
         family.ok_or_else(|| StoreError::Failed(format!("column {} is missing", column.name())))
-    }
-
-    fn find_in_memory(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError> {
-        let mut options = ReadOptions::default();
-        options.set_read_tier(ReadTier::BlockCache);
-        match self.db.get_cf_opt(self.family(column)?, key, &options) {
-            Ok(value) => Ok(Cached::Known(value.map(Bytes::from))),
-            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(Cached::OnDisk),
-            Err(error) => Err(self.read_error(error)),
-        }
     }
 
     fn last_of(&self, mut rows: DBRawIterator<'_>) -> Result<Option<OwnedRow>, StoreError> {
@@ -257,15 +248,17 @@ impl RocksStore {
 
     fn to_rocks(&self, batch: &Batch) -> Result<WriteBatch, StoreError> {
         let mut rocks = WriteBatch::with_capacity_bytes(batch.bytes() * 2);
+        let most = Column::ALL.map(|column| batch.changes(column).len()).into_iter().max();
+        let mut changes = Vec::with_capacity(most.unwrap_or_default());
         for column in Column::ALL {
-            let mut changes: Vec<_> = batch.changes(column).collect();
+            changes.extend(batch.changes(column));
             if changes.is_empty() {
                 continue;
             }
             let family = self.family(column)?;
             // RocksDB inserts sorted keys faster. The sort is stable, so changes of one row keep their order.
             changes.sort_by_key(Change::key);
-            for change in changes {
+            for change in changes.drain(..) {
                 match change {
                     Change::Put(key, value) => rocks.put_cf(family, key, value),
                     Change::Delete(key) if column.is_written_once() => {
@@ -351,12 +344,10 @@ impl Store for RocksStore {
         let changes = self.to_rocks(batch)?;
         // Each change takes a sequence number. Other threads can only make those of this batch higher.
         let sequence = self.sequence() + changes.len() as u64;
-        self.db.write_opt(changes, &options).map_err(|error| {
-            // It is unknown which rows are on disk.
-            self.row_cache.clear();
-            self.failure(error)
-        })?;
-        self.row_cache.update(batch);
+        let write = || self.db.write_opt(changes, &options);
+        self.row_cache
+            .write_through(&self.db, batch, write)
+            .map_err(|error| self.failure(error))?;
         self.shrinkage.add(batch);
         if flush == Flush::Synced {
             self.note_synced(sequence);
@@ -430,11 +421,21 @@ impl Store for RocksStore {
     }
 
     fn get_cached(&self, column: Column, key: &[u8]) -> Result<Cached, StoreError> {
-        if column == Column::Data {
-            self.row_cache.get(key, || self.find_in_memory(column, key))
-        } else {
-            self.find_in_memory(column, key)
-        }
+        self.get_from_memory(column, key)
+    }
+
+    fn list_cached(&self, start: &[u8], end: &[u8]) -> Option<RowList> {
+        self.row_cache.list(&self.db, start, end)
+    }
+
+    fn cache_range(&self, start: &[u8], end: &[u8]) {
+        let scan = || self.scan(Column::Data, start, end);
+        // The list itself meets the error, if it reads that far.
+        let _noted = self.row_cache.fill_range(&self.db, (start, end), scan);
+    }
+
+    fn cache_rows(&self, keys: Vec<Vec<u8>>) {
+        self.read_into_cache(keys);
     }
 
     fn tune_compactions(&self) -> Result<(), StoreError> {
@@ -470,7 +471,7 @@ impl Read for RocksStore {
     /// Adds nothing to the row cache: the writer is about to replace what it reads, and a sync reads each row once.
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         if column == Column::Data
-            && let Cached::Known(value) = self.row_cache.find(key)
+            && let Cached::Known(value) = self.row_cache.find(&self.db, key)
         {
             return Ok(value.map(Vec::from));
         }

@@ -74,7 +74,12 @@ impl Column {
 
 /// Reads a key of [`Column::Data`].
 pub fn record_of(row_key: &[u8]) -> Result<RecordId, StoreError> {
-    RecordId::decode(row_key)
+    record_reusing(row_key, None)
+}
+
+/// The same into the memory of a key that is no longer needed.
+pub fn record_reusing(row_key: &[u8], spare: Option<Key>) -> Result<RecordId, StoreError> {
+    RecordId::decode_reusing(row_key, spare)
         .map_err(|_key| damaged(Column::Data, row_key, DecodeError::Field("the key")))
 }
 
@@ -161,14 +166,16 @@ pub fn after_record(mut record: Vec<u8>) -> Vec<u8> {
 
 /// Key in [`Column::Revisions`]. The newest version sorts first.
 pub fn revision(record: &RecordId, timestamp: Timestamp, uuid: VersionId) -> Vec<u8> {
-    let mut row_key = Vec::with_capacity(record.key.as_str().len() + 2 + 8 + 16);
-    match record.kind {
-        Kind::Value => record.key.encode_into(&mut row_key),
-        Kind::Meta => record.encode_into(&mut row_key),
-    }
-    row_key.extend((!timestamp.bits()).to_be_bytes());
-    row_key.extend(uuid.as_bytes());
-    row_key
+    let id = RevisionId { timestamp, uuid };
+    [revisions_from(record.kind, &record.encode()), &revision_suffix(id)].concat()
+}
+
+/// What follows the record in a key of [`Column::Revisions`].
+fn revision_suffix(id: RevisionId) -> [u8; 24] {
+    let mut suffix = [0; 24];
+    suffix[..8].copy_from_slice(&(!id.timestamp.bits()).to_be_bytes());
+    suffix[8..].copy_from_slice(id.uuid.as_bytes());
+    suffix
 }
 
 /// Where the revisions of a record begin that are no later than `timestamp`.
@@ -190,7 +197,8 @@ pub fn read_revision_key(row_key: &[u8]) -> Result<(Vec<u8>, RevisionId), StoreE
 /// Adds a row to [`Column::Revisions`]. Its value is the reason, then the encoded version, which comes in two parts.
 pub(crate) fn put_revision(
     batch: &mut Batch,
-    row_key: &[u8],
+    (kind, record): (Kind, &[u8]),
+    id: RevisionId,
     reason: Superseded,
     [start, rest]: [&[u8]; 2],
 ) {
@@ -199,7 +207,13 @@ pub(crate) fn put_revision(
         Superseded::YoungerOrigin => 1,
         Superseded::Uuid => 2,
     };
-    batch.put_parts(Column::Revisions, &[row_key], &[&[reason], start, rest]);
+    let key = [revisions_from(kind, record), &revision_suffix(id)];
+    batch.put_parts(Column::Revisions, &key, &[&[reason], start, rest]);
+}
+
+/// Deletes what [`put_revision`] added.
+pub(crate) fn delete_revision(batch: &mut Batch, (kind, record): (Kind, &[u8]), id: RevisionId) {
+    batch.delete_parts(Column::Revisions, &[revisions_from(kind, record), &revision_suffix(id)]);
 }
 
 /// Reads a row of [`Column::Revisions`].

@@ -9,12 +9,13 @@ mod retention;
 mod scrub;
 mod staging;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use foldhash::HashMap;
 use kvs_core::account::AccountPath;
 use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
 use kvs_core::conflict::{self, Conflict};
@@ -54,8 +55,8 @@ enum Arrival {
     FromPeer,
 }
 
-/// Size of the rows of a small overwrite, for the initial capacity of a batch.
-const TYPICAL_ROWS_BYTES: usize = 1_024;
+/// The memory of a batch up to this size is kept for the next one.
+const KEPT_BATCH_BYTES: usize = 1 << 20;
 
 /// Turns commands into rows.
 #[derive(Debug)]
@@ -76,6 +77,8 @@ pub struct Applier {
     accepted: Option<Interval>,
     /// Room for the next accepted versions.
     chunk: BytesMut,
+    /// Empty, with the memory of the last batch.
+    spare_batch: Batch,
     /// `None` while the tamper-evident log is disabled.
     audit: Option<Appender>,
 }
@@ -116,6 +119,7 @@ impl Applier {
             format: state.format,
             accepted: None,
             chunk: BytesMut::new(),
+            spare_batch: Batch::default(),
             audit: None,
         }
     }
@@ -223,7 +227,7 @@ impl Applier {
             return Err(space.error());
         }
         let (count, _) = writes.size_hint();
-        let batch = Batch::with_capacity(count * TYPICAL_ROWS_BYTES);
+        let batch = std::mem::take(&mut self.spare_batch);
         let mut group = Group { space, ..self.group(store, now, batch) };
         group.overlay.reserve(count);
         for event in events {
@@ -263,7 +267,7 @@ impl Applier {
             now: now.into(),
             space: DiskSpace::UNLIMITED,
             batch,
-            overlay: HashMap::new(),
+            overlay: HashMap::default(),
             loaded_bytes: 0,
             conflicts: BTreeMap::new(),
             outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
@@ -304,6 +308,10 @@ impl Applier {
         self.accepted = accepted;
         self.audit = group.audit;
         self.retentions = group.retentions;
+        if group.batch.bytes() <= KEPT_BATCH_BYTES {
+            group.batch.clear();
+            self.spare_batch = group.batch;
+        }
         Ok(group.outcome)
     }
 

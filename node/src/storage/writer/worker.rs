@@ -12,6 +12,7 @@ use kvs_core::audit::Subject;
 use kvs_core::{Superseded, Timestamp};
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::monotonic;
+use smallvec::SmallVec;
 use tokio::sync::{oneshot, watch};
 
 use super::pacing::Pacer;
@@ -112,15 +113,15 @@ pub(super) struct Worker {
     next_sync_at: Option<Instant>,
 }
 
-/// Submissions that are committed as one group.
+/// Submissions that are committed as one group. A lone write takes no allocation.
 #[derive(Default)]
 struct Pending {
-    writes: Vec<(Write, Subject)>,
+    writes: SmallVec<[(Write, Subject); 1]>,
     local_rows: Vec<OwnedRow>,
     events: Vec<AuditEvent>,
     /// Whether any submission has to be flushed.
     needs_sync: bool,
-    replies: Vec<Submitter>,
+    replies: SmallVec<[Submitter; 1]>,
     bytes: usize,
 }
 
@@ -291,7 +292,9 @@ impl Worker {
 
     fn commit(&mut self, mut pending: Pending, space: Result<DiskSpace, StoreError>) {
         let mut results = Vec::new();
+        self.parts.observers.iter().for_each(|observer| observer.begin_group(&pending.writes));
         let applied = space.and_then(|space| self.apply(&mut pending, space, &mut results));
+        self.parts.observers.iter().for_each(|observer| observer.end_group());
         let Pending { events, replies, bytes, .. } = pending;
         self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
         self.pacer.committed(replies.len(), bytes);
@@ -322,7 +325,11 @@ impl Worker {
                 applier.apply_part(&**store, space, writes, extra, clock.read(), flush)?;
             pending.events.clear();
             self.publish(&mut outcome);
-            results.append(&mut outcome.results);
+            if results.is_empty() {
+                *results = outcome.results;
+            } else {
+                results.append(&mut outcome.results);
+            }
             if writes.peek().is_none() {
                 return Ok(());
             }

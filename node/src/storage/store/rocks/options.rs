@@ -24,7 +24,7 @@ const BLOCK_SIZE: usize = 8 << 10;
 /// Limits for memory and disk, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
-    /// Read cache: three quarters for blocks, a quarter for single rows.
+    /// Read cache: two thirds for blocks, a third for current rows.
     pub block_cache: usize,
     /// Memtables of all columns together.
     pub write_buffer: usize,
@@ -35,6 +35,11 @@ pub struct RocksOptions {
 impl RocksOptions {
     /// For tools, which read a store once.
     pub const SMALL: Self = Self { block_cache: 8 << 20, write_buffer: 16 << 20, disk_reserve: 0 };
+
+    /// The part of `block_cache` for the row cache. By default, it holds about 150,000 small values.
+    pub(super) const fn row_cache(&self) -> usize {
+        self.block_cache / 3
+    }
 
     pub(super) fn database(&self) -> Options {
         // Otherwise RocksDB keeps the previous log open once a memtable has filled. Each synced write then records that log

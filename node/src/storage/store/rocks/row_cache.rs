@@ -1,203 +1,201 @@
-//! Caches rows of [`Column::Data`].
+//! Caches the current rows of [`Column::Data`] in the order of their keys, for single reads and for short lists.
 //!
 //! RocksDB's own cache has blocks. To find a row there, it searches an index, a filter and the block, which takes
 //! longer than everything else that KVS does for a read. To find that a row does not exist, it searches every level. So
-//! absence is cached too: each access to a key checks whether its ancestors have metadata.
+//! absence is cached too. A list in RocksDB merges all levels, and needs a thread that may wait for the disk.
 //!
-//! Only current rows are cached. Snapshots do not use this.
+//! The table does not have to hold the whole store. It knows the ranges of which it has every row, so it also serves the
+//! keys and prefixes that are in use in a large one.
+//!
+//! The cache is never behind RocksDB: while a write is visible there but not here, it answers nothing. So a reader that
+//! has seen a change in a snapshot also finds it here.
 
-use std::time::Duration;
+mod table;
+#[cfg(test)]
+mod tests;
 
-use bytes::Bytes;
-use quick_cache::Weighter;
-use quick_cache::sync::{Cache, GuardResult};
+use std::hash::BuildHasher as _;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use crate::storage::store::{Batch, Cached, Change, Column, StoreError};
+use foldhash::fast::FixedState;
 
-/// Larger rows are left to the block cache, since one of them would evict hundreds.
-const MAX_ROW: usize = 32 << 10;
-/// A batch with this many rows only updates those that are cached. An import or an initial sync would otherwise spend a
-/// sixth of the writer's time on rows that the next ones evict.
-const BULK_ROWS: usize = 256;
-/// Memory that an entry takes beside its key and value.
-const OVERHEAD: usize = 96;
-/// Typical size of a row, for the initial capacity.
-const TYPICAL_ROW: usize = 512;
+use self::table::{Entry, Table, Writes, is_short};
+use crate::storage::store::{Batch, Cached, Column, RowIterator, RowList, StoreError};
 
-/// Rows by key, `None` for absent ones. Bounded by their total size.
-pub(super) struct RowCache(Cache<Vec<u8>, Option<Bytes>, BySize>);
+/// The number of ranges whose misses are counted.
+const COUNTED_RANGES: usize = 1_024;
 
-#[derive(Clone)]
-struct BySize;
+/// The store behind a cache.
+pub(super) trait Source {
+    /// A number that grows at the moment at which a write becomes visible.
+    fn sequence(&self) -> u64;
+}
 
-impl Weighter<Vec<u8>, Option<Bytes>> for BySize {
-    fn weight(&self, key: &Vec<u8>, value: &Option<Bytes>) -> u64 {
-        (key.len() + value.as_ref().map_or(0, Bytes::len) + OVERHEAD) as u64
+pub(super) struct RowCache {
+    table: RwLock<Table>,
+    /// Held during a write, so that the table gets writes in the order of the store.
+    writing: Mutex<()>,
+    /// The sequence of the store before the write that is in progress. Without one, the greatest number.
+    current_up_to: AtomicU64,
+    /// The hashes of ranges that were not in the table, each with how often.
+    misses: Mutex<Vec<(u64, u32)>>,
+}
+
+/// Rows that are being read from the store, to be cached.
+pub(super) struct Filling {
+    since: Writes,
+    entries: Vec<Entry>,
+}
+
+impl Filling {
+    /// Returns whether the row is small enough.
+    pub(super) fn add(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
+        Entry::new(key, value).map(|entry| self.entries.push(entry)).is_some()
     }
 }
 
 impl RowCache {
     pub(super) fn new(bytes: usize) -> Self {
-        Self(Cache::with_weighter(bytes / TYPICAL_ROW, bytes as u64, BySize))
+        Self {
+            table: RwLock::new(Table::new(bytes)),
+            writing: Mutex::default(),
+            current_up_to: AtomicU64::new(u64::MAX),
+            misses: Mutex::new(vec![(0, 0); COUNTED_RANGES]),
+        }
     }
 
-    pub(super) fn find(&self, key: &[u8]) -> Cached {
-        self.0.get(key).map_or(Cached::OnDisk, Cached::Known)
+    pub(super) fn find(&self, source: &impl Source, key: &[u8]) -> Cached {
+        let table = self.read();
+        if self.is_current(source) { table.get(key) } else { Cached::OnDisk }
+    }
+
+    /// The rows with `start <= key < end`, if all of them are cached, and they are few.
+    pub(super) fn list(&self, source: &impl Source, start: &[u8], end: &[u8]) -> Option<RowList> {
+        let table = self.read();
+        self.is_current(source).then(|| table.list(start, end))?
     }
 
     /// Returns a cached row, or calls `read` and caches its result.
-    ///
-    /// The first reader reserves the entry, and a write takes that reservation away, so that a stale row is never
-    /// cached. Other readers do not wait for the first one.
-    pub(super) fn get(
+    pub(super) fn get<V: AsRef<[u8]>>(
         &self,
+        source: &impl Source,
         key: &[u8],
-        read: impl FnOnce() -> Result<Cached, StoreError>,
+        read: impl FnOnce() -> Result<Cached<V>, StoreError>,
     ) -> Result<Cached, StoreError> {
-        match self.0.get_value_or_guard(key, Some(Duration::ZERO)) {
-            GuardResult::Value(value) => Ok(Cached::Known(value)),
-            GuardResult::Timeout => read(),
-            GuardResult::Guard(reservation) => {
-                let found = read()?;
-                if let Cached::Known(value) = &found
-                    && value.as_ref().is_none_or(|value| value.len() <= MAX_ROW)
-                {
-                    // Fails after a write of the same row.
-                    let _ = reservation.insert(value.clone());
-                }
-                Ok(found)
+        let since = {
+            let table = self.read();
+            if self.is_current(source)
+                && let known @ Cached::Known(_) = table.get(key)
+            {
+                return Ok(known);
             }
+            table.writes()
+        };
+        let Cached::Known(value) = read()? else { return Ok(Cached::OnDisk) };
+        let value = value.as_ref().map(AsRef::as_ref);
+        let Some(entry) = Entry::new(key, value) else { return Ok(Cached::copy_of(value)) };
+        let found = Cached::Known(entry.value());
+        // A request does not wait for this. The next one tries again.
+        if let Ok(mut table) = self.table.try_write()
+            && self.is_current(source)
+        {
+            table.fill(since, [entry], None);
+        }
+        Ok(found)
+    }
+
+    /// Must precede the reads whose rows are added.
+    pub(super) fn begin_filling(&self) -> Filling {
+        Filling { since: self.read().writes(), entries: Vec::new() }
+    }
+
+    /// Caches the rows, unless a write may have outdated them. `range` is that of which they are all rows.
+    pub(super) fn fill(
+        &self,
+        source: &impl Source,
+        Filling { since, entries }: Filling,
+        range: Option<(&[u8], &[u8])>,
+    ) {
+        let mut table = self.write();
+        if self.is_current(source) {
+            table.fill(since, entries, range);
         }
     }
 
-    /// Applies a batch that was written. Must precede its acknowledgement.
-    pub(super) fn update(&self, batch: &Batch) {
+    /// Caches a range that is listed repeatedly, if it is short. `scan` reads it from the store.
+    pub(super) fn fill_range<'a>(
+        &self,
+        source: &impl Source,
+        (start, end): (&[u8], &[u8]),
+        scan: impl FnOnce() -> Box<dyn RowIterator + 'a>,
+    ) -> Result<(), StoreError> {
+        if start >= end || !self.count_miss(start, end) {
+            return Ok(());
+        }
+        let mut filling = self.begin_filling();
+        let (mut rows, mut bytes) = (scan(), 0);
+        while let Some((key, value)) = rows.next()? {
+            bytes += key.len() + value.len();
+            if !filling.add(key, Some(value)) || !is_short(filling.entries.len(), bytes) {
+                return Ok(());
+            }
+        }
+        self.fill(source, filling, Some((start, end)));
+        Ok(())
+    }
+
+    /// Calls `write`, which writes the batch to the store, and applies it here.
+    pub(super) fn write_through<E>(
+        &self,
+        source: &impl Source,
+        batch: &Batch,
+        write: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
         let changes = batch.changes(Column::Data);
-        let is_bulk = changes.len() >= BULK_ROWS;
-        let is_wanted = |key: &[u8]| !is_bulk || self.0.contains_key(key);
-        for change in changes {
-            match change {
-                Change::Put(key, value) if value.len() <= MAX_ROW && is_wanted(key) => {
-                    self.0.insert(key.to_vec(), Some(Bytes::copy_from_slice(value)));
-                }
-                Change::Put(key, _) | Change::Delete(key) => {
-                    self.0.remove(key);
-                }
-            }
+        if changes.len() == 0 {
+            return write();
         }
-    }
-
-    pub(super) fn clear(&self) {
-        self.0.clear();
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        self.current_up_to.store(source.sequence(), Ordering::SeqCst);
+        let written = write();
+        let mut table = self.write();
+        if written.is_ok() {
+            table.apply(changes);
+        } else {
+            table.clear();
+        }
+        self.current_up_to.store(u64::MAX, Ordering::SeqCst);
+        written
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.0.weight()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn known(value: &[u8]) -> Cached {
-        Cached::Known(Some(Bytes::copy_from_slice(value)))
+        self.read().bytes() as u64
     }
 
-    fn batch(key: &[u8], value: Option<&[u8]>) -> Batch {
-        let mut batch = Batch::default();
-        match value {
-            Some(value) => batch.put(Column::Data, key, value),
-            None => batch.delete(Column::Data, key),
-        }
-        batch
+    /// Whether the table has every write that the store shows. The caller holds its lock.
+    fn is_current(&self, source: &impl Source) -> bool {
+        let up_to = self.current_up_to.load(Ordering::SeqCst);
+        up_to == u64::MAX || source.sequence() <= up_to
     }
 
-    fn never() -> Result<Cached, StoreError> {
-        panic!("it is cached");
+    /// Returns whether to try to cache the range: at its second miss, and then ever more rarely. So neither a pass over
+    /// the whole store nor a range that is too long is read twice each time.
+    fn count_miss(&self, start: &[u8], end: &[u8]) -> bool {
+        let hash = FixedState::default().hash_one((start, end));
+        let mut misses = self.misses.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = usize::try_from(hash % COUNTED_RANGES as u64).unwrap_or_default();
+        let count = if misses[at].0 == hash { misses[at].1.wrapping_add(1) } else { 1 };
+        misses[at] = (hash, count);
+        count > 1 && (count.is_power_of_two() || count.is_multiple_of(64))
     }
 
-    #[test]
-    fn a_row_is_read_once_and_updated_by_writes() {
-        let cache = RowCache::new(1 << 20);
-        assert_eq!(cache.get(b"k", || Ok(known(b"1"))).unwrap(), known(b"1"));
-        assert_eq!(cache.get(b"k", never).unwrap(), known(b"1"));
-        cache.update(&batch(b"k", Some(b"2")));
-        assert_eq!(cache.get(b"k", never).unwrap(), known(b"2"));
-        cache.update(&batch(b"k", None));
-        assert_eq!(cache.get(b"k", || Ok(Cached::Known(None))).unwrap(), Cached::Known(None));
+    // A panic ends the node, so a poisoned lock does not matter.
+    fn read(&self) -> RwLockReadGuard<'_, Table> {
+        self.table.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[test]
-    fn an_absent_row_is_looked_up_once_until_it_is_written() {
-        let cache = RowCache::new(1 << 20);
-        assert_eq!(cache.get(b"k", || Ok(Cached::OnDisk)).unwrap(), Cached::OnDisk);
-        assert_eq!(cache.get(b"k", || Ok(Cached::Known(None))).unwrap(), Cached::Known(None));
-        assert_eq!(cache.get(b"k", never).unwrap(), Cached::Known(None));
-        cache.update(&batch(b"k", Some(b"1")));
-        assert_eq!(cache.get(b"k", never).unwrap(), known(b"1"));
-    }
-
-    #[test]
-    fn a_row_that_was_read_before_a_write_is_not_cached_after_it() {
-        for written in [Some(b"new".as_slice()), None] {
-            let cache = RowCache::new(1 << 20);
-            let read = || {
-                cache.update(&batch(b"k", written));
-                Ok(known(b"old"))
-            };
-            assert_eq!(cache.get(b"k", read).unwrap(), known(b"old"));
-            let now = cache.get(b"k", || Ok(Cached::Known(None))).unwrap();
-            assert_eq!(now, Cached::Known(written.map(Bytes::copy_from_slice)));
-        }
-    }
-
-    #[test]
-    fn absence_that_was_read_before_a_write_is_not_cached_after_it() {
-        let large = vec![7; MAX_ROW + 1];
-        for written in [Some(b"new".as_slice()), Some(&large), None] {
-            let cache = RowCache::new(1 << 20);
-            let read = || {
-                cache.update(&batch(b"k", written));
-                Ok(Cached::Known(None))
-            };
-            assert_eq!(cache.get(b"k", read).unwrap(), Cached::Known(None));
-            let written = Cached::Known(written.map(Bytes::copy_from_slice));
-            assert_eq!(cache.get(b"k", || Ok(written.clone())).unwrap(), written);
-        }
-    }
-
-    #[test]
-    fn a_large_row_is_not_cached_and_evicts_its_smaller_predecessor() {
-        let cache = RowCache::new(1 << 20);
-        cache.update(&batch(b"k", Some(b"small")));
-        cache.update(&batch(b"k", Some(&vec![0; MAX_ROW + 1])));
-        assert_eq!(cache.get(b"k", || Ok(Cached::OnDisk)).unwrap(), Cached::OnDisk);
-    }
-
-    #[test]
-    fn a_bulk_write_updates_cached_rows_and_adds_none() {
-        let cache = RowCache::new(1 << 20);
-        let mut bulk = Batch::default();
-        for number in 0..BULK_ROWS {
-            bulk.put(Column::Data, number.to_string().as_bytes(), b"new");
-        }
-        cache.update(&batch(b"1", Some(b"old")));
-        let read_meanwhile = || {
-            cache.update(&bulk);
-            Ok(known(b"old"))
-        };
-        cache.get(b"2", read_meanwhile).unwrap();
-        let found = [b"1", b"2", b"3"].map(|key| cache.find(key));
-        assert_eq!(found, [known(b"new"), Cached::OnDisk, Cached::OnDisk]);
-    }
-
-    #[test]
-    fn the_size_is_bounded() {
-        let cache = RowCache::new(64 << 10);
-        for number in 0u32..10_000 {
-            cache.update(&batch(&number.to_be_bytes(), Some(&[7; 100])));
-        }
-        assert!(cache.bytes() <= 64 << 10, "{}", cache.bytes());
+    fn write(&self) -> RwLockWriteGuard<'_, Table> {
+        self.table.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -61,8 +61,14 @@ impl Applier {
         } else if self.retains(group, record)
             && let Some(version) = codec::version_parts(&current.value)
         {
-            let row_key = rows::revision(record, head.timestamp, head.uuid);
-            rows::put_revision(&mut group.batch, &row_key, Superseded::Older, version);
+            let id = codec::RevisionId { timestamp: head.timestamp, uuid: head.uuid };
+            rows::put_revision(
+                &mut group.batch,
+                (record.kind, &record.encode()),
+                id,
+                Superseded::Older,
+                version,
+            );
         } else {
             let (start, end) = rows::revisions_of(record);
             let mut revisions = group.store.scan(Column::Revisions, &start, &end);

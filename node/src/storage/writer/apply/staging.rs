@@ -53,7 +53,7 @@ impl Applier {
                 revisions = old.local_fields.revisions;
                 let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
                 let encoded = codec::version_parts(&old.value);
-                self.add_revision(group, record, &mut revisions, id, reason, encoded);
+                self.add_revision(group, (record, key), &mut revisions, id, reason, encoded);
             } else {
                 // On a full disk, writes are only accepted to free space. The history would take it again.
                 group.delete_revisions(record, &old.local_fields);
@@ -130,7 +130,7 @@ impl Applier {
         group.outcome.superseded.push(reason);
         let mut revisions = current.local_fields.revisions.clone();
         let encoded = codec::encode(lost, self.format);
-        self.add_revision(group, record, &mut revisions, id, reason, Some([&encoded, &[]]));
+        self.add_revision(group, (record, key), &mut revisions, id, reason, Some([&encoded, &[]]));
         if revisions != current.local_fields.revisions {
             current.local_fields.revisions = revisions;
             current.value = codec::encode_row_value(&current.local_fields, &version, self.format);
@@ -145,7 +145,7 @@ impl Applier {
     fn add_revision(
         &self,
         group: &mut Group<'_>,
-        record: &RecordId,
+        (record, key): (&RecordId, &[u8]),
         revisions: &mut Vec<RevisionId>,
         id: RevisionId,
         reason: Superseded,
@@ -166,12 +166,10 @@ impl Applier {
         if (at < kept || is_retained)
             && let Some(version) = encoded
         {
-            let key = rows::revision(record, id.timestamp, id.uuid);
-            rows::put_revision(&mut group.batch, &key, reason, version);
+            rows::put_revision(&mut group.batch, (record.kind, key), id, reason, version);
         }
         for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id && !is_retained) {
-            let key = rows::revision(record, dropped.timestamp, dropped.uuid);
-            group.batch.delete(Column::Revisions, &key);
+            rows::delete_revision(&mut group.batch, (record.kind, key), dropped);
         }
     }
 
