@@ -9,6 +9,7 @@ mod lifecycle;
 mod open;
 mod read;
 pub mod schemas;
+mod short_lists;
 mod tasks;
 
 use std::sync::Arc;

@@ -75,7 +75,18 @@ impl Context {
         self.view_as(&self.caller, read).await
     }
 
-    /// The same with the permissions of another caller.
+    /// As [`Self::view`], for the values in a range of rows. A short one is read from memory. `read` may be called twice.
+    pub async fn list<T: Send + 'static>(
+        &self,
+        range: (Vec<u8>, Vec<u8>),
+        read: impl Fn(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let (found, shown) = self.database().list_and_note(&self.caller, range, read).await?;
+        self.session.merge(&shown);
+        Ok(found)
+    }
+
+    /// As [`Self::view`], with the permissions of another caller.
     async fn view_as<T: Send + 'static>(
         &self,
         caller: &Caller,

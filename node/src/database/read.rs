@@ -8,15 +8,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvs_core::access::Action;
 use kvs_core::session::Session;
-use kvs_core::{Head, Key, Meta, RecordId, Timestamp, UnixMillis, Version, codec, engine};
+use kvs_core::{Head, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, engine};
 use thiserror::Error;
 use tokio::task::JoinError;
 
 use super::Database;
 use crate::storage::caller::Caller;
 use crate::storage::local;
-use crate::storage::records::{AclContext, LocalPosition, View};
-use crate::storage::store::{Cached, Column, StoreError, rows};
+use crate::storage::records::{self, AclContext, LocalPosition, View};
+use crate::storage::store::{Cached, Column, Read, StoreError};
+
+/// For fewer keys, reading ahead saves less than the change of threads costs.
+const READ_AHEAD_KEYS: usize = 8;
 
 #[derive(Debug, Error)]
 pub enum ReadError {
@@ -37,7 +40,7 @@ impl Database {
         if key.is_system() {
             return Ok(None);
         }
-        let version = self.version(&RecordId::value(key.clone())).await?;
+        let version = self.value(key).await?;
         if caller.is_unrestricted() {
             return Ok(version);
         }
@@ -53,27 +56,24 @@ impl Database {
         head: Option<Head>,
     ) -> Result<AclContext, ReadError> {
         let now = self.now();
-        let current = move |version: Option<Version>| {
-            version.filter(|version| version.absence(now).is_none())
-        };
         let cached = |record: &RecordId| {
             let row_key = record.encode();
             match self.store.get_cached(Column::Data, &row_key)? {
-                Cached::Known(value) => Ok(current(version_of(&row_key, value)?)),
+                Cached::Known(value) => Ok(version_of(&row_key, value.as_ref())?),
                 Cached::OnDisk => Err(NotCached::OnDisk),
             }
         };
-        match AclContext::read(&self.metadata, key, head.clone(), cached) {
+        match AclContext::read_present(&self.metadata, key, head.clone(), now, cached) {
             Ok(context) => return Ok(context),
             Err(NotCached::Failed(error)) => return Err(error.into()),
             Err(NotCached::OnDisk) => {}
         }
         let (database, key) = (self.clone(), key.clone());
         let reading = tokio::task::spawn_blocking(move || {
-            AclContext::read(&database.metadata, &key, head, |record| {
+            AclContext::read_present(&database.metadata, &key, head, now, |record| {
                 let row_key = record.encode();
                 let value = database.store.get(Column::Data, &row_key)?;
-                version_of(&row_key, value.map(Bytes::from)).map(current)
+                version_of(&row_key, value.map(Bytes::from).as_ref())
             })
         });
         Ok(reading.await??)
@@ -84,7 +84,15 @@ impl Database {
         self: &Arc<Self>,
         record: &RecordId,
     ) -> Result<Option<Version>, ReadError> {
-        let row_key = record.encode();
+        self.row(record.encode()).await
+    }
+
+    /// The same for the value of a key.
+    pub(crate) async fn value(self: &Arc<Self>, key: &Key) -> Result<Option<Version>, ReadError> {
+        self.row(key.row(Kind::Value)).await
+    }
+
+    async fn row(self: &Arc<Self>, row_key: Vec<u8>) -> Result<Option<Version>, ReadError> {
         let value = match self.store.get_cached(Column::Data, &row_key)? {
             Cached::Known(value) => value,
             // Reading in this thread would save processor time, but a slow disk would then block all requests.
@@ -95,7 +103,18 @@ impl Database {
                 reading.await??.map(Bytes::from)
             }
         };
-        Ok(version_of(&row_key, value).inspect_err(|error| self.store.note_damage(error))?)
+        let version = version_of(&row_key, value.as_ref());
+        Ok(version.inspect_err(|error| self.store.note_damage(error))?)
+    }
+
+    /// Reads the values of many keys into memory at once, where the checks of their permissions and the writer find them.
+    pub(crate) async fn read_ahead(&self, keys: impl ExactSizeIterator<Item = &Key>) {
+        if keys.len() >= READ_AHEAD_KEYS {
+            let (store, rows) =
+                (self.store.clone(), keys.map(|key| key.row(Kind::Value)).collect());
+            // If it fails, they are read one by one.
+            let _ = tokio::task::spawn_blocking(move || store.cache_rows(rows)).await;
+        }
     }
 
     /// Runs longer reads on one snapshot, in a thread that may block.
@@ -115,21 +134,26 @@ impl Database {
     ) -> Result<(T, Session), ReadError> {
         let (database, caller) = (self.clone(), caller.clone());
         let reading = tokio::task::spawn_blocking(move || {
-            let snapshot = database.store.snapshot();
-            let scan_keys = database.settings.limits.scan_keys;
-            let metadata = &*database.metadata;
-            let now = database.now();
-            let shown = RefCell::default();
-            let view =
-                View { read: &*snapshot, caller: &caller, metadata, now, scan_keys, shown: &shown };
-            let found = read(&view).inspect_err(|error| {
+            database.read_view(&*database.store.snapshot(), &caller, read).inspect_err(|error| {
                 if matches!(error, StoreError::Row { .. }) {
                     database.store.note_damage(error);
                 }
-            })?;
-            Ok::<_, StoreError>((found, shown.into_inner()))
+            })
         });
         Ok(reading.await??)
+    }
+
+    /// Lets `read` see `rows` with the caller's permissions. Also returns what the caller was shown.
+    pub(super) fn read_view<T>(
+        &self,
+        rows: &dyn Read,
+        caller: &Caller,
+        read: impl FnOnce(&View<'_>) -> Result<T, StoreError>,
+    ) -> Result<(T, Session), StoreError> {
+        let (metadata, scan_keys) = (&*self.metadata, self.settings.limits.scan_keys);
+        let (now, shown) = (self.now(), RefCell::default());
+        let found = read(&View { read: rows, caller, metadata, now, scan_keys, shown: &shown })?;
+        Ok((found, shown.into_inner()))
     }
 
     /// The lifetime of values under `key` whose write sets none.
@@ -144,7 +168,7 @@ impl Database {
             return Ok(None);
         }
         let acl = self.acl_context(key, None).await?;
-        Ok(acl.own.or(acl.above).map(|found| found.meta))
+        Ok(acl.own.or(acl.above).map(|found| found.meta.clone()))
     }
 
     /// Older revisions are hidden.
@@ -217,7 +241,6 @@ impl From<StoreError> for NotCached {
 }
 
 /// The version in a row of [`Column::Data`].
-fn version_of(row_key: &[u8], value: Option<Bytes>) -> Result<Option<Version>, StoreError> {
-    let version = value.map(|value| codec::decode_row_version(&value)).transpose();
-    version.map_err(|error| rows::damaged(Column::Data, row_key, error))
+fn version_of(row_key: &[u8], value: Option<&Bytes>) -> Result<Option<Version>, StoreError> {
+    value.map(|value| records::version_of(row_key, value)).transpose()
 }

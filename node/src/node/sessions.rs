@@ -9,7 +9,7 @@ use kvs_core::engine::{Input, STREAM_DELAY};
 use kvs_core::id::NodeTag;
 use kvs_core::members::MemberRecords;
 use kvs_core::session::{ClientSession, Holdings, Needed, Session, SessionKey};
-use kvs_core::{Key, NodeId, RecordId, Timestamp};
+use kvs_core::{Key, NodeId, Timestamp};
 use thiserror::Error;
 use tokio::time::sleep;
 
@@ -147,7 +147,7 @@ impl Node {
         let Some(cluster) = self.cluster() else { return true };
         // In this order: a write that is no longer missing must be in what is read. The handler reports errors.
         let holdings = self.holdings(&cluster.engine.latest());
-        let found = self.database.version(&RecordId::value(key)).await;
+        let found = self.database.value(&key).await;
         found.ok().flatten().is_some_and(|version| holdings.is_final_for(session, &version.head()))
     }
 

@@ -19,9 +19,9 @@ pub(crate) async fn find(
     };
     let found = context.view(move |view| {
         let mut keys = Vec::new();
-        view.visit_prefix(&path.rows_of_prefix(), |key, head, _row| {
+        view.visit_prefix(path.rows_of_prefix(), |key, head, _row| {
             if head.absence(view.now).is_none() {
-                keys.push(key);
+                keys.push(key.clone());
             }
             Ok(keys.len() <= limit)
         })?;

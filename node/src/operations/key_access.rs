@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use kvs_core::access::{AccessDecision, Action, Reason, Resource};
 use kvs_core::decide::PermissionGuard;
-use kvs_core::{Absence, Head, Key, Meta, RecordId, Right, UnixMillis, UserId, Version};
+use kvs_core::{Absence, Head, Key, Meta, Right, UnixMillis, UserId, Version};
+use smallvec::SmallVec;
 
 use super::{Context, Denial, Error, denial, scopes};
 use crate::storage::records::AclContext;
@@ -41,7 +42,8 @@ pub(crate) async fn check_put(
     let acl = acl(context, key).await?;
     let now = context.database().now();
     let guard = PermissionGuard::of(acl.head.as_ref(), now);
-    let mut actions = vec![if guard.present { Action::Write } else { Action::Create }];
+    let mut actions = SmallVec::<[Action; 3]>::new();
+    actions.push(if guard.present { Action::Write } else { Action::Create });
     if needs.read {
         actions.push(Action::Read);
     }
@@ -127,7 +129,7 @@ pub(super) async fn check_metadata(
 
 /// Reads what authorization for `key` depends on.
 pub(crate) async fn acl(context: &Context, key: &Key) -> Result<AclContext, Error> {
-    let version = context.database().version(&RecordId::value(key.clone())).await?;
+    let version = context.database().value(key).await?;
     Ok(context.database().acl_context(key, version.as_ref().map(Version::head)).await?)
 }
 

@@ -99,12 +99,24 @@ pub(crate) async fn dry_run(
 ) -> Result<Vec<Option<Error>>, Error> {
     context.session.write_nothing();
     scopes::check_rights(&context.caller, &[Right::Write])?;
+    read_ahead(context, intents).await;
     let mut refusals = Vec::with_capacity(intents.len());
     for intent in intents {
         let refusal = prepare(context, intent).await.err();
         refusals.push(refusal.map(|error| context.record_denial(error, Some(&intent.key))));
     }
     Ok(refusals)
+}
+
+/// Reads the keys of many writes together, if their permissions depend on them. Otherwise only the writer reads them.
+async fn read_ahead(context: &Context, intents: &[Intent]) {
+    if !context.caller.is_unrestricted() {
+        context.database().read_ahead(intents.iter().map(key_of)).await;
+    }
+}
+
+pub(crate) const fn key_of(intent: &Intent) -> &Key {
+    &intent.key
 }
 
 /// Checks that no fault of the disk makes another node the better choice.

@@ -45,9 +45,10 @@ pub use past::{Comparison, Moment, RecordPosition, Source};
 pub use past_store::Gaps;
 pub use recent::Recent;
 pub use search::SearchPosition;
+pub use text_prefix::range_of_prefix;
 
 use crate::storage::caller::Caller;
-use crate::storage::store::rows::record_of;
+use crate::storage::store::rows::{record_of, record_reusing};
 use crate::storage::store::{Column, Read, StoreError, rows};
 
 /// The records that a caller may read, at one instant of wall time.
@@ -134,13 +135,19 @@ fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Versi
 
 /// Decodes a row of [`Column::Data`] without its body.
 fn head_of(row_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
-    Ok(rows::read_head(row_key, value)?.1)
+    codec::decode_row_version_head(value)
+        .map_err(|error| rows::damaged(Column::Data, row_key, error))
 }
 
 /// Decodes a row of [`Column::Data`].
 pub fn decode(row_key: &[u8], value: Vec<u8>) -> Result<(LocalFields, Version), StoreError> {
     let value = Bytes::from(value);
     codec::decode_row_value(&value).map_err(|error| rows::damaged(Column::Data, row_key, error))
+}
+
+/// Decodes the version in a row of [`Column::Data`]. Its body shares the memory of `value`.
+pub fn version_of(row_key: &[u8], value: &Bytes) -> Result<Version, StoreError> {
+    codec::decode_row_version(value).map_err(|error| rows::damaged(Column::Data, row_key, error))
 }
 
 /// The newest versions in a small range of [`Column::Data`], each with the key of its row.

@@ -9,6 +9,7 @@ mod harness;
 mod identities;
 mod issuer;
 mod kubernetes;
+mod lists;
 mod matrix;
 mod modes;
 mod past;

@@ -13,15 +13,26 @@ use crate::version::Head;
 pub struct PairList {
     /// The pairs as they were added, each after a comma.
     text: Vec<u8>,
-    /// The key of each pair, and its part of the text.
-    pairs: Vec<(Key, Range<usize>)>,
+    /// The keys, one after the other.
+    keys: String,
+    /// The parts of `keys` and `text` that each pair has.
+    pairs: Vec<(Range<usize>, Range<usize>)>,
 }
 
 impl PairList {
     /// The most bytes of a pair without its key and value.
     const FRAME: usize = 128;
 
-    pub fn add(&mut self, key: Key, head: &Head, modify_index: u64, bytes: &[u8]) {
+    /// A list with room for so many small pairs.
+    pub fn with_capacity(pairs: usize) -> Self {
+        Self {
+            text: Vec::with_capacity(pairs * Self::FRAME),
+            keys: String::with_capacity(pairs * Self::FRAME / 2),
+            pairs: Vec::with_capacity(pairs),
+        }
+    }
+
+    pub fn add(&mut self, key: &Key, head: &Head, modify_index: u64, bytes: &[u8]) {
         let (text, mut digits) = (&mut self.text, itoa::Buffer::new());
         let (start, encoded) = (text.len(), bytes.len().div_ceil(3) * 4);
         text.reserve(Self::FRAME + key.as_str().len() + encoded);
@@ -45,7 +56,9 @@ impl PairList {
         text.extend_from_slice(br#","ModifyIndex":"#);
         text.extend_from_slice(digits.format(modify_index).as_bytes());
         text.push(b'}');
-        self.pairs.push((key, start..text.len()));
+        let key_start = self.keys.len();
+        self.keys.push_str(key.as_str());
+        self.pairs.push((key_start..self.keys.len(), start..text.len()));
     }
 
     /// The number of bytes so far.
@@ -55,9 +68,10 @@ impl PairList {
 
     /// The list, sorted by the text of its keys; `None` if it is empty.
     pub fn finish(self) -> Option<Vec<u8>> {
-        let Self { mut text, mut pairs } = self;
-        if !pairs.iter().map(|(key, _)| key.as_str()).is_sorted() {
-            pairs.sort_unstable_by(|(one, _), (other, _)| one.as_str().cmp(other.as_str()));
+        let Self { mut text, keys, mut pairs } = self;
+        let key_of = |(key, _): &(Range<usize>, _)| &keys[key.clone()];
+        if !pairs.iter().map(key_of).is_sorted() {
+            pairs.sort_unstable_by_key(key_of);
             let mut sorted = Vec::with_capacity(text.len() + 1);
             for (_, part) in pairs {
                 sorted.extend_from_slice(&text[part]);

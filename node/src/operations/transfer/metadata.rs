@@ -9,6 +9,8 @@
 //! It gets metadata of its own only if it would not inherit that, and never if that would change other keys. The metadata of
 //! old keys stays, since it protects their history.
 
+use std::sync::Arc;
+
 use kvs_core::access::{Action, GoverningMetadata, Reason};
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
@@ -151,7 +153,7 @@ impl Transfer<'_> {
             return Ok(None);
         }
         // What the key would only have inherited is left out if the caller may not set it.
-        let own = meta_of(pair.new.own.as_ref());
+        let own = meta_of(pair.new.own.as_deref());
         if kept_owner.is_none() && !pair.may_chown {
             wanted.owner = own.owner;
         }
@@ -199,7 +201,7 @@ impl Transfer<'_> {
                 let old =
                     key_access::acl(self.context, &renamed(&key, &self.to, &self.from)?).await?;
                 original = governing(&old).map(|original| original.meta.clone());
-                next = key_access::acl(self.context, &key).await?.above;
+                next = key_access::acl(self.context, &key).await?.above.map(Arc::unwrap_or_clone);
             }
             chain.push((meta, original));
         }
@@ -235,7 +237,7 @@ impl Transfer<'_> {
         pass: Pass,
     ) -> Result<Option<Checked>, Error> {
         let (context, Pair { key, target, .. }) = (self.context, pair);
-        let own = meta_of(pair.new.own.as_ref());
+        let own = meta_of(pair.new.own.as_deref());
         if !context.caller.is_unrestricted() {
             key_access::check_metadata(context, target, &pair.new, &own, &meta).await?;
         }
@@ -273,7 +275,7 @@ impl Transfer<'_> {
 const MOST_NODES: usize = 255;
 
 fn governing(context: &AclContext) -> Option<&GoverningMetadata> {
-    context.own.as_ref().or(context.above.as_ref())
+    context.own.as_deref().or(context.above.as_deref())
 }
 
 fn meta_of(found: Option<&GoverningMetadata>) -> Meta {

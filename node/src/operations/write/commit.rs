@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use futures_util::TryFutureExt as _;
 use kvs_core::{Key, RecordId, Rejection};
 
-use super::{Checked, Intent, check_writable, prepare};
+use super::{Checked, Intent, check_writable, prepare, read_ahead};
 use crate::database::Attempts;
 use crate::operations::{Context, Error};
 use crate::storage::writer::{Applied, Receipt, Write, WriteError, WriteResult};
@@ -50,6 +50,7 @@ pub(crate) async fn commit_all(
     intents: &[Intent],
 ) -> Result<Vec<Outcome>, Error> {
     let mut outcomes: Vec<Option<Outcome>> = intents.iter().map(|_| None).collect();
+    read_ahead(context, intents).await;
     let mut attempts = context.database().attempts();
     while outcomes.iter().any(Option::is_none) {
         if commit_pending(context, &attempts, intents, &mut outcomes).await? {

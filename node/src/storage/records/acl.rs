@@ -1,8 +1,12 @@
 //! What authorization for a key depends on: who wrote it, and the metadata that governs it.
 
-use kvs_core::access::{Action, GoverningMetadata, Resource};
-use kvs_core::{Body, Head, Key, Kind, Prefix, RecordId, UnixMillis, UserId, Version};
+use std::cell::Cell;
+use std::sync::Arc;
 
+use kvs_core::access::{Action, GoverningMetadata, Resource};
+use kvs_core::{Body, Head, Key, Kind, Prefix, RecordId, Right, UnixMillis, UserId, Version};
+
+use super::meta_keys::Governing;
 use super::{MetaKeys, View, live};
 use crate::storage::store::{Column, StoreError};
 
@@ -12,9 +16,9 @@ pub struct AclContext {
     /// The newest version of its value, which may be a tombstone.
     pub head: Option<Head>,
     /// Its own metadata.
-    pub own: Option<GoverningMetadata>,
+    pub own: Option<Arc<GoverningMetadata>>,
     /// The metadata of the nearest ancestor that has some.
-    pub above: Option<GoverningMetadata>,
+    pub above: Option<Arc<GoverningMetadata>>,
 }
 
 impl AclContext {
@@ -30,11 +34,39 @@ impl AclContext {
         head: Option<Head>,
         current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
     ) -> Result<Self, E> {
-        let governing = |key: &Key| {
-            let Some((near, version)) = metadata.governing(key, &current)? else { return Ok(None) };
-            let value = current(&RecordId::value(near.clone()))?.map(|version| version.head());
-            Ok(metadata_of(&near, version, value.as_ref()))
+        Self::with(key, head, |key| read_governing(metadata, key, &current))
+    }
+
+    /// The same for the present state of a running node, whose metadata is mostly decoded already. `newest` reads the
+    /// newest version of a record, which may be deleted or expired.
+    ///
+    /// # Errors
+    ///
+    /// Those of `newest`.
+    pub fn read_present<E>(
+        metadata: &MetaKeys,
+        key: &Key,
+        head: Option<Head>,
+        now: UnixMillis,
+        newest: impl Fn(&RecordId) -> Result<Option<Version>, E>,
+    ) -> Result<Self, E> {
+        let read = |key: &Key| -> Result<_, E> {
+            let is_lasting = Cell::new(true);
+            let current = |record: &RecordId| -> Result<_, E> {
+                let Some(version) = newest(record)? else { return Ok(None) };
+                is_lasting.update(|is_lasting| is_lasting && version.expires_at.is_none());
+                Ok(version.absence(now).is_none().then_some(version))
+            };
+            Ok((read_governing(metadata, key, current)?, is_lasting.get()))
         };
+        Self::with(key, head, |key| metadata.decoded(key, || read(key)))
+    }
+
+    fn with<E>(
+        key: &Key,
+        head: Option<Head>,
+        governing: impl Fn(&Key) -> Result<Governing, E>,
+    ) -> Result<Self, E> {
         let (own, above) = match governing(key)? {
             Some(own) if own.key == *key => {
                 (Some(own), key.ancestors().next().map_or(Ok(None), |parent| governing(&parent))?)
@@ -57,7 +89,7 @@ impl AclContext {
 
     /// The key as if it had never been written.
     pub fn unwritten<'a>(&'a self, key: &'a Key) -> Resource<'a> {
-        Resource { above: self.above.as_ref(), ..Resource::unwritten(key) }
+        Resource { above: self.above.as_deref(), ..Resource::unwritten(key) }
     }
 
     fn resource<'a>(&'a self, key: &'a Key, head: Option<&Head>) -> Resource<'a> {
@@ -66,30 +98,45 @@ impl AclContext {
             has_value: head.is_some(),
             first_writer: head.map_or(own_writer, |head| head.owner),
             own: self.own.as_ref().map(|own| &own.meta),
-            above: self.above.as_ref(),
+            above: self.above.as_deref(),
             ..Resource::unwritten(key)
         }
     }
 }
 
-/// The metadata in a version, unless it is a tombstone. `value` is the newest version of the key's value.
-fn metadata_of(key: &Key, version: Version, value: Option<&Head>) -> Option<GoverningMetadata> {
-    let Body::Meta(meta) = version.body else { return None };
-    let first_writer = value.map_or(version.owner, |head| head.owner);
-    Some(GoverningMetadata { key: key.clone(), meta, first_writer })
+fn read_governing<E>(
+    metadata: &MetaKeys,
+    key: &Key,
+    current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
+) -> Result<Governing, E> {
+    let Some((key, version)) = metadata.governing(key, &current)? else { return Ok(None) };
+    let Body::Meta(meta) = version.body else { return Ok(None) };
+    let value = current(&RecordId::value(key.clone()))?;
+    let first_writer = value.map_or(version.owner, |value| value.owner);
+    Ok(Some(Arc::new(GoverningMetadata { key, meta, first_writer })))
 }
 
-/// Decides which keys of a list the caller may read. Neighbours mostly inherit the same metadata, so that is read once and
-/// not for each of them.
+/// Decides which keys of a list the caller may read. Neighbours mostly inherit the same metadata and have the same owner, so
+/// that is read and decided once and not for each of them.
 pub(super) struct ListAccess<'a> {
     view: &'a View<'a>,
     /// The ancestor that the last key inherited from, and what it passes on.
-    inherited: Option<(Key, Option<GoverningMetadata>)>,
+    inherited: Option<(Key, Governing)>,
+    /// The last decision about a key that inherits that.
+    decided: Option<(Likeness, bool)>,
+}
+
+/// Keys without metadata of their own that inherit the same are all readable or all hidden if they agree in this.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Likeness {
+    owner: Option<UserId>,
+    /// Whether the caller has `read` and `admin:resources:read` on the key.
+    scopes: [bool; 2],
 }
 
 impl<'a> ListAccess<'a> {
     pub(super) const fn new(view: &'a View<'a>) -> Self {
-        Self { view, inherited: None }
+        Self { view, inherited: None, decided: None }
     }
 
     /// As [`View::may_read`].
@@ -98,18 +145,26 @@ impl<'a> ListAccess<'a> {
         if key.is_system() || view.caller.is_unrestricted() {
             return view.may_read(key, Some(head));
         }
-        let above = match view.metadata.nearest(key) {
-            None => None,
+        match view.metadata.nearest(key) {
             Some(path) if path == key.as_str() => return view.may_read(key, Some(head)),
-            Some(path) => self.passed_on_by(path, key)?,
-        };
+            ancestor => self.inherit_from(ancestor, key)?,
+        }
+        let scopes = view.caller.authenticated().map(|user| &user.rights.scopes);
+        let has = |right| scopes.is_some_and(|scopes| scopes.permits_on(right, key));
+        let likeness =
+            Likeness { owner: head.owner, scopes: [Right::Read, Right::ReadResources].map(has) };
+        if let Some((_, may_read)) = self.decided.filter(|(last, _)| *last == likeness) {
+            return Ok(may_read);
+        }
         let resource = Resource {
             has_value: true,
             first_writer: head.owner,
-            above,
+            above: self.inherited.as_ref().and_then(|(_, metadata)| metadata.as_deref()),
             ..Resource::unwritten(key)
         };
-        Ok(view.caller.decide(Action::Read, &resource, view.now).is_allowed())
+        let may_read = view.caller.decide(Action::Read, &resource, view.now).is_allowed();
+        self.decided = Some((likeness, may_read));
+        Ok(may_read)
     }
 
     /// Whether a row has a value that the caller may read.
@@ -127,21 +182,20 @@ impl<'a> ListAccess<'a> {
         Ok(may_read && head.absence(self.view.now).is_none())
     }
 
-    /// The metadata that governs the ancestor of `key` with this path.
-    fn passed_on_by(
-        &mut self,
-        path: &str,
-        key: &Key,
-    ) -> Result<Option<&GoverningMetadata>, StoreError> {
-        if self.inherited.as_ref().is_none_or(|(ancestor, _)| ancestor.as_str() != path) {
-            let read = |ancestor: Key| {
-                let acl = self.view.acl_context(&ancestor, None)?;
-                Ok::<_, StoreError>((ancestor, acl.own.or(acl.above)))
-            };
-            let ancestor = key.ancestors().find(|ancestor| ancestor.as_str() == path);
-            self.inherited = ancestor.map(read).transpose()?;
+    /// Reads the metadata that governs the ancestor of `key` with this path, unless the last key had the same.
+    fn inherit_from(&mut self, path: Option<&str>, key: &Key) -> Result<(), StoreError> {
+        if self.inherited.as_ref().map(|(ancestor, _)| ancestor.as_str()) == path {
+            return Ok(());
         }
-        Ok(self.inherited.as_ref().and_then(|(_, metadata)| metadata.as_ref()))
+        let view = self.view;
+        let read = |ancestor: Key| {
+            let governing =
+                read_governing(view.metadata, &ancestor, |record| view.live_row(record))?;
+            Ok::<_, StoreError>((ancestor, governing))
+        };
+        let ancestor = key.lineage_where(|other| Some(other) == path).next();
+        (self.inherited, self.decided) = (ancestor.map(read).transpose()?, None);
+        Ok(())
     }
 }
 
@@ -152,9 +206,11 @@ impl View<'_> {
     ///
     /// A row cannot be read or is damaged.
     pub fn acl_context(&self, key: &Key, head: Option<Head>) -> Result<AclContext, StoreError> {
-        AclContext::read(self.metadata, key, head, |record| {
-            Ok(live(self.row(record)?, self.now).ok())
-        })
+        AclContext::read(self.metadata, key, head, |record| self.live_row(record))
+    }
+
+    fn live_row(&self, record: &RecordId) -> Result<Option<Version>, StoreError> {
+        Ok(live(self.row(record)?, self.now).ok())
     }
 
     /// Whether the caller may read `key`, whose value's newest version is `head`. If not, the key must look as if it

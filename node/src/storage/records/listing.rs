@@ -3,10 +3,11 @@
 //! One call reads a limited number of rows, and the next one continues at a row. So even a subtree of tombstones only
 //! is listed page by page.
 
+use bytes::BytesMut;
 use kvs_core::{Body, ContentType, Head, Key, Kind, Prefix, RecordId, Version};
 
 use super::acl::ListAccess;
-use super::{Cursor, Page, View, decode, record_of};
+use super::{Cursor, Page, View, decode, record_of, record_reusing, version_of};
 use crate::storage::store::{Column, RowIterator, StoreError};
 
 /// `/` as it is stored, see [`kvs_core::key`].
@@ -148,35 +149,55 @@ impl View<'_> {
         after: Option<&ListPosition>,
         bounds: TreeBounds,
     ) -> Result<Page<Entry, ListPosition>, StoreError> {
-        let (below, end) = prefix.range(Kind::Value);
-        let start = if bounds.own { own_row(prefix) } else { below };
+        let mut items = Vec::new();
+        let next = self.visit_tree(prefix, after, bounds, |entry| {
+            items.push(entry.clone());
+            Ok(true)
+        })?;
+        Ok(Page { items, next })
+    }
+
+    /// Calls `visit` with the values of [`Self::tree`], until it refuses one. Returns where the next page begins.
+    pub fn visit_tree(
+        &self,
+        prefix: &Prefix,
+        after: Option<&ListPosition>,
+        bounds: TreeBounds,
+        mut visit: impl FnMut(&Entry) -> Result<bool, StoreError>,
+    ) -> Result<Option<ListPosition>, StoreError> {
+        let (start, end) =
+            if bounds.own { prefix.range_with_own(Kind::Value) } else { prefix.range(Kind::Value) };
         let from = after.map_or(&start, |position| &position.row_key).max(&start);
         let mut rows = self.read.scan(Column::Data, from, &end);
         let deepest = prefix.depth() + bounds.depth;
-        let mut items = Vec::new();
-        let mut bytes = 0;
+        let (mut count, mut bytes) = (0, 0);
         let mut access = ListAccess::new(self);
+        // Each entry takes over the memory of the one before it.
+        let (mut spare_key, mut buffer) = (None, BytesMut::new());
         for _ in 0..self.scan_keys {
-            let Some((row_key, value)) = rows.next()? else {
-                return Ok(Page { items, next: None });
-            };
-            let key = record_of(row_key)?.key;
+            let Some((row_key, value)) = rows.next()? else { return Ok(None) };
+            let key = record_reusing(row_key, spare_key.take())?.key;
             let skip = self.skip_forbidden(&key, row_key).or_else(|| skip_deeper(row_key, deepest));
             if let Some(skip) = skip {
                 rows.seek(&skip);
                 continue;
             }
-            if access.shows(&key, row_key, value)? {
-                let (_, version) = decode(row_key, value.to_vec())?;
-                bytes += size(&version);
-                items.push(Entry { key, version });
+            if !access.shows(&key, row_key, value)? {
+                continue;
             }
-            if items.len() >= bounds.limit || bytes >= bounds.bytes {
-                return Ok(Page { items, next: Some(after_row(row_key)) });
+            buffer.extend_from_slice(value);
+            let entry = Entry { key, version: version_of(row_key, &buffer.split().freeze())? };
+            if !visit(&entry)? {
+                return Ok(Some(at_row(row_key)));
             }
+            count += 1;
+            bytes += size(&entry.version);
+            if count >= bounds.limit || bytes >= bounds.bytes {
+                return Ok(Some(after_row(row_key)));
+            }
+            spare_key = Some(entry.key);
         }
-        let next = rows.next()?.map(|(row_key, _)| at_row(row_key));
-        Ok(Page { items, next })
+        Ok(rows.next()?.map(|(row_key, _)| at_row(row_key)))
     }
 
     /// The next row that the caller's scopes include, if they exclude this one. Without this, somebody who may read little

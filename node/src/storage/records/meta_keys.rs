@@ -1,20 +1,52 @@
-//! Which keys have metadata, so that it is not looked up for others.
+//! Which keys have metadata, so that it is not looked up for others, and that metadata in decoded form.
+//!
+//! Decoded metadata is never older than the store: the writer drops all of it before a commit that may change any, and
+//! none is kept until that commit has ended.
 
 use std::hash::BuildHasher as _;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use foldhash::HashMap;
 use foldhash::fast::FixedState;
+use kvs_core::access::GoverningMetadata;
+use kvs_core::audit::Subject;
 use kvs_core::fields::{self, Field};
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Version};
 
 use crate::storage::store::{Column, Read, StoreError};
-use crate::storage::writer::{CommitObserver, Outcome};
+use crate::storage::writer::{CommitObserver, Outcome, Write};
 
-/// The hashes of all keys that have or had metadata of their own, each with whether that ever set a default for writes.
-/// Takes about 24 bytes for each.
+/// The most paths whose decoded metadata is kept. Every key may have metadata of its own.
+const MAX_DECODED: usize = 8_192;
+
+/// The metadata that governs a key, if any does.
+pub(super) type Governing = Option<Arc<GoverningMetadata>>;
+
 #[derive(Debug, Default)]
-pub struct MetaKeys(RwLock<HashMap<u64, bool>>);
+pub struct MetaKeys(RwLock<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// The hashes of all keys that have or had metadata of their own, each with whether that ever set a default for writes.
+    /// Takes about 24 bytes for each.
+    keys: HashMap<u64, bool>,
+    /// What governs some of these keys.
+    decoded: HashMap<Box<str>, Governing>,
+    /// The number of commits that may have changed permissions.
+    changes: u64,
+    /// Whether the last of them is in progress.
+    is_changing: bool,
+}
+
+impl Known {
+    fn has(&self, path: &str) -> bool {
+        self.keys.contains_key(&hash(path))
+    }
+
+    fn generation(&self) -> Option<u64> {
+        (!self.is_changing).then_some(self.changes)
+    }
+}
 
 impl MetaKeys {
     /// Reads them from a store.
@@ -25,40 +57,78 @@ impl MetaKeys {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let (start, end) = Prefix::Root.range(Kind::Meta);
         let mut cursor = store.scan(Column::Data, &start, &end);
-        let mut known = HashMap::default();
+        let mut keys = HashMap::default();
         while let Some((row_key, value)) = cursor.next()? {
             // Damage is reported to the writes that depend on the row.
             let version = super::decode(row_key, value.to_vec());
             let has_defaults = version.map_or(true, |(_, version)| sets_defaults(&version));
             let key = super::record_of(row_key)?.key;
-            *known.entry(hash(key.as_str())).or_default() |= has_defaults;
+            *keys.entry(hash(key.as_str())).or_default() |= has_defaults;
         }
-        Ok(Self(RwLock::new(known)))
+        Ok(Self(RwLock::new(Known { keys, ..Known::default() })))
     }
 
     /// Whether metadata at or above the key may set `ttl`, `acks` or `sites`. Most sets only a mode or an owner.
     pub fn may_have_defaults(&self, key: &Key) -> bool {
-        let known = self.known();
-        !known.is_empty() && key.lineage().any(|path| known.get(&hash(path)) == Some(&true))
+        let keys = &self.known().keys;
+        !keys.is_empty() && key.lineage().any(|path| keys.get(&hash(path)) == Some(&true))
     }
 
     /// The path of the key or of its nearest ancestor that may have metadata.
     pub fn nearest<'a>(&self, key: &'a Key) -> Option<&'a str> {
         let known = self.known();
-        key.lineage().find(|path| known.contains_key(&hash(path)))
+        key.lineage().find(|path| known.has(path))
     }
 
     /// The key and its ancestors that may have metadata, nearest first.
     fn near(&self, key: &Key) -> Vec<Key> {
         let known = self.known();
-        if known.is_empty() {
+        if known.keys.is_empty() {
             return Vec::new();
         }
-        key.lineage_where(|path| known.contains_key(&hash(path))).collect()
+        key.lineage_where(|path| known.has(path)).collect()
     }
 
-    fn known(&self) -> RwLockReadGuard<'_, HashMap<u64, bool>> {
+    /// A number that stays the same as long as all permissions of keys do. `None` while they change.
+    pub fn generation(&self) -> Option<u64> {
+        self.known().generation()
+    }
+
+    /// Returns what governs a key now. Unless that is known, `read` reads it from the store, and tells whether only a
+    /// write can change it.
+    pub(super) fn decoded<E>(
+        &self,
+        key: &Key,
+        read: impl FnOnce() -> Result<(Governing, bool), E>,
+    ) -> Result<Governing, E> {
+        let known = self.known();
+        let Some(path) = key.lineage().find(|path| known.has(path)) else { return Ok(None) };
+        if let Some(governing) = known.decoded.get(path) {
+            return Ok(governing.clone());
+        }
+        let generation = known.generation();
+        drop(known);
+        let (governing, is_lasting) = read()?;
+        // A request does not wait for the lock. The next one tries again.
+        if is_lasting
+            && generation.is_some()
+            && let Ok(mut known) = self.0.try_write()
+            && known.generation() == generation
+        {
+            if known.decoded.len() >= MAX_DECODED {
+                known.decoded.clear();
+            }
+            known.decoded.insert(path.into(), governing.clone());
+        }
+        Ok(governing)
+    }
+
+    fn known(&self) -> RwLockReadGuard<'_, Known> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn known_mut(&self) -> RwLockWriteGuard<'_, Known> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The metadata that governs a key: the nearest at or above it. `current` reads the current version of a record.
@@ -102,12 +172,36 @@ impl MetaKeys {
 }
 
 impl CommitObserver for MetaKeys {
+    fn begin_group(&self, writes: &[(Write, Subject)]) {
+        let records = || writes.iter().map(|(write, _)| &write.record);
+        let known = self.known();
+        // The value of a key with metadata matters too: its first writer is the owner, unless the metadata names one.
+        if !records().any(|record| record.kind == Kind::Meta || known.has(record.key.as_str())) {
+            return;
+        }
+        drop(known);
+        let mut known = self.known_mut();
+        known.decoded.clear();
+        known.changes += 1;
+        known.is_changing = true;
+        // Already now, since a reader may find a value of the same commit before the commit is announced.
+        for record in records().filter(|record| record.kind == Kind::Meta) {
+            known.keys.entry(hash(record.key.as_str())).or_default();
+        }
+    }
+
     fn committed(&self, outcome: &Outcome) {
         if !outcome.metadata.is_empty() {
-            let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let keys = &mut self.known_mut().keys;
             for (key, version) in &outcome.metadata {
-                *known.entry(hash(key.as_str())).or_default() |= sets_defaults(version);
+                *keys.entry(hash(key.as_str())).or_default() |= sets_defaults(version);
             }
+        }
+    }
+
+    fn end_group(&self) {
+        if self.generation().is_none() {
+            self.known_mut().is_changing = false;
         }
     }
 }

@@ -1,4 +1,5 @@
 mod past;
+mod permissions;
 mod since;
 
 use std::path::Path;

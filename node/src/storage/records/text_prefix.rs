@@ -3,34 +3,42 @@
 use kvs_core::{Head, Key, Kind};
 
 use super::acl::ListAccess;
-use super::{View, head_of, record_of};
+use super::{View, head_of, record_reusing};
 use crate::storage::store::{Column, StoreError};
+
+/// The range of the rows that begin with `prefix`.
+pub fn range_of_prefix(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
+    // Rows are UTF-8 and separators, so none has this byte.
+    let end = [&prefix[..], &[u8::MAX]].concat();
+    (prefix, end)
+}
 
 impl View<'_> {
     /// Calls `visit` with each value whose row begins with `prefix`, and with its row, until that returns false. Deleted
     /// and expired values are included, values that the caller may not read are not.
     pub fn visit_prefix(
         &self,
-        prefix: &[u8],
-        mut visit: impl FnMut(Key, Head, (&[u8], &[u8])) -> Result<bool, StoreError>,
+        prefix: Vec<u8>,
+        mut visit: impl FnMut(&Key, &Head, (&[u8], &[u8])) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
-        // Rows are UTF-8 and separators, so none has this byte.
-        let end = [prefix, &[u8::MAX]].concat();
-        let mut values = self.read.scan(Column::Data, prefix, &end);
+        let (start, end) = range_of_prefix(prefix);
+        let mut values = self.read.scan(Column::Data, &start, &end);
         let mut access = ListAccess::new(self);
+        let mut last_key = None;
         while let Some((row_key, value)) = values.next()? {
-            let key = record_of(row_key)?.key;
+            let key = record_reusing(row_key, last_key.take())?.key;
+            let key = &*last_key.insert(key);
             if key.is_system() {
                 // No key of a client begins with `_`.
                 values.seek(&[Kind::Value as u8, b'_' + 1]);
                 continue;
             }
             let head = head_of(row_key, value)?;
-            if !access.may_read(&key, &head)? {
+            if !access.may_read(key, &head)? {
                 continue;
             }
             self.note(&head);
-            if !visit(key, head, (row_key, value))? {
+            if !visit(key, &head, (row_key, value))? {
                 break;
             }
         }

@@ -17,8 +17,11 @@ use crate::http::Problem;
 use crate::http::handler::response::with_type;
 use crate::node::Node;
 use crate::storage::caller::Caller;
-use crate::storage::records::{View, decode};
+use crate::storage::records::{View, decode, range_of_prefix};
 use crate::storage::store::StoreError;
+
+/// For the initial capacity of a list.
+const TYPICAL_PAIRS: usize = 64;
 
 /// What a request reads.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -76,7 +79,9 @@ impl Selection {
         let limit = Limit { keys: limits.scan_keys, bytes: limits.answer_size.as_len() };
         let (found, shown) = node
             .database()
-            .view_and_note(caller, move |view| selection.read_prefix(view, limit))
+            .list_and_note(caller, range_of_prefix(self.rows()), move |view| {
+                selection.read_prefix(view, limit)
+            })
             .await?;
         Ok(Answer { shown, ..found? })
     }
@@ -93,7 +98,7 @@ impl Selection {
                 Some(bytes)
             } else {
                 let mut pairs = PairList::default();
-                pairs.add(key, &head, index, &bytes);
+                pairs.add(&key, &head, index, &bytes);
                 pairs.finish().map(Bytes::from)
             };
         }
@@ -106,19 +111,19 @@ impl Selection {
         limit: Limit,
     ) -> Result<Result<Answer, ConsulError>, StoreError> {
         let mut answer = Answer::default();
-        let (mut pairs, mut keys) = (PairList::default(), Vec::new());
+        let (mut pairs, mut keys) = (PairList::with_capacity(TYPICAL_PAIRS), Vec::new());
         let mut found = 0;
         let mut exceeded = None;
-        view.visit_prefix(&self.rows(), |key, head, (row, value)| {
-            if let Some(index) = answer.add(&key, &head, view.now) {
+        view.visit_prefix(self.rows(), |key, head, (row, value)| {
+            if let Some(index) = answer.add(key, head, view.now) {
                 found += 1;
                 if self.form != Form::Pairs {
-                    keys.push(key);
+                    keys.push(key.clone());
                 } else if let Ok(Some(bytes)) = codec::decode_row_plain_value(value) {
-                    pairs.add(key, &head, index, bytes);
+                    pairs.add(key, head, index, bytes);
                 } else {
                     // This decompresses the value, or reports how the row is damaged.
-                    pairs.add(key, &head, index, &value_of(&decode(row, value.to_vec())?.1)?);
+                    pairs.add(key, head, index, &value_of(&decode(row, value.to_vec())?.1)?);
                 }
             }
             exceeded = limit.check(found, pairs.size());

@@ -1,6 +1,6 @@
 //! `?at=`: reads of an earlier time.
 
-use kvs_core::Prefix;
+use kvs_core::{Kind, Prefix};
 
 use crate::http::openapi::describe::{Description, switch, text_like};
 use crate::http::{Call, Problem};
@@ -33,6 +33,20 @@ impl ListTime {
             moment: take_moment(call, "at")?,
             skips_unknown: call.query.take_switch("skip_unknown")?,
         })
+    }
+
+    /// As [`Call::list`], for the values of a prefix at this time.
+    pub(crate) async fn list<T: Send + 'static>(
+        self,
+        call: &Call,
+        prefix: Prefix,
+        read: impl Fn(&View<'_>, &Prefix) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Problem> {
+        if self.moment.is_some() {
+            return self.view(call, prefix, read).await;
+        }
+        let range = prefix.range_with_own(Kind::Value);
+        Ok(call.list(range, move |view| read(view, &prefix)).await?)
     }
 
     /// As [`Call::view`], for the values of a prefix at this time.

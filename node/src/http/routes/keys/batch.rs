@@ -17,7 +17,7 @@ use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::offload_if_large;
-use crate::operations::write::{self, Change, Intent};
+use crate::operations::write::{self, Change, Intent, key_of};
 use crate::storage::writer::Receipt;
 
 /// `POST /kv/_batch`.
@@ -81,10 +81,6 @@ fn split(
         }
     });
     (others.collect(), intents)
-}
-
-const fn key_of(intent: &Intent) -> &Key {
-    &intent.key
 }
 
 async fn commit(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {

@@ -32,7 +32,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let mut body = if call.query.take_switch("recurse")? {
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish()?;
-        let body = time.view(&call, prefix, move |view, prefix| {
+        let body = time.list(&call, prefix, move |view, prefix| {
             let page = view.search(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, SearchPosition::after, metadata, answer_size, &cursors))
         });
@@ -40,7 +40,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     } else {
         let after = take_after(&mut call, &prefix)?;
         call.query.finish()?;
-        let body = time.view(&call, prefix, move |view, prefix| {
+        let body = time.list(&call, prefix, move |view, prefix| {
             let page = view.children(prefix, &part, after.as_ref(), limit)?;
             Ok(write(&page, ListPosition::past, metadata, answer_size, &cursors))
         });

@@ -16,18 +16,39 @@ use crate::http::openapi::describe::{
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
-use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
+use crate::storage::records::{Entry, ListPosition, TreeBounds, View};
 use crate::storage::store::StoreError;
 
 /// Items on a page: by default, and at most.
 const DEFAULT_ITEMS: usize = 500;
 const MAX_ITEMS: usize = 5_000;
+/// Bytes of a small item, for the initial capacity.
+const TYPICAL_ITEM: usize = 512;
 /// The most segments of a key.
 pub(crate) const MAX_DEPTH: usize = 64;
 /// The media type of JSON lines.
 const LINES: &str = "application/x-ndjson";
 
-type Entries = Page<Entry, ListPosition>;
+/// A page of a tree that is about to be read.
+#[derive(Clone, Copy)]
+struct Entries<'a> {
+    view: &'a View<'a>,
+    prefix: &'a Prefix,
+    after: Option<&'a ListPosition>,
+    bounds: TreeBounds,
+    cursors: &'a CursorCipher,
+}
+
+impl Entries<'_> {
+    /// Adds entries until one does not fit, which is never the first. Returns the cursor of the next page.
+    fn fill(
+        self,
+        add: impl FnMut(&Entry) -> Result<bool, StoreError>,
+    ) -> Result<Option<String>, StoreError> {
+        let next = self.view.visit_tree(self.prefix, self.after, self.bounds, add)?;
+        Ok(next.map(|next| self.cursors.write(&next)))
+    }
+}
 
 /// The format of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +72,8 @@ pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     let bytes = call.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
-    let body = time.view(&call, prefix, move |view, prefix| {
-        let page = view.tree(prefix, after.as_ref(), bounds)?;
-        write(prefix, &page, format, bytes, &cursors)
+    let body = time.list(&call, prefix, move |view, prefix| {
+        write(Entries { view, prefix, after: after.as_ref(), bounds, cursors: &cursors }, format)
     });
     let content_type = if format == Format::Lines { LINES } else { JSON_CONTENT_TYPE };
     Ok(with_type(content_type, body.await?))
@@ -107,60 +127,32 @@ fn take_format(query: &mut Query, lines: bool) -> Result<Format, Problem> {
     }
 }
 
-fn write(
-    prefix: &Prefix,
-    page: &Entries,
-    format: Format,
-    answer_size: usize,
-    cursors: &CursorCipher,
-) -> Result<Vec<u8>, StoreError> {
+fn write(page: Entries<'_>, format: Format) -> Result<Vec<u8>, StoreError> {
     match format {
-        Format::Items => items(page, answer_size, RenderedValue::of, cursors),
-        Format::Bytes => items(page, answer_size, RenderedValue::bytes_of, cursors),
-        Format::Nested => nested(prefix, page, answer_size, cursors),
-        Format::Lines => lines(page, answer_size, cursors),
+        Format::Items => items(page, RenderedValue::of),
+        Format::Bytes => items(page, RenderedValue::bytes_of),
+        Format::Nested => nested(page),
+        Format::Lines => lines(page),
     }
-}
-
-/// Adds entries until one does not fit, which is never the first. Returns the cursor of the next page.
-fn fill(
-    page: &Entries,
-    cursors: &CursorCipher,
-    mut add: impl FnMut(&Entry) -> Result<bool, StoreError>,
-) -> Result<Option<String>, StoreError> {
-    let mut last = None;
-    for entry in &page.items {
-        if !add(entry)? {
-            return Ok(last.map(|key| cursors.write(&ListPosition::after_value(key))));
-        }
-        last = Some(&entry.key);
-    }
-    Ok(page.next.as_ref().map(|next| cursors.write(next)))
 }
 
 fn items(
-    page: &Entries,
-    answer_size: usize,
+    page: Entries<'_>,
     render: fn(&Entry) -> Result<RenderedValue, StoreError>,
-    cursors: &CursorCipher,
 ) -> Result<Vec<u8>, StoreError> {
-    let (mut body, mut item) = (ListBody::new(answer_size), Vec::new());
-    let next = fill(page, cursors, |entry| {
+    let (mut body, mut item) = (ListBody::new(page.bounds.bytes), Vec::with_capacity(TYPICAL_ITEM));
+    let next = page.fill(|entry| {
         write_item(entry, &render(entry)?, &mut item);
         Ok(body.add(&item))
     })?;
     Ok(body.finish(next.as_deref()))
 }
 
-fn lines(
-    page: &Entries,
-    answer_size: usize,
-    cursors: &CursorCipher,
-) -> Result<Vec<u8>, StoreError> {
-    let (mut text, mut line) = (Vec::new(), Vec::new());
-    let next = fill(page, cursors, |entry| {
+fn lines(page: Entries<'_>) -> Result<Vec<u8>, StoreError> {
+    let (mut text, mut line) = (Vec::new(), Vec::with_capacity(TYPICAL_ITEM));
+    let next = page.fill(|entry| {
         write_item(entry, &RenderedValue::of(entry)?.compact(), &mut line);
-        let fits = text.is_empty() || text.len() + line.len() + LIST_END <= answer_size;
+        let fits = text.is_empty() || text.len() + line.len() + LIST_END <= page.bounds.bytes;
         if fits {
             text.extend_from_slice(&line);
             text.push(b'\n');
@@ -173,14 +165,9 @@ fn lines(
     Ok(text)
 }
 
-fn nested(
-    prefix: &Prefix,
-    page: &Entries,
-    answer_size: usize,
-    cursors: &CursorCipher,
-) -> Result<Vec<u8>, StoreError> {
-    let mut tree = TreeWriter::new(prefix.depth(), answer_size.saturating_sub(LIST_END));
-    let next = fill(page, cursors, |entry| Ok(tree.add(&entry.key, &RenderedValue::of(entry)?)))?;
+fn nested(page: Entries<'_>) -> Result<Vec<u8>, StoreError> {
+    let mut tree = TreeWriter::new(page.prefix.depth(), page.bounds.bytes.saturating_sub(LIST_END));
+    let next = page.fill(|entry| Ok(tree.add(&entry.key, &RenderedValue::of(entry)?)))?;
     let next = next.map_or_else(|| "null".to_owned(), |next| format!("\"{next}\""));
     let mut text = br#"{"tree":"#.to_vec();
     text.extend_from_slice(&tree.finish());
