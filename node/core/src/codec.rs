@@ -164,11 +164,19 @@ pub fn decode_row_plain_value(bytes: &[u8]) -> Result<Option<&[u8]>, DecodeError
     if head.body != BodyKind::Value || flags & flag::ZSTD != 0 {
         return Ok(None);
     }
-    if flags & flag::CONTENT_TYPE != 0 {
-        let length = reader.u8()?;
-        reader.take(length.into())?;
-    }
+    reader.skip_content_type(flags)?;
     Ok(reader.bytes.get(reader.at..))
+}
+
+/// The length of the value in a row of `data` once it is decompressed. For other rows, that of the row.
+pub fn row_plain_len(bytes: &[u8]) -> Result<usize, DecodeError> {
+    let mut reader = Reader::after_local(bytes)?;
+    let (flags, head) = decode_head(&mut reader)?;
+    if head.body != BodyKind::Value || flags & flag::ZSTD == 0 {
+        return Ok(bytes.len());
+    }
+    reader.skip_content_type(flags)?;
+    Ok(reader.u32()? as usize)
 }
 
 /// Decodes the value of a row of `data` without the body.
@@ -514,6 +522,14 @@ impl<'a> Reader<'a> {
 
     fn u64(&mut self) -> Result<u64, DecodeError> {
         self.array().map(u64::from_le_bytes)
+    }
+
+    fn skip_content_type(&mut self, flags: u8) -> Result<(), DecodeError> {
+        if flags & flag::CONTENT_TYPE != 0 {
+            let length = self.u8()?;
+            self.take(length.into())?;
+        }
+        Ok(())
     }
 
     fn mode(&mut self) -> Result<Mode, DecodeError> {

@@ -4,14 +4,18 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use kvs_core::codec;
 use kvs_core::session::Session;
 
 use super::{Database, ReadError};
 use crate::storage::caller::Caller;
-use crate::storage::records::View;
+use crate::storage::records::{MetaKeys, View};
 use crate::storage::store::{
     Cached, Column, OwnedRow, Read, RowIterator, RowList, Store, StoreError,
 };
+
+/// Values that are larger together, once they are decompressed, would delay the other requests of the thread.
+const MAX_PLAIN_BYTES: usize = 512 << 10;
 
 impl Database {
     /// As [`Self::view_and_note`], for a read of the values in a range of [`Column::Data`] and their permissions. `read` may
@@ -22,7 +26,8 @@ impl Database {
         (start, end): (Vec<u8>, Vec<u8>),
         read: impl Fn(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(T, Session), ReadError> {
-        if let Some(found) = self.list_from_memory(caller, (&start, &end), &read) {
+        let list = |rows: &dyn Read| self.read_view(rows, caller, &read);
+        if let Some(found) = from_memory(&*self.store, &self.metadata, (&start, &end), list) {
             return Ok(found);
         }
         let store = self.store.clone();
@@ -32,22 +37,25 @@ impl Database {
         };
         self.view_and_note(caller, caching).await
     }
+}
 
-    /// `None` if the result might differ from that of a snapshot.
-    fn list_from_memory<T>(
-        &self,
-        caller: &Caller,
-        range: (&[u8], &[u8]),
-        read: impl Fn(&View<'_>) -> Result<T, StoreError>,
-    ) -> Option<(T, Session)> {
-        // Permissions are read after the values. They belong together if none has changed in between.
-        let permissions = self.metadata.generation()?;
-        let rows = self.store.list_cached(range.0, range.1)?;
-        let memory = InMemory { store: &*self.store, range, rows, has_missed: Cell::new(false) };
-        let found = self.read_view(&memory, caller, read).ok()?;
-        (!memory.has_missed.get() && self.metadata.generation() == Some(permissions))
-            .then_some(found)
-    }
+/// Lets `read` see a short range. `None` if the result might differ from that of a snapshot.
+fn from_memory<T>(
+    store: &dyn Store,
+    metadata: &MetaKeys,
+    range: (&[u8], &[u8]),
+    read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
+) -> Option<T> {
+    // Permissions are read after the values. They belong together if none has changed in between.
+    let permissions = metadata.generation()?;
+    let is_small = |rows: &RowList| {
+        let bytes = rows.values().map(|value| codec::row_plain_len(value).ok());
+        bytes.sum::<Option<usize>>().is_some_and(|bytes| bytes <= MAX_PLAIN_BYTES)
+    };
+    let rows = store.list_cached(range.0, range.1).filter(is_small)?;
+    let memory = InMemory { store, range, rows, has_missed: Cell::new(false) };
+    let found = read(&memory).ok()?;
+    (!memory.has_missed.get() && metadata.generation() == Some(permissions)).then_some(found)
 }
 
 /// The rows of a range, and single others that are in memory.
@@ -81,5 +89,69 @@ impl Read for InMemory<'_> {
     fn last(&self, _: Column) -> Result<Option<OwnedRow>, StoreError> {
         self.has_missed.set(true);
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::audit::Subject;
+    use kvs_core::{
+        Body, Command, ContentType, Key, Kind, Meta, Prefix, RecordId, UnixMillis, Value, VersionId,
+    };
+
+    use super::*;
+    use crate::storage::local;
+    use crate::storage::store::{Flush, RocksOptions, RocksStore, rows};
+    use crate::storage::writer::{Applier, CommitObserver as _, RevisionLimits, Write};
+
+    fn write(kind: Kind, key: &str, body: Body) -> Write {
+        let command = Command::put(body, VersionId::new(uuid::Uuid::new_v4()));
+        Write { record: RecordId { kind, key: Key::client(key).unwrap() }, command }
+    }
+
+    #[test]
+    fn memory_serves_only_small_lists_with_present_and_unchanged_permissions() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || RocksStore::open(folder.path(), &RocksOptions::SMALL).unwrap();
+        let value = |bytes| Value::compressed(ContentType::JSON, vec![b'1'; bytes].into(), 1);
+        let meta = write(Kind::Meta, "small", Body::Meta(Meta::default()));
+        let writes = [
+            write(Kind::Value, "small/a", Body::Value(value(MAX_PLAIN_BYTES))),
+            write(Kind::Value, "large/a", Body::Value(value(MAX_PLAIN_BYTES + 1))),
+        ];
+        let store = open();
+        let state = local::open(&store, folder.path(), UnixMillis(1)).unwrap();
+        let mut applier = Applier::new(&state, RevisionLimits { count: 0, max_age: None });
+        applier.apply(&store, writes, &[], UnixMillis(1), Flush::Synced).unwrap();
+        // After a start, all rows are on disk only.
+        drop(store);
+        let (store, metadata) = (open(), MetaKeys::default());
+        let is_served = |prefix, read: &dyn Fn(&dyn Read)| {
+            let (start, end) = Prefix::Under(Key::client(prefix).unwrap()).range(Kind::Value);
+            store.cache_range(&start, &end);
+            store.cache_range(&start, &end);
+            let read = |rows: &dyn Read| {
+                read(rows);
+                Ok(())
+            };
+            from_memory(&store, &metadata, (&start, &end), read).is_some()
+        };
+        assert!(is_served("small", &|_| {}));
+        assert!(!is_served("large", &|_| {}));
+        assert!(!is_served("small", &|rows| drop(rows.scan(Column::Data, &[], &[u8::MAX]))));
+
+        let read_other_row = |rows: &dyn Read| drop(rows.get(Column::Local, rows::local::IDENTITY));
+        assert!(!is_served("small", &read_other_row));
+        read_other_row(&store);
+        assert!(is_served("small", &read_other_row));
+
+        let group = [(meta, Subject::Node)];
+        let commit = |_: &dyn Read| {
+            metadata.begin_group(&group);
+            metadata.end_group();
+        };
+        assert!(!is_served("small", &commit));
+        metadata.begin_group(&group);
+        assert!(!is_served("small", &|_| {}));
     }
 }

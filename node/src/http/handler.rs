@@ -2,10 +2,10 @@
 
 pub(super) mod acks;
 pub(super) mod condition;
-pub(super) mod header_value;
 pub(super) mod json_body;
 pub(super) mod query;
 pub(super) mod response;
+pub(super) mod short_bytes;
 pub(super) mod ttl;
 pub(super) mod validators;
 pub(super) mod value;

@@ -108,9 +108,10 @@ pub(crate) async fn dry_run(
     Ok(refusals)
 }
 
-/// Reads the keys of many writes together, if their permissions depend on them. Otherwise only the writer reads them.
+/// Reads the keys of many writes together, if their permissions depend on them. Otherwise only the writer reads them. A node
+/// that refuses writes must not wait for its disk, which may hang.
 async fn read_ahead(context: &Context, intents: &[Intent]) {
-    if !context.caller.is_unrestricted() {
+    if !context.caller.is_unrestricted() && check_writable(&context.node).is_ok() {
         context.database().read_ahead(intents.iter().map(key_of)).await;
     }
 }

@@ -32,8 +32,12 @@ pub fn fit_to(settings: &Settings) -> impl Future<Output = ()> + use<> {
 fn allow_huge_pages(is_allowed: bool) {
     cfg_select! {
         target_os = "linux" => {
+            use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+            /// Whoever has started the process may have ruled them out.
+            static WERE_DISABLED: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
+            let were_disabled = WERE_DISABLED.get_or_init(|| transparent_huge_pages_are_disabled() == Ok(true));
             // If the system refuses, the node only needs more memory or time.
-            let _ = rustix::thread::disable_transparent_huge_pages(!is_allowed);
+            let _ = disable_transparent_huge_pages(*were_disabled || !is_allowed);
         }
         _ => {
             let _ = is_allowed;

@@ -95,7 +95,11 @@ impl KeyHasher {
     }
 
     pub fn hash(&self, record: &RecordId) -> KeyHash {
-        KeyHash(*blake3::keyed_hash(&self.0, &record.encode()).as_bytes())
+        self.hash_encoded(&record.encode())
+    }
+
+    pub fn hash_encoded(&self, record: &[u8]) -> KeyHash {
+        KeyHash(*blake3::keyed_hash(&self.0, record).as_bytes())
     }
 }
 

@@ -224,6 +224,7 @@ proptest! {
         let _ = decode_row_version(&bytes);
         let _ = decode_row_plain_value(&bytes);
         let _ = decode_row_version_head(&bytes);
+        let _ = row_plain_len(&bytes);
         if let Ok(version) = decode(&bytes) {
             prop_assert_eq!(decode(&encode(&version, Format::NEWEST).into()), Ok(version));
         }

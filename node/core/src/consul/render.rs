@@ -26,7 +26,7 @@ impl PairList {
     /// A list with room for so many small pairs.
     pub fn with_capacity(pairs: usize) -> Self {
         Self {
-            text: Vec::with_capacity(pairs * Self::FRAME),
+            text: Vec::with_capacity(pairs * 4 * Self::FRAME),
             keys: String::with_capacity(pairs * Self::FRAME / 2),
             pairs: Vec::with_capacity(pairs),
         }

@@ -4,10 +4,11 @@ use std::iter;
 use std::num::NonZeroU8;
 
 use axum::body::Body;
-use http::{HeaderName, HeaderValue, Response, StatusCode};
+use http::{HeaderName, Response, StatusCode};
 use kvs_core::acks::RequiredAcksError;
 use kvs_core::{Key, RequiredAcks};
 
+use super::short_bytes::header_number;
 use crate::http::openapi::describe::{Description, response_with, text_like};
 use crate::http::request::session;
 use crate::http::{Call, Problem};
@@ -58,9 +59,9 @@ pub(crate) async fn wait(call: &Call, acks: Acks, mut response: Response<Body>) 
     if !copies.are_at_least(needed) {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
-    response.headers_mut().insert(ACKS, HeaderValue::from(copies.nodes));
+    response.headers_mut().insert(ACKS, header_number(copies.nodes as u64));
     if needed.sites > 0 {
-        response.headers_mut().insert(SITES, HeaderValue::from(copies.sites));
+        response.headers_mut().insert(SITES, header_number(copies.sites as u64));
     }
     response
 }

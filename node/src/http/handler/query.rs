@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 use kvs_core::UnixMillis;
 use percent_encoding::percent_decode_str;
+use smallvec::SmallVec;
 
 use crate::http::Problem;
 
@@ -21,7 +22,7 @@ const REPEATABLE: &str = "prefix";
 pub struct Query {
     left: Vec<(String, String)>,
     /// The names that the handler has asked for while any parameter was left.
-    known: Vec<&'static str>,
+    known: SmallVec<[&'static str; 8]>,
 }
 
 impl Query {
@@ -122,7 +123,8 @@ fn parse_time(text: &str) -> Option<UnixMillis> {
 
 fn decode(text: &str, part: &str) -> Result<String, Problem> {
     // In a query, unlike in a path, a plus sign is a space.
-    let text = text.replace('+', " ");
+    let text: Cow<'_, str> =
+        if text.contains('+') { text.replace('+', " ").into() } else { text.into() };
     let decoded = percent_decode_str(&text).decode_utf8().map(Cow::into_owned);
     decoded.map_err(|_bytes| Problem::query(part, "is not UTF-8 once percent-decoded"))
 }

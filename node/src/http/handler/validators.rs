@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use httpdate::HttpDate;
 use kvs_core::{UnixMillis, VersionId};
 
-use super::header_value;
+use super::short_bytes;
 
 /// The value of `If-Match` or `If-None-Match`.
 #[derive(Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub(crate) fn last_modified(written: UnixMillis, now: UnixMillis) -> Option<Head
     let mut date = [0; "Thu, 01 Jan 1970 00:00:00 GMT".len()];
     let time = UNIX_EPOCH + Duration::from_secs(second);
     write!(&mut date[..], "{}", HttpDate::from(time)).ok()?;
-    header_value::of_text(&date)
+    short_bytes::header_value(&date)
 }
 
 /// The date in a conditional header. Malformed and repeated ones are ignored (13.1.3 and 13.1.4).

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::json_body::{essence, is_form, refuse_encoded};
 use super::response::{with_body, with_type};
-use super::{condition, header_value, validators};
+use super::{condition, short_bytes, validators};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 use crate::operations::values::{self, offload_if_large};
@@ -162,7 +162,7 @@ pub(crate) fn written(receipt: &Receipt, status: StatusCode) -> Response<HttpBod
     out.push(b'{');
     write_identity(&mut out, receipt.uuid, receipt.timestamp.millis());
     out.push(b'}');
-    let mut response = with_type("application/json", out);
+    let mut response = with_type("application/json", short_bytes::copy(&out));
     *response.status_mut() = status;
     response.headers_mut().insert(ETAG, tag(receipt.uuid));
     response
@@ -173,5 +173,5 @@ pub(crate) fn tag(uuid: VersionId) -> HeaderValue {
     let mut text = [b'"'; 38];
     uuid.uuid().hyphenated().encode_lower(&mut text[1..37]);
     // Hexadecimal digits, dashes and quotes are always a valid header.
-    header_value::of_text(&text).unwrap_or(HeaderValue::from_static("\"\""))
+    short_bytes::header_value(&text).unwrap_or(HeaderValue::from_static("\"\""))
 }

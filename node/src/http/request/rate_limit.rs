@@ -7,7 +7,7 @@ use kvs_core::rate_limit::RateLimitStatus;
 
 use super::client_address::Transport;
 use crate::auth::rate_limiter::RequestKind;
-use crate::http::handler::header_value::of_number;
+use crate::http::handler::short_bytes::header_number;
 use crate::http::{Access, Problem, Route};
 use crate::node::Node;
 use crate::operations::rate_limit::{limit_key, too_many, whole_seconds};
@@ -88,7 +88,7 @@ fn credentials_hash(headers: &HeaderMap) -> [u8; 32] {
 
 /// Adds the headers that report the limit.
 pub(crate) fn set_headers(status: &RateLimitStatus, headers: &mut HeaderMap) {
-    headers.insert(LIMIT, of_number(status.limit.into()));
-    headers.insert(REMAINING, of_number(status.remaining.into()));
-    headers.insert(RESET, of_number(whole_seconds(status.reset_in)));
+    headers.insert(LIMIT, header_number(status.limit.into()));
+    headers.insert(REMAINING, header_number(status.remaining.into()));
+    headers.insert(RESET, header_number(whole_seconds(status.reset_in)));
 }

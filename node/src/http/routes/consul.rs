@@ -26,8 +26,8 @@ use self::answer::{Answer, Form, Selection};
 pub(crate) use self::error::{ConsulError, ConsulRequest};
 use self::hold::Blocking;
 pub(crate) use self::watches::Watches;
-use crate::http::handler::header_value::of_number;
 use crate::http::handler::query::Query;
+use crate::http::handler::short_bytes::header_number;
 use crate::http::{Call, HandlerResult, Problem, Route};
 use crate::node::Node;
 use crate::operations::{Error, denial, scopes};
@@ -138,9 +138,9 @@ fn check_parameters(node: &Node, query: &mut Query) -> Result<(), ConsulError> {
 
 /// Adds the headers without which some clients fail, also after a 404.
 fn add_headers(node: &Node, headers: &mut HeaderMap, index: u64) {
-    headers.insert(INDEX, of_number(index));
+    headers.insert(INDEX, header_number(index));
     // Also if the node is cut off: it serves, and clients may take `false` for a failure.
     headers.insert(KNOWN_LEADER, HeaderValue::from_static("true"));
     let last_contact = node.cut_off_for().unwrap_or_default().as_millis();
-    headers.insert(LAST_CONTACT, of_number(u64::try_from(last_contact).unwrap_or(u64::MAX)));
+    headers.insert(LAST_CONTACT, header_number(u64::try_from(last_contact).unwrap_or(u64::MAX)));
 }

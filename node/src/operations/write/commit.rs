@@ -1,7 +1,6 @@
 //! Hands writes to the writer, and repeats those whose key has changed since they were checked.
 
-use std::collections::HashSet;
-
+use foldhash::{HashSet, HashSetExt as _};
 use futures_util::TryFutureExt as _;
 use kvs_core::{Key, RecordId, Rejection};
 
@@ -74,7 +73,9 @@ async fn commit_pending(
     intents: &[Intent],
     outcomes: &mut [Option<Outcome>],
 ) -> Result<bool, Error> {
-    let (mut writes, mut written, mut keys) = (Vec::new(), Vec::new(), HashSet::new());
+    let count = intents.len();
+    let (mut writes, mut written) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let mut keys = HashSet::with_capacity(count);
     for (intent, slot) in intents.iter().zip(outcomes) {
         if slot.is_some() || !context.caller.is_unrestricted() && !keys.insert(&intent.key) {
             continue;

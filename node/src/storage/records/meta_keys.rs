@@ -3,11 +3,12 @@
 //! Decoded metadata is never older than the store: the writer drops all of it before a commit that may change any, and
 //! none is kept until that commit has ended.
 
+use std::collections::hash_map::Entry;
 use std::hash::BuildHasher as _;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use foldhash::HashMap;
 use foldhash::fast::FixedState;
+use foldhash::{HashMap, HashSet};
 use kvs_core::access::GoverningMetadata;
 use kvs_core::audit::Subject;
 use kvs_core::fields::{self, Field};
@@ -36,6 +37,8 @@ struct Known {
     changes: u64,
     /// Whether the last of them is in progress.
     is_changing: bool,
+    /// Those of `keys` whose first metadata that commit is about to write.
+    expected: HashSet<u64>,
 }
 
 impl Known {
@@ -186,22 +189,33 @@ impl CommitObserver for MetaKeys {
         known.is_changing = true;
         // Already now, since a reader may find a value of the same commit before the commit is announced.
         for record in records().filter(|record| record.kind == Kind::Meta) {
-            known.keys.entry(hash(record.key.as_str())).or_default();
+            let hash = hash(record.key.as_str());
+            if let Entry::Vacant(entry) = known.keys.entry(hash) {
+                entry.insert(false);
+                known.expected.insert(hash);
+            }
         }
     }
 
     fn committed(&self, outcome: &Outcome) {
         if !outcome.metadata.is_empty() {
-            let keys = &mut self.known_mut().keys;
+            let mut known = self.known_mut();
             for (key, version) in &outcome.metadata {
-                *keys.entry(hash(key.as_str())).or_default() |= sets_defaults(version);
+                let hash = hash(key.as_str());
+                *known.keys.entry(hash).or_default() |= sets_defaults(version);
+                known.expected.remove(&hash);
             }
         }
     }
 
     fn end_group(&self) {
         if self.generation().is_none() {
-            self.known_mut().is_changing = false;
+            let mut known = self.known_mut();
+            known.is_changing = false;
+            // These writes were refused.
+            for hash in std::mem::take(&mut known.expected) {
+                known.keys.remove(&hash);
+            }
         }
     }
 }

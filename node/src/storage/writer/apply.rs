@@ -323,7 +323,13 @@ impl Applier {
 
     /// Logs a committed version if the tamper-evident log is to have it: one that a client wrote here, or a peer's
     /// version of an account.
-    fn log_commit(&self, group: &mut Group<'_>, record: &RecordId, arrival: Arrival, head: &Head) {
+    fn log_commit(
+        &self,
+        group: &mut Group<'_>,
+        (record, key): (&RecordId, &[u8]),
+        arrival: Arrival,
+        head: &Head,
+    ) {
         if group.audit.is_none() {
             return;
         }
@@ -336,7 +342,7 @@ impl Applier {
             }
             (Arrival::FromPeer, ..) => return,
         };
-        let key = Some(self.key_hasher.hash(record));
+        let key = Some(self.key_hasher.hash_encoded(key));
         group.log(EntryContent { event, subject, key, outcome: AuditOutcome::Done });
     }
 
@@ -408,7 +414,7 @@ impl Applier {
                 if version.origin == self.origin {
                     self.list_accepted(group, &key, &current, arrival);
                 }
-                self.log_commit(group, &write.record, arrival, &current.head);
+                self.log_commit(group, (&write.record, &key), arrival, &current.head);
                 if conflict::is_record(&write.record) {
                     self.keep_loser(group, &version);
                 }

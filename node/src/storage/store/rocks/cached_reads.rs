@@ -6,8 +6,8 @@ use super::RocksStore;
 use super::row_cache::Source;
 use crate::storage::store::{Cached, Column, StoreError};
 
-/// Keys that RocksDB searches together (`MultiGetContext::MAX_BATCH_SIZE`).
-const KEYS_AT_ONCE: usize = 32;
+/// Rows that are added to the cache under one lock.
+const ROWS_AT_ONCE: usize = 32;
 
 impl Source for DB {
     fn sequence(&self) -> u64 {
@@ -42,23 +42,23 @@ impl RocksStore {
         }
     }
 
-    /// Leaves out rows that cannot be read. Their errors are for the requests that need them.
+    /// Ends at a row that is too large for the cache, since the next ones may be as large and would be read in vain. It also
+    /// ends at an error, which is for the request that needs the row.
     pub(super) fn read_into_cache(&self, mut keys: Vec<Vec<u8>>) {
         let Ok(family) = self.family(Column::Data) else { return };
         keys.retain(|key| self.row_cache.find(&self.db, key) == Cached::OnDisk);
+        // Neighbours share the blocks of indexes and filters.
         keys.sort_unstable();
         keys.dedup();
-        for keys in keys.chunks(KEYS_AT_ONCE) {
+        let options = ReadOptions::default();
+        for keys in keys.chunks(ROWS_AT_ONCE) {
             let mut filling = self.row_cache.begin_filling();
-            let mut has_large_rows = false;
-            for (key, found) in keys.iter().zip(self.db.batched_multi_get_cf(family, keys, true)) {
-                if let Ok(value) = found {
-                    has_large_rows |= !filling.add(key, value.as_deref());
-                }
-            }
+            let has_all = keys.iter().all(|key| {
+                let found = self.db.get_pinned_cf_opt(family, key, &options);
+                found.is_ok_and(|value| filling.add(key, value.as_deref()))
+            });
             self.row_cache.fill(&self.db, filling, None);
-            // The next ones are probably as large, and would be read in vain.
-            if has_large_rows {
+            if !has_all {
                 return;
             }
         }

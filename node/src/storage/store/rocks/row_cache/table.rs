@@ -21,12 +21,14 @@ pub(super) const MAX_ROW: usize = 32 << 10;
 pub(super) const BULK_ROWS: usize = 256;
 /// Memory that a row or a range takes beside its bytes.
 const OVERHEAD: usize = 160;
-/// The part of the capacity that is freed at once.
-const EVICTED_PART: usize = 256;
+/// The part of the capacity that is freed at once, and the most bytes. All readers wait meanwhile.
+const EVICTED: (usize, usize) = (256, 64 << 10);
+/// The most rows that one eviction passes because they are in use.
+const MAX_SPARED: usize = 4_096;
 /// The part of the capacity that the bounds of ranges may take.
 const RANGES_PART: usize = 8;
 
-/// The most rows and bytes of a list that is read from the cache. A longer one would delay other requests on its thread.
+/// The most rows and bytes of a list that is read from the cache. Writes wait while it is copied.
 const MAX_LIST: (usize, usize) = (1_024, 512 << 10);
 
 /// Whether a list of so many rows and bytes is read from the cache.
@@ -166,6 +168,11 @@ impl Table {
                 self.ranges = Ranges::default();
             }
             self.ranges.add(start, end);
+            // The range tells which keys are absent, and lists need not pass them.
+            let within = RowKey::from_slice(start)..RowKey::from_slice(end);
+            for (key, _) in self.rows.extract_if(within, |_, slot| slot.value.is_none()) {
+                self.row_bytes -= size(&key, None);
+            }
         }
         self.evict();
     }
@@ -220,10 +227,15 @@ impl Table {
         if self.bytes() <= self.capacity {
             return;
         }
-        let wanted = self.capacity - self.capacity / EVICTED_PART;
+        let wanted = self.capacity - (self.capacity / EVICTED.0).min(EVICTED.1);
+        let mut spared = 0;
         while self.bytes() > wanted && !self.rows.is_empty() {
             let from = std::mem::take(&mut self.hand);
-            let is_unused = |_: &RowKey, slot: &mut Slot| !std::mem::take(slot.is_used.get_mut());
+            let is_unused = |_: &RowKey, slot: &mut Slot| {
+                let is_spared = std::mem::take(slot.is_used.get_mut()) && spared < MAX_SPARED;
+                spared += usize::from(is_spared);
+                !is_spared
+            };
             for (key, slot) in self.rows.extract_if(from.., is_unused) {
                 self.row_bytes -= size(&key, slot.value.as_ref());
                 self.forgotten = self.forgotten.max(slot.written);

@@ -133,6 +133,9 @@ fn a_bulk_write_updates_cached_rows_and_adds_none() {
 fn a_range_is_cached_at_its_second_miss_and_stays_complete_during_writes() {
     let fixture = Fixture::new(1 << 20);
     fixture.plant(b"1!", b"old");
+    for absent in 0..2_000 {
+        fixture.get_and(format!("1-{absent}").as_bytes(), || {});
+    }
     fixture.miss(b"1", b"2");
     assert_eq!(fixture.list(b"1", b"2"), None);
     fixture.miss(b"1", b"2");
