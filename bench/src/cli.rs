@@ -2,7 +2,7 @@
 
 use std::{env, path::PathBuf};
 
-use clap::{Args, Parser, Subcommand, builder::RangedU64ValueParser};
+use clap::{ArgAction, Args, Parser, Subcommand, builder::RangedU64ValueParser};
 use kvs_load::workload::{MIN_OBJECT_SIZE, MOST_KEYS};
 use serde::Serialize;
 
@@ -74,8 +74,8 @@ pub struct Options {
     /// Folder with the programs of the other stores
     #[arg(long, default_value_os_t = cache("peers"))]
     pub peers: PathBuf,
-    /// Whether other stores are measured, which they are except in the smoke test.
-    #[arg(skip = true)]
+    /// Measures only KVS and the baseline where a scenario would compare them with other stores
+    #[arg(long = "only-kvs", action = ArgAction::SetFalse, requires = "scenarios")]
     pub other_stores: bool,
     /// Folder on disk for the servers' data
     #[arg(long, default_value_os_t = cache("bench"))]
@@ -164,6 +164,12 @@ mod tests {
     fn named_scenarios_cannot_write_the_page() {
         assert!(parse("--page page.md").is_ok());
         assert!(parse("get --page page.md").is_err());
+    }
+
+    #[test]
+    fn the_page_cannot_be_written_without_other_stores() {
+        assert!(parse("get --only-kvs").is_ok());
+        assert!(parse("--only-kvs").is_err());
     }
 
     #[test]

@@ -228,6 +228,14 @@ mod tests {
     }
 
     #[test]
+    fn two_builds_can_be_compared_without_any_other_server() {
+        let options = options("get --baseline old --only-kvs");
+        for scenario in Scenario::OF_THE_PAGE {
+            assert_eq!(scenario.products(&options), [Product::Kvs, Product::Baseline]);
+        }
+    }
+
+    #[test]
     fn the_smoke_test_needs_no_other_store() {
         let options = Options { other_stores: false, ..options("") };
         for scenario in Scenario::OF_THE_SMOKE_TEST {
