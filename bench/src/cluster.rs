@@ -59,6 +59,10 @@ pub fn endpoints(nodes: &[Server]) -> Vec<Endpoint> {
     nodes.iter().map(Server::endpoint).collect()
 }
 
+pub fn processes<'a>(servers: impl IntoIterator<Item = &'a Server>) -> Vec<u32> {
+    servers.into_iter().map(Server::process).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,6 +5,7 @@ use std::{net::ToSocketAddrs, ops::Range, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 pub use kvs_load::Figures;
 use kvs_load::{
+    Target,
     schedule::{Pace, Window},
     workload::{KeyChoice, Workload},
 };
@@ -15,6 +16,10 @@ use crate::{
     number::count,
     target::{Endpoint, Protocol},
 };
+
+mod usage;
+
+pub use usage::{Usage, run_with_usage};
 
 /// Prefix of all keys.
 pub const PREFIX: &str = "bench";
@@ -53,9 +58,9 @@ pub async fn fill(endpoint: Endpoint, keys: Range<u64>) -> Result<()> {
 }
 
 /// Runs a load. A failed request is an error, since a server that rejects requests would look fast.
-pub async fn run(load: &Load) -> Result<Figures> {
+pub async fn run(load: &kvs_load::Load<impl Target>) -> Result<Figures> {
     let figures = kvs_load::run(load).await?;
-    let name = load.target.protocol.name();
+    let name = load.target.name();
     if let Some(first) = &figures.first_error {
         bail!("{} requests to {name} failed, the first: {first}", figures.errors);
     }
@@ -136,19 +141,36 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_load_whose_requests_fail_is_an_error() {
-        let stub = stub::start().await;
-        let reads_of_missing_keys = Load {
+    fn load_on(stub: &stub::Stub, workload: Workload) -> Load {
+        Load {
             target: endpoint(&format!("http://{}", stub.address)).expect("it is local"),
             others: Vec::new(),
-            workload: workload(10, 100),
-            connections: 1,
+            workload,
+            connections: 2,
             pace: Pace::Closed,
             window: Window { warmup: Duration::ZERO, length: Duration::from_millis(500) },
             threads: 1,
-        };
-        let error = run(&reads_of_missing_keys).await.expect_err("no key was written");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_load_whose_requests_fail_is_an_error() {
+        let stub = stub::start().await;
+        let error = run(&load_on(&stub, workload(10, 100))).await.expect_err("no key was written");
         assert!(error.to_string().contains("failed, the first: answered 404"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn only_the_given_processes_count_toward_the_usage() {
+        let stub = stub::start().await;
+        let load = load_on(&stub, workload(10, 0));
+        let usage_of = async |processes: &[u32]| {
+            run_with_usage(&load, processes).await.expect("the stub accepts writes").1
+        };
+        // The stub runs in this process.
+        let own = usage_of(&[std::process::id()]).await;
+        assert!(own.microseconds_per_request > 1.0 && own.resident_bytes > 65_536.0, "{own:?}");
+        let none = usage_of(&[]).await;
+        assert!(none.microseconds_per_request <= 0.0 && none.resident_bytes <= 0.0, "{none:?}");
     }
 }

@@ -88,6 +88,11 @@ pub fn busy_time(process: u32) -> Result<Duration> {
     busy_time_in(&stat).with_context(|| format!("no processor time in {stat}"))
 }
 
+/// The sum of [`busy_time`] over several processes.
+pub fn busy_time_of_all(processes: &[u32]) -> Result<Duration> {
+    processes.iter().copied().map(busy_time).sum()
+}
+
 /// Fields 14 and 15, in hundredths of a second. Field 2 is a name in parentheses (`proc_pid_stat(5)`).
 fn busy_time_in(stat: &str) -> Option<Duration> {
     let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);

@@ -23,9 +23,11 @@ pub fn grouped(number: f64) -> String {
     text
 }
 
-/// Formats microseconds with a suitable unit: `850 µs`, `1.25 ms`, `2.10 s`.
+/// Formats microseconds with a suitable unit: `32.5 µs`, `850 µs`, `1.25 ms`, `2.10 s`.
 pub fn latency(microseconds: f64) -> String {
-    if microseconds < 1_000.0 {
+    if microseconds < 100.0 {
+        format!("{microseconds:.1} µs")
+    } else if microseconds < 1_000.0 {
         format!("{microseconds:.0} µs")
     } else if microseconds < 1_000_000.0 {
         format!("{:.2} ms", microseconds / 1_000.0)
@@ -58,6 +60,7 @@ mod tests {
 
     #[test]
     fn latencies_choose_their_unit() {
+        assert_eq!(latency(32.46), "32.5 µs");
         assert_eq!(latency(850.0), "850 µs");
         assert_eq!(latency(1_250.0), "1.25 ms");
         assert_eq!(latency(2_100_000.0), "2.10 s");

@@ -60,35 +60,40 @@ fn summary(comparison: &Comparison) -> Option<String> {
 
 /// Whether `other` was faster in all rounds, in none, or (`Equal`) in some.
 fn rank(other: &Measurement, ours: &Measurement) -> Option<Ordering> {
-    Some(match ratio(other, ours)? {
+    Some(match Spread::of_ratios(&other.throughputs(), &ours.throughputs())? {
         Spread { min, .. } if min > 1.0 => Ordering::Greater,
         Spread { max, .. } if max <= 1.0 => Ordering::Less,
         _ => Ordering::Equal,
     })
 }
 
-fn ratio(measurement: &Measurement, reference: &Measurement) -> Option<Spread> {
-    Spread::of_ratios(&measurement.throughputs(), &reference.throughputs())
-}
-
 fn comparison(Comparison { title, measurements }: &Comparison) -> String {
     let Some(first) = measurements.first() else { return String::new() };
     let rows = measurements.iter().enumerate().map(|(place, one)| {
         let latency = |quantile: fn(Latency) -> f64| {
-            let rounds = one.rounds.iter().filter_map(|round| round.reads.or(round.writes));
-            let median = Spread::of(rounds.map(quantile)).map(|spread| spread.median);
-            median.map(|median| Unit::Microseconds.format(median)).unwrap_or_default()
+            let figures = one.rounds.iter().map(|round| &round.figures);
+            let latencies = figures.filter_map(|figures| figures.reads.or(figures.writes));
+            median(latencies.map(quantile), Unit::Microseconds)
+        };
+        let relative = |figures: fn(&Measurement) -> Vec<f64>| {
+            let ratios = Spread::of_ratios(&figures(one), &figures(first));
+            with_range(ratios.filter(|_| place > 0), Unit::Times)
         };
         vec![
             one.name.clone(),
             figure(&one.throughputs(), Unit::PerSecond),
-            with_range(ratio(one, first).filter(|_| place > 0), Unit::Times),
+            relative(Measurement::throughputs),
             latency(|latency| latency.p50),
             latency(|latency| latency.p99),
+            median(one.processor_times(), Unit::Microseconds),
+            relative(Measurement::processor_times),
+            median(one.rounds.iter().map(|round| round.usage.resident_bytes), Unit::Bytes),
         ]
     });
     let relative = format!("Relative to {}", first.name);
-    table(&[title, "Keys per second", &relative, "p50", "p99"], "---:", rows)
+    let speed = [title, "Keys per second", &relative, "p50", "p99"];
+    let usage = ["Processor time per request", &relative, "Memory"];
+    table(&[&speed[..], &usage].concat(), "---:", rows)
 }
 
 /// A row for each reading, and a column for each product.
@@ -146,9 +151,18 @@ fn method(run: &Run) -> String {
          - Every server flushes a write to disk before it acknowledges it. Values have \
          {VALUE_SIZE} bytes, and keys are chosen at random. Clients connect over loopback, without \
          TLS.\n\
-         - The servers take turns, and each round starts with a different one. A figure is the \
-         median of the rounds, followed by their range. Ratios are calculated within each round. \
-         p50 and p99 are the median and the 99th percentile of the latencies in a round.\n\
+         - The servers take turns, and each round starts with a different one. A turn ends once its \
+         server is idle. A figure is the median of the rounds, and parentheses contain their \
+         range. Ratios are calculated within each round. p50 and p99 are the median and the 99th \
+         percentile of the latencies in a round.\n\
+         - Processor time is what the server used in user and kernel mode during the measured \
+         seconds, according to `/proc`. It leaves out the load generator, the threads of the \
+         kernel, and background work that the server does later. A whole batch or list counts as \
+         one request, so divide by its length to get the time per key.\n\
+         - Memory is the resident memory of the server after its turn. It includes the pages of \
+         mapped files, such as the program and the database of etcd, but not the rest of the page \
+         cache. Under writes, a faster server has stored more, so the tables of reads compare \
+         memory best. For a cluster, processor time and memory are sums over its servers.\n\
          - Unless a rate is given, each connection sends its next request as soon as it has the \
          response to the previous one.\n\
          - The run fails if a single request fails, for example because of a rate limit.\n\n\
@@ -172,6 +186,10 @@ fn figure(rounds: &[f64], unit: Unit) -> String {
         return OVER_LIMITS.to_owned();
     }
     with_range(Spread::of(rounds.iter().copied()), unit)
+}
+
+fn median(rounds: impl IntoIterator<Item = f64>, unit: Unit) -> String {
+    Spread::of(rounds).map(|spread| unit.format(spread.median)).unwrap_or_default()
 }
 
 /// The median, followed by the range unless all rounds had the same result.

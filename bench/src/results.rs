@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     cli::Options,
     console::note,
-    load::Figures,
+    load::{Figures, Usage},
     machine::Machine,
     number::{bytes, grouped, latency},
     server::Product,
@@ -38,7 +38,7 @@ pub struct Section {
     pub readings: Vec<Reading>,
 }
 
-/// Throughput and latency of servers that took turns. Ratios refer to the first.
+/// Throughput, latency and usage of servers that took turns. Ratios refer to the first.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
     /// The workload, such as "GET, 64 connections".
@@ -52,7 +52,16 @@ pub struct Measurement {
     pub name: String,
     pub product: Product,
     /// Empty if the limits of the server do not allow the measurement.
-    pub rounds: Vec<Figures>,
+    pub rounds: Vec<Round>,
+}
+
+/// The results of one server or cluster in one round.
+#[derive(Debug, Serialize)]
+pub struct Round {
+    #[serde(flatten)]
+    pub figures: Figures,
+    #[serde(flatten)]
+    pub usage: Usage,
 }
 
 /// Any other figure, in all rounds.
@@ -110,7 +119,12 @@ impl Section {
 impl Measurement {
     /// Keys per second in each round.
     pub fn throughputs(&self) -> Vec<f64> {
-        self.rounds.iter().map(|figures| figures.keys_per_second).collect()
+        self.rounds.iter().map(|round| round.figures.keys_per_second).collect()
+    }
+
+    /// Microseconds of processor time per request in each round.
+    pub fn processor_times(&self) -> Vec<f64> {
+        self.rounds.iter().map(|round| round.usage.microseconds_per_request).collect()
     }
 }
 

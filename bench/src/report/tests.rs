@@ -1,8 +1,12 @@
 use super::*;
-use crate::{cli, load::Figures};
+use crate::{
+    cli,
+    load::{Figures, Usage},
+    results::Round,
+};
 
 fn compared(rates: &[(Product, [f64; 3])]) -> Comparison {
-    let round = |rate| Figures {
+    let figures = |rate| Figures {
         requests_per_second: rate,
         keys_per_second: rate,
         reads: Some(Latency { count: 1, p50: 500.0, p90: 0.0, p99: 2_000.0, p999: 0.0, max: 0.0 }),
@@ -10,6 +14,13 @@ fn compared(rates: &[(Product, [f64; 3])]) -> Comparison {
         errors: 0,
         first_error: None,
         given_up: 0,
+    };
+    let round = |rate: f64| Round {
+        figures: figures(rate),
+        usage: Usage {
+            microseconds_per_request: 6_000.0 / rate,
+            resident_bytes: rate * 1_048_576.0,
+        },
     };
     let measurements = rates.iter().map(|&(product, rates)| Measurement {
         name: product.name().to_owned(),
@@ -42,10 +53,10 @@ fn the_summary_is_only_about_other_stores() {
 #[test]
 fn a_comparison_has_medians_ranges_and_ratios() {
     let expected = "\
-| GET | Keys per second | Relative to KVS | p50 | p99 |
-| --- | ---: | ---: | ---: | ---: |
-| KVS | 100/s (100/s to 200/s) |  | 500 µs | 2.00 ms |
-| Redis | 300/s (200/s to 400/s) | 2.00 × (1.50 × to 4.00 ×) | 500 µs | 2.00 ms |
+| GET | Keys per second | Relative to KVS | p50 | p99 | Processor time per request | Relative to KVS | Memory |
+| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |
+| KVS | 100/s (100/s to 200/s) |  | 500 µs | 2.00 ms | 60.0 µs |  | 100 MiB |
+| Redis | 300/s (200/s to 400/s) | 2.00 × (1.50 × to 4.00 ×) | 500 µs | 2.00 ms | 20.0 µs | 0.50 × (0.25 × to 0.67 ×) | 300 MiB |
 
 ";
     assert_eq!(comparison(&compared(&[KVS, (Product::Redis, FASTER)])), expected);
@@ -77,7 +88,7 @@ fn a_row_says_that_the_limits_of_a_server_prevented_it() {
     let mut both = compared(&[KVS, (Product::Baseline, FASTER)]);
     both.measurements[1].rounds.clear();
     let table = comparison(&both);
-    assert!(table.contains("| Baseline | refused by its limits |  |  |  |"), "{table}");
+    assert!(table.contains("| Baseline | refused by its limits |  |  |  |  |  |  |\n"), "{table}");
 }
 
 #[test]

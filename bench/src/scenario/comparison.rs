@@ -130,6 +130,7 @@ impl<'a> Bench<'a> {
     async fn fill(&self, keys: Range<u64>) -> Result<()> {
         for server in &self.servers {
             load::fill(server.endpoint(), keys.clone()).await?;
+            server.wait_until_idle().await?;
         }
         Ok(())
     }

@@ -54,8 +54,8 @@ pub(super) async fn measure(options: &Options, products: &[Product]) -> Result<S
     let title = format!("Lists of {LENGTH}, {CONNECTIONS} connections");
     compare(options, &mut section, title, &cases).await?;
     // The load generator takes each response for one key.
-    for figures in section.comparisons[0].measurements.iter_mut().flat_map(|one| &mut one.rounds) {
-        figures.keys_per_second *= float(LENGTH);
+    for round in section.comparisons[0].measurements.iter_mut().flat_map(|one| &mut one.rounds) {
+        round.figures.keys_per_second *= float(LENGTH);
     }
     Ok(section)
 }

@@ -1,23 +1,17 @@
 //! Measures servers in interleaved rounds.
 
-use std::time::Duration;
-
 use anyhow::Result;
-use tokio::time::sleep;
 
 use crate::{
     cli::Options,
-    cluster::wait_until_equal,
+    cluster::{processes, wait_until_equal},
     console::note,
-    load::{self, Figures, Load},
+    load::{Load, run_with_usage},
     number::grouped,
-    results::{Comparison, Measurement, Section, Unit},
+    results::{Comparison, Measurement, Round, Section, Unit},
     server::Server,
     target::Protocol,
 };
-
-/// Pause before each load, in which servers finish background work.
-const PAUSE: Duration = Duration::from_millis(300);
 
 /// A load that is measured in every round.
 pub(super) struct Case<'a> {
@@ -49,15 +43,20 @@ impl<'a> Case<'a> {
     }
 
     /// Returns `None` if the limits of the server refuse the streams.
-    async fn run(&self) -> Result<Option<Figures>> {
+    async fn run(&self) -> Result<Option<Round>> {
         if self.idle_streams == 0 {
-            return load::run(&self.load).await.map(Some);
+            return self.run_load().await.map(Some);
         }
         let node = &self.servers[0];
         let Some(streams) = node.open_streams(self.idle_streams).await? else { return Ok(None) };
-        let figures = load::run(&self.load).await?;
+        let round = self.run_load().await?;
         node.close_streams(streams).await?;
-        Ok(Some(figures))
+        Ok(Some(round))
+    }
+
+    async fn run_load(&self) -> Result<Round> {
+        let (figures, usage) = run_with_usage(&self.load, &processes(self.servers)).await?;
+        Ok(Round { figures, usage })
     }
 }
 
@@ -76,22 +75,18 @@ pub(super) async fn compare(
     let mut measurements: Vec<Measurement> = cases.iter().map(empty).collect();
     for place in turns(options.rounds, cases.len()) {
         let case @ Case { name, servers, .. } = &cases[place];
-        sleep(PAUSE).await;
-        let Some(figures) = case.run().await? else { continue };
-        note(&format!("  {title}: {name}: {}/s", grouped(figures.keys_per_second)));
-        measurements[place].rounds.push(figures);
-        if servers.len() == 1 {
-            continue;
-        }
-        // A backlog would flatter this cluster, and slow down the next case.
-        if servers[0].product.is_other_store() {
-            for server in *servers {
-                server.wait_until_idle().await?;
-            }
-        } else {
+        let Some(round) = case.run().await? else { continue };
+        note(&format!("  {title}: {name}: {}/s", grouped(round.figures.keys_per_second)));
+        measurements[place].rounds.push(round);
+        // A backlog would flatter a cluster.
+        if servers.len() > 1 && !servers[0].product.is_other_store() {
             let seconds = wait_until_equal(*servers).await?.as_secs_f64();
             let name = "Time after a round until all nodes have the same data";
             section.add(servers[0].product, name, Unit::Seconds, seconds);
+        }
+        // Background work, such as a compaction, would slow down the next case.
+        for server in *servers {
+            server.wait_until_idle().await?;
         }
     }
     section.comparisons.push(Comparison { title, measurements });
