@@ -21,6 +21,7 @@ mod bootstrap;
 mod bulk;
 mod comparison;
 mod edges;
+mod empty;
 mod fan_out;
 mod growth;
 mod idle_streams;
@@ -53,6 +54,8 @@ pub enum Scenario {
     Batch,
     /// Lists of 100 keys, beside Consul
     List,
+    /// Memory of an empty, idle server, beside other stores
+    Empty,
     /// Durable puts beside streams of another prefix, and the memory of a stream
     IdleStreams,
     /// Time until one change has reached all watchers, beside Consul
@@ -101,11 +104,12 @@ pub enum Scenario {
 
 impl Scenario {
     /// Together, these must take less than 30 minutes on two cores.
-    pub const OF_THE_PAGE: [Self; 10] = [
+    pub const OF_THE_PAGE: [Self; 11] = [
         Self::Put,
         Self::Get,
         Self::Batch,
         Self::List,
+        Self::Empty,
         Self::IdleStreams,
         Self::FanOut,
         Self::ClusterMajority,
@@ -114,10 +118,11 @@ impl Scenario {
         Self::ClusterSessions,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 8] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 9] = [
         Self::Guarded,
         Self::Bare,
         Self::List,
+        Self::Empty,
         Self::IdleStreams,
         Self::FanOut,
         Self::ClusterMajority,
@@ -132,6 +137,7 @@ impl Scenario {
             Self::Get | Self::Bare => comparison::get(options, products).await,
             Self::Batch => comparison::batch(options, products).await,
             Self::List => lists::measure(options, products).await,
+            Self::Empty => empty::measure(options, products).await,
             Self::IdleStreams => idle_streams::measure(options, products).await,
             Self::FanOut => fan_out::measure(options, products).await,
             Self::ClusterMajority => majority::measure(options, products).await,
@@ -166,7 +172,7 @@ impl Scenario {
             Self::Guarded => &[Unguarded],
             Self::Bare => &[Bare],
             _ if !options.other_stores => &[],
-            Self::Put | Self::Get => &[Etcd, Consul, Redis, Nats],
+            Self::Put | Self::Get | Self::Empty => &[Etcd, Consul, Redis, Nats],
             Self::PutTmpfs | Self::Keys => &[Etcd, Redis, Nats],
             Self::Connections => &[Etcd, EtcdGateway, Redis, Nats],
             Self::Batch => &[Etcd, Redis],
