@@ -20,6 +20,7 @@ mod scenario;
 mod server;
 mod stats;
 mod target;
+mod tls;
 mod watchers;
 
 use std::{env, fs, process::ExitCode};

@@ -149,8 +149,8 @@ fn method(run: &Run) -> String {
          installs Consul from conda-forge, whose version is several years old. Later versions may \
          be faster.\n\
          - Every server flushes a write to disk before it acknowledges it. Values have \
-         {VALUE_SIZE} bytes, and keys are chosen at random. Clients connect over loopback, without \
-         TLS.\n\
+         {VALUE_SIZE} bytes, and keys are chosen at random. Clients connect over loopback. Only \
+         rows named \"TLS\" encrypt their requests, and their handshakes precede the measurement.\n\
          - The servers take turns, and each round starts with a different one. A turn ends once its \
          server is idle. A figure is the median of the rounds, and parentheses contain their \
          range. Ratios are calculated within each round. p50 and p99 are the median and the 99th \

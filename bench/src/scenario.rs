@@ -78,6 +78,8 @@ pub enum Scenario {
     Baseline,
     /// Cost of authentication, rate limits and the audit log
     Guarded,
+    /// Cost of TLS
+    Tls,
     /// Reads, beside an HTTP handler that stores nothing
     Bare,
     /// Reads while another client sends invalid tokens
@@ -118,8 +120,9 @@ impl Scenario {
         Self::ClusterSessions,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 9] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 10] = [
         Self::Guarded,
+        Self::Tls,
         Self::Bare,
         Self::List,
         Self::Empty,
@@ -151,7 +154,9 @@ impl Scenario {
             }
             Self::Connections => comparison::by_connections(options, products).await,
             Self::Keys => comparison::by_keys(options, products).await,
-            Self::Baseline | Self::Guarded => comparison::variants(options, products).await,
+            Self::Baseline | Self::Guarded | Self::Tls => {
+                comparison::variants(options, products).await
+            }
             Self::Attack => attack::measure(options, products).await,
             Self::Growth => growth::measure(options, products).await,
             Self::ClusterRepair => repair::measure(options, products).await,
@@ -167,12 +172,16 @@ impl Scenario {
 
     /// What it measures: KVS, the baseline if there is one, and others.
     fn products(self, options: &Options) -> Vec<Product> {
-        use Product::{Bare, Baseline, Consul, Etcd, EtcdGateway, Kvs, Nats, Redis, Unguarded};
+        use Product::{
+            Bare, Baseline, Consul, Etcd, EtcdGateway, Kvs, Nats, Redis, Tls, Unguarded,
+        };
         let others: &[Product] = match self {
             Self::Guarded => &[Unguarded],
+            Self::Tls => &[Tls],
             Self::Bare => &[Bare],
             _ if !options.other_stores => &[],
-            Self::Put | Self::Get | Self::Empty => &[Etcd, Consul, Redis, Nats],
+            Self::Put | Self::Get => &[Tls, Etcd, Consul, Redis, Nats],
+            Self::Empty => &[Etcd, Consul, Redis, Nats],
             Self::PutTmpfs | Self::Keys => &[Etcd, Redis, Nats],
             Self::Connections => &[Etcd, EtcdGateway, Redis, Nats],
             Self::Batch => &[Etcd, Redis],

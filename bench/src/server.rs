@@ -58,7 +58,7 @@ impl Server {
     pub async fn start(product: Product, options: &Options) -> Result<Self> {
         let mut server = Self::spawn(product, options, free_ports()?, &[], None)?;
         server.wait_until_ready(START_TIMEOUT).await?;
-        if matches!(product, Product::Kvs | Product::Baseline) {
+        if matches!(product, Product::Kvs | Product::Baseline | Product::Tls) {
             server.tokens = Some(server.create_user().await?);
         }
         Ok(server)
@@ -154,9 +154,8 @@ impl Server {
     }
 
     pub async fn connect_as_root(&self) -> Result<HttpConnection> {
-        let mut connection = HttpConnection::connect(self.endpoint().address).await?;
-        connection.set_token(self.tokens.map(|tokens| tokens.root));
-        Ok(connection)
+        let token = self.tokens.map(|tokens| tokens.root);
+        Ok(HttpConnection::to(Endpoint { token, ..self.endpoint() }).await?)
     }
 
     /// The value of a metric without labels.

@@ -32,6 +32,8 @@ use redis::RedisConnection;
 pub enum Protocol {
     /// KVS over HTTP/1.1.
     Kvs,
+    /// KVS over HTTP/1.1 and TLS.
+    KvsTls,
     /// etcd over gRPC.
     EtcdGrpc,
     /// etcd over its JSON gateway.
@@ -49,6 +51,7 @@ impl Protocol {
     pub fn name(self) -> &'static str {
         match self {
             Self::Kvs => "KVS",
+            Self::KvsTls => "KVS, TLS",
             Self::EtcdGrpc => "etcd",
             Self::EtcdGateway => "etcd, JSON gateway",
             Self::Consul => "Consul",
@@ -61,6 +64,7 @@ impl Protocol {
     pub fn requests(self) -> &'static str {
         match self {
             Self::Kvs => "`GET` and `PUT` of `/kv/KEY` over HTTP/1.1",
+            Self::KvsTls => "`GET` and `PUT` of `/kv/KEY` over HTTP/1.1 and TLS 1.3",
             Self::EtcdGrpc => "`Range` (linearizable, the default) and `Put` over gRPC",
             Self::EtcdGateway => "`/v3/kv/range` and `/v3/kv/put` over HTTP/1.1",
             Self::Consul => "`GET` (default consistency) and `PUT` of `/v1/kv/KEY` over HTTP/1.1",
@@ -86,7 +90,9 @@ impl Endpoint {
     pub async fn connect(self) -> Result<AnyConnection, TargetError> {
         let address = self.address;
         Ok(match self.protocol {
-            Protocol::Kvs => AnyConnection::Kvs(KvsConnection::connect(self).await?),
+            Protocol::Kvs | Protocol::KvsTls => {
+                AnyConnection::Kvs(KvsConnection::connect(self).await?)
+            }
             Protocol::EtcdGrpc => AnyConnection::Grpc(GrpcConnection::connect(address).await?),
             Protocol::EtcdGateway => {
                 AnyConnection::Gateway(GatewayConnection(HttpConnection::connect(address).await?))
@@ -100,7 +106,7 @@ impl Endpoint {
     /// Fails unless the server is ready; creates what the benchmark requires there.
     pub async fn prepare(self) -> Result<(), TargetError> {
         match self.protocol {
-            Protocol::Kvs => KvsConnection::connect(self).await?.ready().await,
+            Protocol::Kvs | Protocol::KvsTls => KvsConnection::connect(self).await?.ready().await,
             Protocol::Nats => NatsConnection::create_bucket(self.address).await,
             Protocol::EtcdGrpc | Protocol::EtcdGateway | Protocol::Consul | Protocol::Redis => {
                 let probe = Bytes::from_static(br#"{"v":""}"#);

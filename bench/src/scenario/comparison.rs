@@ -17,6 +17,7 @@ use crate::{
     number::{count, grouped},
     results::Section,
     server::{Product, Server},
+    target::Protocol,
 };
 
 /// Puts per batch, and the number of connections that send batches.
@@ -36,6 +37,7 @@ pub(super) async fn put(options: &Options, products: &[Product]) -> Result<Secti
     );
     let mut bench = Bench::start(options, products, Section::new("Writes", method)).await?;
     bench.compare(workload(keys, 0), CONNECTIONS).await?;
+    bench.servers.retain(|server| server.product != Product::Tls);
     bench.compare(workload(keys, 0), 1).await?;
     Ok(bench.section)
 }
@@ -151,7 +153,7 @@ impl<'a> Bench<'a> {
             let (name, servers) = (server.product.name(), slice::from_ref(server));
             let load = self.options.load(servers, workload.clone(), connections);
             cases.push(Case::new(name, servers, load.clone()));
-            if has_consul && !server.product.is_other_store() {
+            if has_consul && server.product.protocol() == Protocol::Kvs {
                 let case = Case::new(format!("{name}, Consul API"), servers, load);
                 cases.push(case.through_consul_api());
             }

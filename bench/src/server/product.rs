@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use crate::{cli::Options, machine::first_line, target::Protocol};
+use crate::{cli::Options, machine::first_line, target::Protocol, tls};
 
 /// A measured product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -17,6 +17,8 @@ pub enum Product {
     Kvs,
     /// The program of `--baseline`, with its default settings.
     Baseline,
+    /// KVS with TLS for clients.
+    Tls,
     /// KVS without authentication, rate limits and the audit log.
     Unguarded,
     /// The handler of [`crate::bare`].
@@ -45,20 +47,24 @@ impl Product {
             Self::Baseline => "Baseline",
             Self::Unguarded => "KVS, unguarded",
             Self::Bare => "Bare HTTP handler",
-            Self::Etcd | Self::EtcdGateway | Self::Consul | Self::Redis | Self::Nats => {
-                self.protocol().name()
-            }
+            Self::Tls
+            | Self::Etcd
+            | Self::EtcdGateway
+            | Self::Consul
+            | Self::Redis
+            | Self::Nats => self.protocol().name(),
         }
     }
 
     pub fn is_other_store(self) -> bool {
-        self.protocol() != Protocol::Kvs
+        !matches!(self.protocol(), Protocol::Kvs | Protocol::KvsTls)
     }
 
     /// Its settings, as the page describes them.
     pub fn settings(self) -> &'static str {
         match self {
             Self::Kvs | Self::Baseline => "Defaults",
+            Self::Tls => "Defaults, and a self-signed certificate",
             Self::Unguarded => "Without authentication, rate limits and the audit log",
             Self::Bare => "A handler of axum",
             Self::Etcd | Self::EtcdGateway => "A quota of 8 GiB",
@@ -80,6 +86,7 @@ impl Product {
     pub fn protocol(self) -> Protocol {
         match self {
             Self::Kvs | Self::Baseline | Self::Unguarded | Self::Bare => Protocol::Kvs,
+            Self::Tls => Protocol::KvsTls,
             Self::Etcd => Protocol::EtcdGrpc,
             Self::EtcdGateway => Protocol::EtcdGateway,
             Self::Consul => Protocol::Consul,
@@ -92,7 +99,9 @@ impl Product {
     pub(super) fn program(self, options: &Options) -> Result<PathBuf> {
         let peer = |name| (options.peers.join(name), "install it with bench/peers/install.sh");
         let (program, advice) = match self {
-            Self::Kvs | Self::Unguarded => (options.kvs.clone(), "name it with KVS_BIN"),
+            Self::Kvs | Self::Tls | Self::Unguarded => {
+                (options.kvs.clone(), "name it with KVS_BIN")
+            }
             Self::Baseline => {
                 let program = options.baseline.clone();
                 (program.context("this scenario requires --baseline")?, "check --baseline")
@@ -127,13 +136,17 @@ impl Product {
             fs::write(folder.join(name), text).map(|()| words(&format!("{command} {name}")))
         };
         match self {
-            Self::Kvs | Self::Baseline | Self::Unguarded => {
+            Self::Kvs | Self::Baseline | Self::Tls | Self::Unguarded => {
+                let variant = match self {
+                    Self::Tls => tls::install(folder)?,
+                    Self::Unguarded => UNGUARDED,
+                    _ => "",
+                };
                 let settings = format!(
                     "port: {clients}\npeer_port: {peers}\nbind_address: 127.0.0.1\n\
-                     data_dir: data\nbackup_target: {}\nseed_nodes: [{}]\n{}{}\n",
+                     data_dir: data\nbackup_target: {}\nseed_nodes: [{}]\n{variant}{}\n",
                     folder.join("backups").display(),
                     list(others, |seed| format!("\"peer://127.0.0.1:{}\"", seed.peers)),
-                    if self == Self::Unguarded { UNGUARDED } else { "" },
                     options.set.join("\n"),
                 );
                 // Nodes distinguish instances by the name of this file.

@@ -44,9 +44,7 @@ impl Connection for ConsulConnection {
 
 impl ConsulConnection {
     pub async fn connect(endpoint: Endpoint) -> Result<Self, TargetError> {
-        let mut connection = HttpConnection::connect(endpoint.address).await?;
-        connection.set_token(endpoint.token);
-        Ok(Self { connection, suffix: endpoint.suffix })
+        Ok(Self { connection: HttpConnection::to(endpoint).await?, suffix: endpoint.suffix })
     }
 
     /// Reads a key and returns the whole response, with its headers.

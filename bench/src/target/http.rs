@@ -5,6 +5,7 @@
 //! the machine that it shares with the server.
 
 use std::{
+    fmt::Debug,
     future::poll_fn,
     net::SocketAddr,
     pin::{Pin, pin},
@@ -19,9 +20,13 @@ use hyper::{
     header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
 
-use super::TargetError;
+use super::{Endpoint, Protocol, TargetError};
+use crate::tls;
 
 /// Header with which nodes of KVS know what a client has written and read.
 pub const KVS_SESSION: HeaderName = HeaderName::from_static("kvs-session");
@@ -29,7 +34,12 @@ pub const KVS_SESSION: HeaderName = HeaderName::from_static("kvs-session");
 /// Maximum length of a response body in errors.
 const MAX_ERROR_BODY: usize = 300;
 
-type Driver = Pin<Box<Connection<TokioIo<TcpStream>, Full<Bytes>>>>;
+type Driver = Pin<Box<Connection<TokioIo<Box<dyn Stream>>, Full<Bytes>>>>;
+
+/// A TCP connection, with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 
 /// A connection to an HTTP server.
 #[derive(Debug)]
@@ -45,10 +55,22 @@ pub struct HttpConnection {
 pub(super) type Response = hyper::Response<Bytes>;
 
 impl HttpConnection {
-    /// Connects with `TCP_NODELAY`, like all clients here.
+    /// Connects without TLS and without a token.
     pub async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
-        let stream =
-            dial(address).await.map_err(|source| TargetError::Connect { address, source })?;
+        Self::open(address, false).await
+    }
+
+    /// Connects with the token of the endpoint, and with TLS if its protocol has it.
+    pub async fn to(endpoint: Endpoint) -> Result<Self, TargetError> {
+        let mut connection =
+            Self::open(endpoint.address, endpoint.protocol == Protocol::KvsTls).await?;
+        connection.set_token(endpoint.token);
+        Ok(connection)
+    }
+
+    async fn open(address: SocketAddr, with_tls: bool) -> Result<Self, TargetError> {
+        let stream = dial(address, with_tls).await;
+        let stream = stream.map_err(|source| TargetError::Connect { address, source })?;
         let (sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
         let host = HeaderValue::try_from(address.to_string()).expect("an address is printable");
         Ok(Self { sender, driver: Box::pin(driver), host, authorization: None, session: None })
@@ -113,10 +135,12 @@ impl HttpConnection {
     }
 }
 
-async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
+/// Connects with `TCP_NODELAY`, like all clients here.
+async fn dial(address: SocketAddr, with_tls: bool) -> std::io::Result<Box<dyn Stream>> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    Ok(stream)
+    // Without a box, the state of the handshake would enlarge the future of every caller.
+    Ok(if with_tls { Box::new(Box::pin(tls::handshake(stream)).await?) } else { Box::new(stream) })
 }
 
 /// The error for a response with this status.

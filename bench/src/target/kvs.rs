@@ -48,9 +48,7 @@ impl Connection for KvsConnection {
 
 impl KvsConnection {
     pub async fn connect(endpoint: Endpoint) -> Result<Self, TargetError> {
-        let mut connection = HttpConnection::connect(endpoint.address).await?;
-        connection.set_token(endpoint.token);
-        Ok(Self { connection, suffix: endpoint.suffix })
+        Ok(Self { connection: HttpConnection::to(endpoint).await?, suffix: endpoint.suffix })
     }
 
     /// Sends this `Kvs-Session` with every request, so that the node waits for what the client has seen.
