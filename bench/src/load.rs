@@ -111,7 +111,7 @@ fn endpoint(url: &str) -> Result<Endpoint> {
         address.ip().is_loopback(),
         "{address} is not on this machine; only local servers can be loaded"
     );
-    Ok(Endpoint { protocol, address, token: None, suffix: "" })
+    Ok(Endpoint::new(protocol, address))
 }
 
 #[cfg(test)]

@@ -55,9 +55,7 @@ fn value_of(text: &str, name: &str, mark: char) -> String {
 }
 
 fn memory(meminfo: &str) -> String {
-    let total = value_of(meminfo, "MemTotal", ':');
-    let kibibytes = total.trim_end_matches("kB").trim().parse::<f64>();
-    kibibytes.map_or(total, |kibibytes| bytes(kibibytes * 1024.0))
+    bytes_in(meminfo, "MemTotal").map_or_else(|_missing| "unknown".to_owned(), bytes)
 }
 
 /// The innermost mount point applies; of two on the same folder, the later one.
@@ -72,8 +70,22 @@ fn filesystem_of(mounts: &str, folder: &Path) -> String {
 
 /// Resident memory of a process in bytes.
 pub fn resident_bytes(process: u32) -> Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    Ok(value_of(&status, "VmRSS", ':').trim_end_matches(" kB").parse::<f64>()? * 1024.0)
+    bytes_in(&status(process)?, "VmRSS")
+}
+
+/// The highest resident memory that a process has had, in bytes.
+pub fn peak_resident_bytes(process: u32) -> Result<f64> {
+    bytes_in(&status(process)?, "VmHWM")
+}
+
+fn status(process: u32) -> Result<String> {
+    Ok(fs::read_to_string(format!("/proc/{process}/status"))?)
+}
+
+/// The size in a line of `/proc` such as `VmRSS: 12 kB`, whose unit stands for 1,024 bytes.
+fn bytes_in(text: &str, name: &str) -> Result<f64> {
+    let kibibytes = value_of(text, name, ':').trim_end_matches(" kB").parse::<f64>();
+    Ok(kibibytes.with_context(|| format!("the system reports no {name}"))? * 1024.0)
 }
 
 /// Bytes that a process has written to disks.
@@ -181,6 +193,13 @@ mod tests {
     fn busy_time_is_that_in_the_program_and_in_the_kernel() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 90 0 0 0 120 30 5 5 20 0 1";
         assert_eq!(busy_time_in(stat), Some(Duration::from_millis(1_500)));
+    }
+
+    #[test]
+    fn sizes_are_found_by_name_and_converted_to_bytes() {
+        let status = "Name:\tkvs\nVmHWM:\t    2048 kB\nVmRSS:\t       3 kB\n";
+        let sizes = ["VmHWM", "VmRSS", "VmSwap"].map(|name| bytes_in(status, name).ok());
+        assert_eq!(sizes, [Some(2_097_152.0), Some(3_072.0), None]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::{
 };
 
 mod attack;
+mod bench;
 mod bootstrap;
 mod bulk;
 mod comparison;
@@ -25,6 +26,7 @@ mod empty;
 mod fan_out;
 mod growth;
 mod idle_streams;
+mod large_store;
 mod lists;
 mod majority;
 mod overwrites;
@@ -52,8 +54,10 @@ pub enum Scenario {
     Get,
     /// Batches of durable puts, beside other stores
     Batch,
-    /// Lists of 100 keys, beside Consul
+    /// Lists of 100 keys, beside etcd and Consul
     List,
+    /// Reads, lists and durable puts with 1,000,000 keys, beside etcd and Consul
+    LargeStore,
     /// Memory of an empty, idle server, beside other stores
     Empty,
     /// Durable puts beside streams of another prefix, and the memory of a stream
@@ -106,11 +110,12 @@ pub enum Scenario {
 
 impl Scenario {
     /// Together, these must take less than 30 minutes on two cores.
-    pub const OF_THE_PAGE: [Self; 11] = [
+    pub const OF_THE_PAGE: [Self; 12] = [
         Self::Put,
         Self::Get,
         Self::Batch,
         Self::List,
+        Self::LargeStore,
         Self::Empty,
         Self::IdleStreams,
         Self::FanOut,
@@ -120,11 +125,12 @@ impl Scenario {
         Self::ClusterSessions,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 10] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 11] = [
         Self::Guarded,
         Self::Tls,
         Self::Bare,
         Self::List,
+        Self::LargeStore,
         Self::Empty,
         Self::IdleStreams,
         Self::FanOut,
@@ -140,6 +146,7 @@ impl Scenario {
             Self::Get | Self::Bare => comparison::get(options, products).await,
             Self::Batch => comparison::batch(options, products).await,
             Self::List => lists::measure(options, products).await,
+            Self::LargeStore => large_store::measure(options, products).await,
             Self::Empty => empty::measure(options, products).await,
             Self::IdleStreams => idle_streams::measure(options, products).await,
             Self::FanOut => fan_out::measure(options, products).await,
@@ -185,8 +192,8 @@ impl Scenario {
             Self::PutTmpfs | Self::Keys => &[Etcd, Redis, Nats],
             Self::Connections => &[Etcd, EtcdGateway, Redis, Nats],
             Self::Batch => &[Etcd, Redis],
-            Self::List | Self::FanOut => &[Consul],
-            Self::ClusterMajority => &[Etcd, Consul],
+            Self::FanOut => &[Consul],
+            Self::List | Self::LargeStore | Self::ClusterMajority => &[Etcd, Consul],
             _ => &[],
         };
         let has_baseline = options.baseline.is_some() || self == Self::Baseline;

@@ -24,6 +24,7 @@ use crate::{
     target::{Endpoint, HttpConnection},
 };
 
+mod memory;
 mod node;
 mod product;
 mod raft;
@@ -83,7 +84,7 @@ impl Server {
     pub fn endpoint(&self) -> Endpoint {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports.clients));
         let token = self.tokens.map(|tokens| tokens.user);
-        Endpoint { protocol: self.product.protocol(), address, token, suffix: "" }
+        Endpoint { token, ..Endpoint::new(self.product.protocol(), address) }
     }
 
     /// Id of its process.

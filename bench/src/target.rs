@@ -12,6 +12,7 @@ mod gateway;
 mod grpc;
 mod http;
 mod kvs;
+mod layout;
 mod nats;
 mod redis;
 #[cfg(test)]
@@ -19,11 +20,12 @@ pub mod stub;
 
 pub use consul::ConsulConnection;
 pub use error::TargetError;
+pub use grpc::GrpcConnection;
 pub use http::{HttpConnection, KVS_SESSION, refused};
 pub use kvs::KvsConnection;
+pub use layout::{GROUP, Layout};
 
 use gateway::GatewayConnection;
-use grpc::GrpcConnection;
 use nats::NatsConnection;
 use redis::RedisConnection;
 
@@ -83,24 +85,30 @@ pub struct Endpoint {
     pub token: Option<&'static str>,
     /// What follows the key in the URLs of KVS and Consul, such as `?acks=2` or `/_tree`.
     pub suffix: &'static str,
+    /// How the connections of [`Endpoint::connect`] translate keys.
+    pub layout: Layout,
 }
 
 impl Endpoint {
+    /// An endpoint without a token, whose requests use keys as they are.
+    pub fn new(protocol: Protocol, address: SocketAddr) -> Self {
+        Self { protocol, address, token: None, suffix: "", layout: Layout::Plain }
+    }
+
     /// Opens a connection.
     pub async fn connect(self) -> Result<AnyConnection, TargetError> {
         let address = self.address;
-        Ok(match self.protocol {
-            Protocol::Kvs | Protocol::KvsTls => {
-                AnyConnection::Kvs(KvsConnection::connect(self).await?)
-            }
-            Protocol::EtcdGrpc => AnyConnection::Grpc(GrpcConnection::connect(address).await?),
+        let client = match self.protocol {
+            Protocol::Kvs | Protocol::KvsTls => Client::Kvs(KvsConnection::connect(self).await?),
+            Protocol::EtcdGrpc => Client::Grpc(GrpcConnection::connect(self).await?),
             Protocol::EtcdGateway => {
-                AnyConnection::Gateway(GatewayConnection(HttpConnection::connect(address).await?))
+                Client::Gateway(GatewayConnection(HttpConnection::connect(address).await?))
             }
-            Protocol::Consul => AnyConnection::Consul(ConsulConnection::connect(self).await?),
-            Protocol::Redis => AnyConnection::Redis(RedisConnection::connect(address).await?),
-            Protocol::Nats => AnyConnection::Nats(NatsConnection::connect(address).await?),
-        })
+            Protocol::Consul => Client::Consul(ConsulConnection::connect(self).await?),
+            Protocol::Redis => Client::Redis(RedisConnection::connect(address).await?),
+            Protocol::Nats => Client::Nats(NatsConnection::connect(address).await?),
+        };
+        Ok(AnyConnection { client, layout: self.layout })
     }
 
     /// Fails unless the server is ready; creates what the benchmark requires there.
@@ -118,7 +126,13 @@ impl Endpoint {
 
 /// A connection to any of the servers.
 #[derive(Debug)]
-pub enum AnyConnection {
+pub struct AnyConnection {
+    client: Client,
+    layout: Layout,
+}
+
+#[derive(Debug)]
+enum Client {
     /// To KVS or to the bare handler.
     Kvs(KvsConnection),
     /// To etcd's gateway.
@@ -150,6 +164,27 @@ impl Target for Endpoint {
 }
 
 impl Connection for AnyConnection {
+    type Error = TargetError;
+
+    async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {
+        self.client.put(&self.layout.key(key), value).await
+    }
+
+    async fn get(&mut self, key: &str) -> Result<(), TargetError> {
+        self.client.get(&self.layout.key(key)).await
+    }
+
+    async fn put_all(&mut self, items: &[(String, Bytes)]) -> Result<(), TargetError> {
+        // Measured batches are not copied, since the load generator shares the machine.
+        if self.layout == Layout::Plain {
+            return self.client.put_all(items).await;
+        }
+        let items = items.iter().map(|(key, value)| (self.layout.key(key).into(), value.clone()));
+        self.client.put_all(&items.collect::<Vec<_>>()).await
+    }
+}
+
+impl Connection for Client {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {

@@ -175,7 +175,7 @@ mod tests {
     async fn every_watcher_has_its_own_address_and_must_receive_the_change() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
         let address = listener.local_addr().expect("it is bound");
-        let endpoint = Endpoint { protocol: Protocol::Kvs, address, token: None, suffix: "" };
+        let endpoint = Endpoint::new(Protocol::Kvs, address);
         let (mut sockets, mut clients) = (Vec::new(), BTreeSet::new());
         let accept = async {
             for _ in 0..3 {

@@ -1,23 +1,17 @@
 //! Single servers under the same load, side by side.
 
-use std::{ops::Range, slice};
-
 use anyhow::Result;
 use kvs_load::workload::Workload;
 
-use super::{
-    CONNECTIONS, FEW_KEYS, MANY_KEYS,
-    rounds::{Case, compare},
-};
+use super::{CONNECTIONS, FEW_KEYS, MANY_KEYS, bench::Bench};
 use crate::{
     bare,
     cli::Options,
     disk,
-    load::{self, workload},
+    load::workload,
     number::{count, grouped},
     results::Section,
     server::{Product, Server},
-    target::Protocol,
 };
 
 /// Puts per batch, and the number of connections that send batches.
@@ -108,69 +102,14 @@ pub(super) async fn by_keys(options: &Options, products: &[Product]) -> Result<S
     while keys <= options.keys.unwrap_or(MANY_KEYS) {
         bench.servers.retain(|one| one.product != Product::Nats || keys <= MOST_KEYS_OF_NATS);
         bench.fill(filled..keys).await?;
-        for workload in [workload(keys, 100), workload(keys, 0)] {
-            let title = format!("{}, {} keys", title(&workload, CONNECTIONS), count(keys));
-            bench.compare_as(title, workload, CONNECTIONS).await?;
-        }
+        bench.keys_in_titles = Some(keys);
+        bench.compare(workload(keys, 100), CONNECTIONS).await?;
+        bench.compare(workload(keys, 0), CONNECTIONS).await?;
         (filled, keys) = (keys, keys * 10);
     }
     Ok(bench.section)
 }
 
-/// Servers that run side by side, of which only one at a time is under load.
-struct Bench<'a> {
-    options: &'a Options,
-    servers: Vec<Server>,
-    section: Section,
-}
-
-impl<'a> Bench<'a> {
-    async fn start(options: &'a Options, products: &[Product], section: Section) -> Result<Self> {
-        Ok(Self { options, servers: Server::start_each(products, options).await?, section })
-    }
-
-    async fn fill(&self, keys: Range<u64>) -> Result<()> {
-        for server in &self.servers {
-            load::fill(server.endpoint(), keys.clone()).await?;
-            server.wait_until_idle().await?;
-        }
-        Ok(())
-    }
-
-    async fn compare(&mut self, workload: Workload, connections: usize) -> Result<()> {
-        self.compare_as(title(&workload, connections), workload, connections).await
-    }
-
-    async fn compare_as(
-        &mut self,
-        title: String,
-        workload: Workload,
-        connections: usize,
-    ) -> Result<()> {
-        let has_consul = self.servers.iter().any(|server| server.product == Product::Consul);
-        let mut cases = Vec::new();
-        for server in &self.servers {
-            let (name, servers) = (server.product.name(), slice::from_ref(server));
-            let load = self.options.load(servers, workload.clone(), connections);
-            cases.push(Case::new(name, servers, load.clone()));
-            if has_consul && server.product.protocol() == Protocol::Kvs {
-                let case = Case::new(format!("{name}, Consul API"), servers, load);
-                cases.push(case.through_consul_api());
-            }
-        }
-        compare(self.options, &mut self.section, title, &cases).await
-    }
-}
-
 fn batches(keys: u64) -> Workload {
     Workload { batch: BATCH, ..workload(keys, 0) }
-}
-
-fn title(workload: &Workload, connections: usize) -> String {
-    let requests = match (workload.reads, workload.batch) {
-        (0, 1) => "Durable PUT".to_owned(),
-        (0, batch) => format!("Batches of {batch}"),
-        _ => "GET".to_owned(),
-    };
-    format!("{requests}, {connections} connection{}", if connections == 1 { "" } else { "s" })
 }

@@ -1,6 +1,7 @@
 //! Measures servers in interleaved rounds.
 
 use anyhow::Result;
+use kvs_load::number::float;
 
 use crate::{
     cli::Options,
@@ -55,7 +56,9 @@ impl<'a> Case<'a> {
     }
 
     async fn run_load(&self) -> Result<Round> {
-        let (figures, usage) = run_with_usage(&self.load, &processes(self.servers)).await?;
+        let (mut figures, usage) = run_with_usage(&self.load, &processes(self.servers)).await?;
+        // The load generator takes each list for one key.
+        figures.keys_per_second *= float(self.load.target.layout.keys_per_read());
         Ok(Round { figures, usage })
     }
 }

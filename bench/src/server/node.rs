@@ -49,8 +49,11 @@ impl Server {
     pub async fn join_hub(&self, invitation: &str) -> Result<()> {
         const FILE: &str = "invitation.edge";
         fs::write(self.folder.path().join(FILE), invitation)?;
-        let config = self.arguments.last().context("the node has no configuration file")?;
-        self.command(&["edge", "join", FILE, config]).await.map(drop)
+        self.command(&["edge", "join", FILE, self.config_file()?]).await.map(drop)
+    }
+
+    pub(super) fn config_file(&self) -> Result<&str> {
+        Ok(self.arguments.last().context("the node has no configuration file")?)
     }
 
     /// Status of the node and its peers.

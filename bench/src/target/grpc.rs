@@ -1,12 +1,15 @@
-use std::{fmt, net::SocketAddr};
+use std::fmt;
 
 use bytes::Bytes;
-use etcd_client::{Client, KvClient, Txn, TxnOp};
+use etcd_client::{Client, GetOptions, KvClient, Txn, TxnOp};
 
-use super::{Connection, TargetError};
+use super::{Connection, Endpoint, Layout, TargetError};
 
 /// A connection to etcd over gRPC: one client, one HTTP/2 connection.
-pub struct GrpcConnection(Box<KvClient>);
+pub struct GrpcConnection {
+    client: Box<KvClient>,
+    reads_lists: bool,
+}
 
 impl fmt::Debug for GrpcConnection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -15,9 +18,22 @@ impl fmt::Debug for GrpcConnection {
 }
 
 impl GrpcConnection {
-    pub(super) async fn connect(address: SocketAddr) -> Result<Self, TargetError> {
-        let client = Client::connect([format!("http://{address}")], None).await?;
-        Ok(Self(Box::new(client.kv_client())))
+    pub async fn connect(endpoint: Endpoint) -> Result<Self, TargetError> {
+        let client = Client::connect([format!("http://{}", endpoint.address)], None).await?;
+        Ok(Self {
+            client: Box::new(client.kv_client()),
+            reads_lists: endpoint.layout == Layout::Lists,
+        })
+    }
+
+    /// Reads a key, or all keys below it with [`Layout::Lists`], and returns the number of values.
+    pub async fn read(&mut self, key: &str) -> Result<usize, TargetError> {
+        let (key, options) = if self.reads_lists {
+            (format!("{key}/"), Some(GetOptions::new().with_prefix()))
+        } else {
+            (key.to_owned(), None)
+        };
+        Ok(self.client.get(key, options).await?.kvs().len())
     }
 }
 
@@ -25,13 +41,12 @@ impl Connection for GrpcConnection {
     type Error = TargetError;
 
     async fn put(&mut self, key: &str, value: &Bytes) -> Result<(), TargetError> {
-        self.0.put(key, value.as_ref(), None).await?;
+        self.client.put(key, value.as_ref(), None).await?;
         Ok(())
     }
 
     async fn get(&mut self, key: &str) -> Result<(), TargetError> {
-        let answer = self.0.get(key, None).await?;
-        if answer.kvs().is_empty() {
+        if self.read(key).await? == 0 {
             return Err(TargetError::Missing(key.to_owned()));
         }
         Ok(())
@@ -43,7 +58,7 @@ impl Connection for GrpcConnection {
             .iter()
             .map(|(key, value)| TxnOp::put(key.as_str(), value.as_ref(), None))
             .collect();
-        self.0.txn(Txn::new().and_then(puts)).await?;
+        self.client.txn(Txn::new().and_then(puts)).await?;
         Ok(())
     }
 }

@@ -3,7 +3,7 @@ use super::*;
 const VALUE: Bytes = Bytes::from_static(br#"{"v":"x"}"#);
 
 fn endpoint(address: SocketAddr) -> Endpoint {
-    Endpoint { protocol: Protocol::Kvs, address, token: None, suffix: "" }
+    Endpoint::new(Protocol::Kvs, address)
 }
 
 fn item(key: &str) -> (String, Bytes) {
@@ -55,6 +55,19 @@ async fn the_suffix_follows_the_key() {
     for protocol in [Protocol::Kvs, Protocol::Consul] {
         let endpoint = Endpoint { protocol, suffix: "/b", ..endpoint(stub.address) };
         endpoint.connect().await.expect("the stub listens").get("a").await.expect("it is read");
+    }
+}
+
+#[tokio::test]
+async fn the_layout_applies_to_every_request() {
+    let stub = stub::start().await;
+    let grouped = Endpoint { layout: Layout::Grouped, ..endpoint(stub.address) };
+    let mut grouped = grouped.connect().await.expect("the stub listens");
+    grouped.put("a/123", &VALUE).await.expect("it is written");
+    grouped.put_all(&[item("a/456")]).await.expect("it is written");
+    for (key, stored) in [("a/123", "a/1/23"), ("a/456", "a/4/56")] {
+        grouped.get(key).await.expect("it is read");
+        connection(&stub).await.get(stored).await.expect("it is in its group");
     }
 }
 
