@@ -81,6 +81,7 @@ pub enum Unit {
     Bytes,
     PerSecond,
     Times,
+    Percent,
     Count,
 }
 
@@ -137,6 +138,7 @@ impl Unit {
             Self::Bytes => format!("{} B", grouped(figure)),
             Self::PerSecond => format!("{}/s", grouped(figure)),
             Self::Times => format!("{figure:.2} ×"),
+            Self::Percent => format!("{figure:.0}%"),
             Self::Count => grouped(figure),
         }
     }

@@ -72,6 +72,8 @@ pub enum Scenario {
     ClusterVisible,
     /// Latency of reading one's own write on another node
     ClusterSessions,
+    /// Bulk writes between two sites of one node, as a share of their link
+    SitesBulk,
     /// Durable puts on a file system in memory, where only the processor matters
     PutTmpfs,
     /// Puts and reads over 1 to 256 connections, beside other stores
@@ -109,8 +111,8 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// Together, these must take less than 30 minutes on two cores.
-    pub const OF_THE_PAGE: [Self; 12] = [
+    /// Together, these must take about 30 minutes on two cores.
+    pub const OF_THE_PAGE: [Self; 13] = [
         Self::Put,
         Self::Get,
         Self::Batch,
@@ -123,9 +125,10 @@ impl Scenario {
         Self::ClusterThroughput,
         Self::ClusterVisible,
         Self::ClusterSessions,
+        Self::SitesBulk,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 11] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 12] = [
         Self::Guarded,
         Self::Tls,
         Self::Bare,
@@ -136,6 +139,7 @@ impl Scenario {
         Self::FanOut,
         Self::ClusterMajority,
         Self::ClusterVisible,
+        Self::SitesBulk,
         Self::Edges,
     ];
 
@@ -154,6 +158,7 @@ impl Scenario {
             Self::ClusterThroughput => throughput::measure(options, products).await,
             Self::ClusterVisible => visible::measure(options, products).await,
             Self::ClusterSessions => sessions::measure(options, products).await,
+            Self::SitesBulk => sites::bulk_writes(options, products).await,
             Self::PutTmpfs => {
                 let options = Options { disk: options.tmpfs.clone(), ..options.clone() };
                 let section = comparison::put(&options, products).await?;

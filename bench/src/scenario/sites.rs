@@ -2,36 +2,36 @@
 
 use std::{collections::HashMap, sync::mpsc, time::Duration};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use kvs_load::{
     Connection,
     latency::{Latency, Recording},
-    number::{float, float_len},
+    number::float,
     proxy::Line,
-    write_each,
-};
-use rand::{
-    SeedableRng,
-    distr::{Alphanumeric, SampleString},
-    rngs::SmallRng,
 };
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 
+use super::rounds::turns;
 use crate::{
     cli::Options,
     cluster::{Acknowledged, Events, Sites, Writers, endpoints},
-    load::{PREFIX, SEED, VALUE_SIZE},
+    load::{PREFIX, VALUE_SIZE},
     results::{Section, Unit},
     server::{Product, Server, TIMEOUT, retry},
     target::{Endpoint, TargetError},
 };
 
+mod transfers;
+
 const BYTES_PER_SECOND: u32 = 12_500_000;
 const LINE: Line =
     Line { round_trip: Duration::from_millis(100), bytes_per_second: Some(BYTES_PER_SECOND) };
+const LINE_METHOD: &str = "A proxy between two sites adds a round trip of 100 ms, and passes 100 Mbit/s in each \
+     direction without loss. Bytes on the link are those of both directions with TLS, but without \
+     the headers of TCP and IP.";
 
 /// Writes per second at each site.
 const RATE: f64 = 100.0;
@@ -39,17 +39,14 @@ const RATE: f64 = 100.0;
 const COUNTING_TIME: Duration = Duration::from_secs(20);
 /// After this time without an event, a watcher has received all writes.
 const QUIET_TIME: Duration = Duration::from_secs(3);
-const BULK_BYTES: usize = 50 << 20;
 
 pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Section> {
     let method = format!(
-        "A proxy between two sites adds a round trip of 100 ms, and passes 100 Mbit/s in each \
-         direction without loss. Bytes are those of both directions with TLS, but without the \
-         headers of TCP and IP. Clients write {RATE} values of {VALUE_SIZE} bytes per second at each \
-         site. A write is visible once all nodes of the other site have reported it, counted from \
-         its acknowledgement. Large transfers have 50 MiB of random letters and digits. An initial \
-         sync lasts from the first byte on the link until the first node is ready, and a bulk \
-         transfer from the first write until all six nodes have the same data."
+        "{LINE_METHOD} Clients write {RATE} values of {VALUE_SIZE} bytes per second at each site. A \
+         write is visible once all nodes of the other site have reported it, counted from its \
+         acknowledgement. {} An initial sync lasts from the first byte on the link until the first \
+         node is ready. Each site has three nodes during these transfers.",
+        transfers::method(options)
     );
     let mut section = Section::new("Two sites", method);
     for &build in builds {
@@ -59,9 +56,22 @@ pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Sec
                 round.small_writes(nodes).await?;
             }
             for size in [VALUE_SIZE, 64 << 10] {
-                round.transfers(size).await?;
+                let mut sites = Sites::start(build, options, 3, LINE).await?;
+                round.initial_sync(&mut sites, size).await?;
+                round.bulk_writes(&mut sites, size).await?;
             }
         }
+    }
+    Ok(section)
+}
+
+/// With only two nodes, the cores of one machine limit the transfer less than in [`measure`].
+pub(super) async fn bulk_writes(options: &Options, builds: &[Product]) -> Result<Section> {
+    let method = format!("{LINE_METHOD} {}", transfers::method(options));
+    let mut section = Section::new("Two sites of one node: bulk writes", method);
+    for build in turns(options.rounds, builds.len()).map(|place| builds[place]) {
+        let mut sites = Sites::start(build, options, 1, LINE).await?;
+        Round { options, build, section: &mut section }.bulk_writes(&mut sites, VALUE_SIZE).await?;
     }
     Ok(section)
 }
@@ -109,52 +119,6 @@ impl Round<'_> {
         }
         Ok(())
     }
-
-    async fn transfers(&mut self, size: usize) -> Result<()> {
-        let mut sites = Sites::start(self.build, self.options, 3, LINE).await?;
-        let mut rng = SmallRng::seed_from_u64(SEED);
-        fill(&sites.first[0], "initial", size, &mut rng).await?;
-        sites.wait_until_equal().await?;
-        let dialled = retry("the second site dials", TIMEOUT, async || {
-            ensure!(sites.proxy.bytes() > 0, "no byte has crossed the link");
-            Ok(Instant::now())
-        });
-        let (node, began) = tokio::try_join!(sites.new_node(), dialled)?;
-        self.add_transfer("Initial sync", size, began, sites.proxy.bytes());
-        sites.second.push(node);
-        sites.complete().await?;
-
-        let (began, before) = (Instant::now(), sites.proxy.bytes());
-        // The proxy has made the first node the gateway, so the writes of this one are forwarded.
-        fill(&sites.first[2], "bulk", size, &mut rng).await?;
-        sites.wait_until_equal().await?;
-        self.add_transfer("Bulk transfer", size, began, sites.proxy.bytes() - before);
-        Ok(())
-    }
-
-    fn add_transfer(&mut self, name: &str, size: usize, began: Instant, bytes: u64) {
-        let seconds = began.elapsed().as_secs_f64();
-        let share = float_len(BULK_BYTES) / seconds / f64::from(BYTES_PER_SECOND);
-        for (what, unit, figure) in [
-            ("time", Unit::Seconds, seconds),
-            ("rate of values, relative to the link's", Unit::Times, share),
-            ("bytes on the link", Unit::Bytes, float(bytes)),
-        ] {
-            self.section.add(
-                self.build,
-                format!("{name}, values of {size} B: {what}"),
-                unit,
-                figure,
-            );
-        }
-    }
-}
-
-/// Each value is different, since repeated ones would be compressed away.
-async fn fill(node: &Server, folder: &str, size: usize, rng: &mut SmallRng) -> Result<()> {
-    let keys = (0..BULK_BYTES / size).map(|number| format!("{PREFIX}/{folder}/{number:08}"));
-    let value = || format!("\"{}\"", Alphanumeric.sample_string(rng, size - 2)).into();
-    Ok(write_each(&mut node.endpoint().connect().await?, keys, value).await?)
 }
 
 /// Writes to all nodes of one site, and measures when the writes are on all nodes of the other.
