@@ -362,6 +362,24 @@ fn is_system(path: &str) -> bool {
 }
 
 fn check(text: &str, names: Names) -> Result<(), KeyError> {
+    if is_ordinary(text) { Ok(()) } else { check_each_rule(text, names) }
+}
+
+/// Whether a key is valid at first sight, as most are. Lists check every key that they read.
+fn is_ordinary(text: &str) -> bool {
+    let bytes = text.as_bytes();
+    let (Some(first), Some(last)) = (bytes.first(), bytes.last()) else { return false };
+    let is_odd_start = |byte: u8| (byte == b'/') | (byte == b'_') | (byte == b'.');
+    // Without an early end, the compiler checks many bytes at once.
+    let is_odd = bytes.iter().zip(&bytes[1..]).fold(false, |is_odd, (before, byte)| {
+        is_odd | !matches!(byte, b' '..=b'~') | ((*before == b'/') & is_odd_start(*byte))
+    });
+    // Each segment takes two bytes or more.
+    let is_short = bytes.len() < 2 * MAX_SEGMENTS;
+    is_short && !is_odd && first.is_ascii_alphanumeric() && *last != b'/'
+}
+
+fn check_each_rule(text: &str, names: Names) -> Result<(), KeyError> {
     if text.is_empty() {
         return Err(KeyError::Empty);
     }

@@ -156,27 +156,49 @@ pub fn decode_row_version(bytes: &Bytes) -> Result<Version, DecodeError> {
     decode_version(&mut Reader::after_local(bytes)?, bytes)
 }
 
-/// The bytes of the value in a row of `data`, without a copy. `None` if they are compressed, or if the version is no value.
-pub fn decode_row_plain_value(bytes: &[u8]) -> Result<Option<&[u8]>, DecodeError> {
-    let mut reader = Reader::after_local(bytes)?;
-    reader.check()?;
-    let (flags, head) = decode_head(&mut reader)?;
-    if head.body != BodyKind::Value || flags & flag::ZSTD != 0 {
-        return Ok(None);
-    }
-    reader.skip_content_type(flags)?;
-    Ok(reader.bytes.get(reader.at..))
+/// The value of a row of `data`, of which only the head was decoded so far.
+#[derive(Debug)]
+pub struct RowHead<'a> {
+    pub head: Head,
+    flags: u8,
+    /// At the start of the version, and of its body.
+    version: Reader<'a>,
+    body: Reader<'a>,
 }
 
-/// The length of the value in a row of `data` once it is decompressed. For other rows, that of the row.
-pub fn row_plain_len(bytes: &[u8]) -> Result<usize, DecodeError> {
-    let mut reader = Reader::after_local(bytes)?;
-    let (flags, head) = decode_head(&mut reader)?;
-    if head.body != BodyKind::Value || flags & flag::ZSTD == 0 {
-        return Ok(bytes.len());
+impl<'a> RowHead<'a> {
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        let version = Reader::after_local(bytes)?;
+        let mut body = version.clone();
+        let (flags, head) = decode_head(&mut body)?;
+        Ok(Self { head, flags, version, body })
     }
-    reader.skip_content_type(flags)?;
-    Ok(reader.u32()? as usize)
+
+    /// The bytes of the value, without a copy. `None` if they are compressed, or if the version is no value.
+    pub fn plain_value(&self) -> Result<Option<&'a [u8]>, DecodeError> {
+        self.version.check()?;
+        let data = self.data()?.filter(|_| self.flags & flag::ZSTD == 0);
+        Ok(data.and_then(|data| data.bytes.get(data.at..)))
+    }
+
+    /// The length of a compressed value once it is decompressed.
+    pub fn decompressed_len(&self) -> Option<usize> {
+        let mut data = self.data().ok()?.filter(|_| self.flags & flag::ZSTD != 0)?;
+        Some(data.u32().ok()? as usize)
+    }
+
+    /// What follows the content type of a value.
+    fn data(&self) -> Result<Option<Reader<'a>>, DecodeError> {
+        if self.head.body != BodyKind::Value {
+            return Ok(None);
+        }
+        let mut reader = self.body.clone();
+        if self.flags & flag::CONTENT_TYPE != 0 {
+            let length = reader.u8()?;
+            reader.take(length.into())?;
+        }
+        Ok(Some(reader))
+    }
 }
 
 /// Decodes the value of a row of `data` without the body.
@@ -185,11 +207,6 @@ pub fn decode_row_head(bytes: &[u8]) -> Result<(LocalFields, Head), DecodeError>
     let local = decode_local(&mut reader)?;
     let (_, head) = decode_head(&mut reader)?;
     Ok((local, head))
-}
-
-/// Decodes the version in the value of a row of `data` without the body.
-pub fn decode_row_version_head(bytes: &[u8]) -> Result<Head, DecodeError> {
-    Ok(decode_head(&mut Reader::after_local(bytes)?)?.1)
 }
 
 /// The version in the value of a row of `data`, as [`encode`] returns it; nothing if it is truncated.
@@ -460,6 +477,7 @@ fn decode_meta(reader: &mut Reader<'_>) -> Result<Meta, DecodeError> {
     Ok(Meta { owner, group, mode, ttl, acks, sites })
 }
 
+#[derive(Clone, Debug)]
 struct Reader<'a> {
     format: Format,
     /// Without the checksum.
@@ -522,14 +540,6 @@ impl<'a> Reader<'a> {
 
     fn u64(&mut self) -> Result<u64, DecodeError> {
         self.array().map(u64::from_le_bytes)
-    }
-
-    fn skip_content_type(&mut self, flags: u8) -> Result<(), DecodeError> {
-        if flags & flag::CONTENT_TYPE != 0 {
-            let length = self.u8()?;
-            self.take(length.into())?;
-        }
-        Ok(())
     }
 
     fn mode(&mut self) -> Result<Mode, DecodeError> {

@@ -155,21 +155,29 @@ impl fmt::Display for Summary {
 /// Children of a tree node: one hexadecimal digit of the position selects the child.
 pub const FANOUT: usize = 16;
 
-/// The digest tree in memory: 20 bytes for each tree node, 22 MB with 2^20 leaves.
-#[derive(Clone, PartialEq, Eq)]
+/// Tree nodes in one allocation.
+const PAGE: usize = 256;
+
+/// The digest tree in memory: 20 bytes for each tree node, up to 22 MB with 2^20 leaves.
+#[derive(Clone)]
 pub struct DigestTree {
-    /// Level by level from the root. The counts are separate, so that nothing is padded.
-    sums: Vec<[u64; 2]>,
-    counts: Vec<u32>,
+    /// Level by level from the root. A page is allocated with its first item, so a small store has a small tree.
+    pages: Vec<Option<Box<Page>>>,
     depth: u32,
+}
+
+/// The counts are separate, so that nothing is padded.
+#[derive(Clone)]
+struct Page {
+    sums: [[u64; 2]; PAGE],
+    counts: [u32; PAGE],
 }
 
 impl DigestTree {
     /// An empty tree with `FANOUT`^`depth` leaves.
     #[must_use]
     pub fn new(depth: u32) -> Self {
-        let nodes = level_start(depth + 1);
-        Self { sums: vec![[0; 2]; nodes], counts: vec![0; nodes], depth }
+        Self { pages: vec![None; level_start(depth + 1).div_ceil(PAGE)], depth }
     }
 
     /// How many levels are below the root.
@@ -220,7 +228,23 @@ impl DigestTree {
     }
 
     fn at(&self, slot: usize) -> Summary {
-        Summary { sum: self.sums[slot], count: self.counts[slot] }
+        let of =
+            |page: &Page| Summary { sum: page.sums[slot % PAGE], count: page.counts[slot % PAGE] };
+        self.pages[slot / PAGE].as_deref().map(of).unwrap_or_default()
+    }
+
+    fn set(&mut self, slot: usize, summary: Summary) {
+        let page = &mut self.pages[slot / PAGE];
+        if page.is_some() || summary != Summary::default() {
+            let empty = || Box::new(Page { sums: [[0; 2]; PAGE], counts: [0; PAGE] });
+            let page = page.get_or_insert_with(empty);
+            (page.sums[slot % PAGE], page.counts[slot % PAGE]) = (summary.sum, summary.count);
+        }
+    }
+
+    /// The number of tree nodes.
+    const fn slots(&self) -> usize {
+        level_start(self.depth + 1)
     }
 
     fn on_path(&mut self, position: TreePosition, change: impl Fn(&mut Summary)) {
@@ -230,13 +254,13 @@ impl DigestTree {
             let slot = level_start(level) + usize::try_from(index).unwrap_or(usize::MAX);
             let mut summary = self.at(slot);
             change(&mut summary);
-            (self.sums[slot], self.counts[slot]) = (summary.sum, summary.count);
+            self.set(slot, summary);
         }
     }
 
     /// For [`Self::from_leaves`].
     pub fn leaves(&self) -> impl Iterator<Item = Summary> + '_ {
-        (level_start(self.depth)..self.sums.len()).map(|slot| self.at(slot))
+        (level_start(self.depth)..self.slots()).map(|slot| self.at(slot))
     }
 
     /// Nothing if the number of leaves is not `FANOUT`^`depth`.
@@ -246,27 +270,33 @@ impl DigestTree {
         }
         let mut tree = Self::new(depth);
         for (slot, leaf) in (level_start(depth)..).zip(leaves) {
-            (tree.sums[slot], tree.counts[slot]) = (leaf.sum, leaf.count);
+            tree.set(slot, leaf);
         }
         tree.sum_up();
         Some(tree)
     }
 
     fn sum_up(&mut self) {
-        for slot in (1..self.sums.len()).rev() {
-            let parent = (slot - 1) / FANOUT;
-            let child = self.at(slot);
-            for lane in [0, 1] {
-                self.sums[parent][lane] = self.sums[parent][lane].wrapping_add(child.sum[lane]);
-            }
-            self.counts[parent] = self.counts[parent].wrapping_add(child.count);
+        for slot in (1..self.slots()).rev() {
+            let (above, child) = ((slot - 1) / FANOUT, self.at(slot));
+            let parent = self.at(above);
+            let sum = [0, 1].map(|lane| parent.sum[lane].wrapping_add(child.sum[lane]));
+            self.set(above, Summary { sum, count: parent.count.wrapping_add(child.count) });
         }
     }
 }
 
+impl PartialEq for DigestTree {
+    fn eq(&self, other: &Self) -> bool {
+        self.depth == other.depth && (0..self.slots()).all(|slot| self.at(slot) == other.at(slot))
+    }
+}
+
+impl Eq for DigestTree {}
+
 impl fmt::Debug for DigestTree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Tree(depth {}, root {}, {} items)", self.depth, self.root(), self.counts[0])
+        write!(f, "Tree(depth {}, root {}, {} items)", self.depth, self.root(), self.root().count)
     }
 }
 
@@ -340,7 +370,9 @@ mod tests {
     fn the_documented_size_is_the_real_one() {
         let tree = DigestTree::new(5);
         assert_eq!(tree.leaves().count(), 1 << 20);
-        assert_eq!(tree.sums.len() * 16 + tree.counts.len() * 4, 22_369_620);
+        assert_eq!(tree.slots() * size_of::<Page>() / PAGE, 22_369_620);
+        let restored = DigestTree::from_leaves(5, tree.leaves().collect::<Vec<_>>().into_iter());
+        assert!(restored.unwrap().pages.iter().all(Option::is_none), "an empty tree has no pages");
     }
 
     #[test]

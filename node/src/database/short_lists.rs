@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use kvs_core::codec;
 use kvs_core::session::Session;
 
 use super::{Database, ReadError};
@@ -13,9 +12,6 @@ use crate::storage::records::{MetaKeys, View};
 use crate::storage::store::{
     Cached, Column, OwnedRow, Read, RowIterator, RowList, Store, StoreError,
 };
-
-/// Values that are larger together, once they are decompressed, would delay the other requests of the thread.
-const MAX_PLAIN_BYTES: usize = 512 << 10;
 
 impl Database {
     /// As [`Self::view_and_note`], for a read of the values in a range of [`Column::Data`] and their permissions. `read` may
@@ -48,11 +44,7 @@ fn from_memory<T>(
 ) -> Option<T> {
     // Permissions are read after the values. They belong together if none has changed in between.
     let permissions = metadata.generation()?;
-    let is_small = |rows: &RowList| {
-        let bytes = rows.values().map(|value| codec::row_plain_len(value).ok());
-        bytes.sum::<Option<usize>>().is_some_and(|bytes| bytes <= MAX_PLAIN_BYTES)
-    };
-    let rows = store.list_cached(range.0, range.1).filter(is_small)?;
+    let rows = store.list_cached(range.0, range.1)?;
     let memory = InMemory { store, range, rows, has_missed: Cell::new(false) };
     let found = read(&memory).ok()?;
     (!memory.has_missed.get() && metadata.generation() == Some(permissions)).then_some(found)
@@ -116,8 +108,8 @@ mod tests {
         let value = |bytes| Value::compressed(ContentType::JSON, vec![b'1'; bytes].into(), 1);
         let meta = write(Kind::Meta, "small", Body::Meta(Meta::default()));
         let writes = [
-            write(Kind::Value, "small/a", Body::Value(value(MAX_PLAIN_BYTES))),
-            write(Kind::Value, "large/a", Body::Value(value(MAX_PLAIN_BYTES + 1))),
+            write(Kind::Value, "small/a", Body::Value(value(500 << 10))),
+            write(Kind::Value, "large/a", Body::Value(value(512 << 10))),
         ];
         let store = open();
         let state = local::open(&store, folder.path(), UnixMillis(1)).unwrap();

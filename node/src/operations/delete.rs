@@ -19,8 +19,8 @@ pub(crate) async fn find(
     };
     let found = context.view(move |view| {
         let mut keys = Vec::new();
-        view.visit_prefix(path.rows_of_prefix(), |key, head, _row| {
-            if head.absence(view.now).is_none() {
+        view.visit_prefix(path.rows_of_prefix(), |key, row, _bytes| {
+            if row.head.absence(view.now).is_none() {
                 keys.push(key.clone());
             }
             Ok(keys.len() <= limit)

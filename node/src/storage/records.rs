@@ -26,7 +26,7 @@ use std::cell::RefCell;
 use std::fmt;
 
 use bytes::Bytes;
-use kvs_core::codec::{self, LocalFields};
+use kvs_core::codec::{self, LocalFields, RowHead};
 use kvs_core::session::Session;
 use kvs_core::{Absence, Body, Head, Key, Meta, RecordId, UnixMillis, Version};
 
@@ -135,8 +135,11 @@ fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Versi
 
 /// Decodes a row of [`Column::Data`] without its body.
 fn head_of(row_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
-    codec::decode_row_version_head(value)
-        .map_err(|error| rows::damaged(Column::Data, row_key, error))
+    Ok(row_head(row_key, value)?.head)
+}
+
+fn row_head<'a>(row_key: &[u8], value: &'a [u8]) -> Result<RowHead<'a>, StoreError> {
+    RowHead::decode(value).map_err(|error| rows::damaged(Column::Data, row_key, error))
 }
 
 /// Decodes a row of [`Column::Data`].

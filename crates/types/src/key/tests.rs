@@ -18,6 +18,11 @@ prop_compose! {
 
 proptest! {
     #[test]
+    fn an_ordinary_key_meets_every_rule(text in "[ab/_.\u{1}\u{7f}é ]{0,6}|(a/){60,66}a") {
+        prop_assert_eq!(check(&text, Names::Clients), check_each_rule(&text, Names::Clients));
+    }
+
+    #[test]
     fn a_key_decodes_to_itself(key in any_key(), tail in prop::collection::vec(any::<u8>(), 0..4)) {
         let mut row = Vec::new();
         key.encode_into(&mut row);

@@ -167,7 +167,11 @@ proptest! {
         let mut value = encode_row_value(&local, &version, Format::NEWEST);
         let last = value.len() - CHECKSUM - 1;
         value[last] ^= 1;
-        prop_assert_eq!(decode_row_plain_value(&value), Err(DecodeError::Checksum));
+        // The head itself has changed if there is no body.
+        match RowHead::decode(&value) {
+            Ok(row) => prop_assert_eq!(row.plain_value(), Err(DecodeError::Checksum)),
+            Err(_) => prop_assert_eq!(version.body, Body::Tombstone),
+        }
     }
 
     /// Heads are decoded without the checksum.
@@ -202,13 +206,19 @@ proptest! {
         prop_assert_eq!(version_in_row_value(&value), Some(encode(&version, format)));
         let version = kept(version, format);
         prop_assert_eq!(decode_row_head(&value), Ok((local.clone(), version.head())));
-        prop_assert_eq!(decode_row_version_head(&value), Ok(version.head()));
+        let row = RowHead::decode(&value).unwrap();
+        prop_assert_eq!(&row.head, &version.head());
         prop_assert_eq!(decode_row_version(&value), Ok(version.clone()));
         let plain = match &version.body {
             Body::Value(Value { data: Data::Plain(bytes), .. }) => Some(&bytes[..]),
             _ => None,
         };
-        prop_assert_eq!(decode_row_plain_value(&value), Ok(plain));
+        prop_assert_eq!(row.plain_value(), Ok(plain));
+        let decompressed = match &version.body {
+            Body::Value(value @ Value { data: Data::Zstd { .. }, .. }) => Some(value.len()),
+            _ => None,
+        };
+        prop_assert_eq!(row.decompressed_len(), decompressed);
         prop_assert_eq!(decode_row_value(&value), Ok((local, version)));
     }
 
@@ -222,9 +232,7 @@ proptest! {
         let _ = decode_row_head(&bytes);
         let _ = decode_row_value(&bytes);
         let _ = decode_row_version(&bytes);
-        let _ = decode_row_plain_value(&bytes);
-        let _ = decode_row_version_head(&bytes);
-        let _ = row_plain_len(&bytes);
+        let _ = RowHead::decode(&bytes).map(|row| (row.plain_value(), row.decompressed_len()));
         if let Ok(version) = decode(&bytes) {
             prop_assert_eq!(decode(&encode(&version, Format::NEWEST).into()), Ok(version));
         }

@@ -11,6 +11,7 @@ mod answer;
 mod request;
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use kvs_core::engine::Coverage;
 use kvs_core::{NodeId, Timestamp};
 use kvs_network::peer::PeerRoute;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use self::request::{ConfirmRequest, read_timestamp};
 use super::{EngineHandle, PeerConnections};
@@ -114,6 +115,7 @@ impl Acks {
         let started = Instant::now();
         let deadline = started + limit;
         let mut confirmed = self.confirmed.subscribe();
+        let mut retry = pin!(sleep_until(deadline.min(started + RETRY)));
         loop {
             confirmed.mark_unchanged();
             let coverage = self.engine.latest().coverage.clone();
@@ -136,9 +138,12 @@ impl Acks {
                     self.ask(database, path, up_to);
                 }
             }
-            let retry_at = deadline.min(Instant::now() + RETRY);
             // Either way, the number is checked again.
-            let _ = timeout_at(retry_at, confirmed.changed()).await;
+            tokio::select! {
+                biased;
+                () = &mut retry => retry.as_mut().reset(deadline.min(Instant::now() + RETRY)),
+                _ = confirmed.changed() => {}
+            }
         }
     }
 

@@ -120,6 +120,8 @@ fn read_governing<E>(
 /// that is read and decided once and not for each of them.
 pub(super) struct ListAccess<'a> {
     view: &'a View<'a>,
+    /// The path of the last key's parent, which is empty for the root.
+    folder: String,
     /// The ancestor that the last key inherited from, and what it passes on.
     inherited: Option<(Key, Governing)>,
     /// The last decision about a key that inherits that.
@@ -136,7 +138,7 @@ struct Likeness {
 
 impl<'a> ListAccess<'a> {
     pub(super) const fn new(view: &'a View<'a>) -> Self {
-        Self { view, inherited: None, decided: None }
+        Self { view, folder: String::new(), inherited: None, decided: None }
     }
 
     /// As [`View::may_read`].
@@ -145,9 +147,13 @@ impl<'a> ListAccess<'a> {
         if key.is_system() || view.caller.is_unrestricted() {
             return view.may_read(key, Some(head));
         }
-        match view.metadata.nearest(key) {
-            Some(path) if path == key.as_str() => return view.may_read(key, Some(head)),
-            ancestor => self.inherit_from(ancestor, key)?,
+        if view.metadata.may_have_own(key) {
+            return view.may_read(key, Some(head));
+        }
+        let folder = key.lineage().nth(1).unwrap_or_default();
+        if self.folder != folder {
+            self.inherit_from(view.metadata.nearest_above(key), key)?;
+            folder.clone_into(&mut self.folder);
         }
         let scopes = view.caller.authenticated().map(|user| &user.rights.scopes);
         let has = |right| scopes.is_some_and(|scopes| scopes.permits_on(right, key));

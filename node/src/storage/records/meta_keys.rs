@@ -77,10 +77,15 @@ impl MetaKeys {
         !keys.is_empty() && key.lineage().any(|path| keys.get(&hash(path)) == Some(&true))
     }
 
-    /// The path of the key or of its nearest ancestor that may have metadata.
-    pub fn nearest<'a>(&self, key: &'a Key) -> Option<&'a str> {
+    /// Whether the key may have metadata of its own.
+    pub(super) fn may_have_own(&self, key: &Key) -> bool {
+        self.known().has(key.as_str())
+    }
+
+    /// The path of the nearest ancestor that may have metadata.
+    pub(super) fn nearest_above<'a>(&self, key: &'a Key) -> Option<&'a str> {
         let known = self.known();
-        key.lineage().find(|path| known.has(path))
+        key.lineage().skip(1).find(|path| known.has(path))
     }
 
     /// The key and its ancestors that may have metadata, nearest first.

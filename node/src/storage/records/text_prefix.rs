@@ -1,9 +1,10 @@
 //! Reads for clients of Consul's API, where a prefix can end within a segment.
 
-use kvs_core::{Head, Key, Kind};
+use kvs_core::codec::RowHead;
+use kvs_core::{Key, Kind};
 
 use super::acl::ListAccess;
-use super::{View, head_of, record_reusing};
+use super::{View, record_reusing, row_head};
 use crate::storage::store::{Column, StoreError};
 
 /// The range of the rows that begin with `prefix`.
@@ -19,7 +20,7 @@ impl View<'_> {
     pub fn visit_prefix(
         &self,
         prefix: Vec<u8>,
-        mut visit: impl FnMut(&Key, &Head, (&[u8], &[u8])) -> Result<bool, StoreError>,
+        mut visit: impl FnMut(&Key, &RowHead<'_>, (&[u8], &[u8])) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
         let (start, end) = range_of_prefix(prefix);
         let mut values = self.read.scan(Column::Data, &start, &end);
@@ -33,12 +34,12 @@ impl View<'_> {
                 values.seek(&[Kind::Value as u8, b'_' + 1]);
                 continue;
             }
-            let head = head_of(row_key, value)?;
-            if !access.may_read(key, &head)? {
+            let row = row_head(row_key, value)?;
+            if !access.may_read(key, &row.head)? {
                 continue;
             }
-            self.note(&head);
-            if !visit(key, &head, (row_key, value))? {
+            self.note(&row.head);
+            if !visit(key, &row, (row_key, value))? {
                 break;
             }
         }

@@ -28,10 +28,6 @@ impl RowList {
         self.rows.push((store(key), store(value)));
     }
 
-    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
-        self.rows.iter().map(|(_, value)| &self.buffer[value.clone()])
-    }
-
     /// The rows with `start <= key < end`.
     pub fn scan(&self, start: &[u8], end: &[u8]) -> impl RowIterator + use<'_> {
         let range = self.position(start)..self.position(end);

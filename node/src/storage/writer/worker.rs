@@ -270,6 +270,7 @@ impl Worker {
         if submission.flush == Flush::Synced {
             self.pacer.wait_for_group();
         }
+        // For every group: it takes 1 % of a lone write, and another program can fill the disk at any moment.
         let space = self.parts.store.disk_space();
         let mut pending = Pending::default();
         pending.add(submission, reply);

@@ -10,7 +10,7 @@ use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::consul::{Content, KeyPath, PairList, key_list};
 use kvs_core::key::RecordId;
 use kvs_core::session::Session;
-use kvs_core::{Body, Head, Key, UnixMillis, Version, codec};
+use kvs_core::{Body, Head, Key, UnixMillis, Version};
 
 use super::ConsulError;
 use crate::http::Problem;
@@ -114,16 +114,17 @@ impl Selection {
         let (mut pairs, mut keys) = (PairList::with_capacity(TYPICAL_PAIRS), Vec::new());
         let mut found = 0;
         let mut exceeded = None;
-        view.visit_prefix(self.rows(), |key, head, (row, value)| {
+        view.visit_prefix(self.rows(), |key, row, (row_key, value)| {
+            let head = &row.head;
             if let Some(index) = answer.add(key, head, view.now) {
                 found += 1;
                 if self.form != Form::Pairs {
                     keys.push(key.clone());
-                } else if let Ok(Some(bytes)) = codec::decode_row_plain_value(value) {
+                } else if let Ok(Some(bytes)) = row.plain_value() {
                     pairs.add(key, head, index, bytes);
                 } else {
                     // This decompresses the value, or reports how the row is damaged.
-                    pairs.add(key, head, index, &value_of(&decode(row, value.to_vec())?.1)?);
+                    pairs.add(key, head, index, &value_of(&decode(row_key, value.to_vec())?.1)?);
                 }
             }
             exceeded = limit.check(found, pairs.size());

@@ -20,7 +20,7 @@ use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use foldhash::fast::FixedState;
 
-use self::table::{Entry, Table, Writes, is_short};
+use self::table::{Entry, Table, Writes, is_short, plain_size};
 use crate::storage::store::{Batch, Cached, Column, RowIterator, RowList, StoreError};
 
 /// The number of ranges whose misses are counted.
@@ -136,7 +136,7 @@ impl RowCache {
         let mut filling = self.begin_filling();
         let (mut rows, mut bytes) = (scan(), 0);
         while let Some((key, value)) = rows.next()? {
-            bytes += key.len() + value.len();
+            bytes += key.len() + plain_size(value);
             if !filling.add(key, Some(value)) || !is_short(filling.entries.len(), bytes) {
                 return Ok(());
             }

@@ -7,6 +7,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use kvs_core::codec::RowHead;
 use smallvec::SmallVec;
 
 use crate::storage::store::{Cached, Change, RowList};
@@ -28,12 +29,18 @@ const MAX_SPARED: usize = 4_096;
 /// The part of the capacity that the bounds of ranges may take.
 const RANGES_PART: usize = 8;
 
-/// The most rows and bytes of a list that is read from the cache. Writes wait while it is copied.
+/// The most rows and decompressed bytes of a list that is read from the cache. A longer one would delay the other requests of
+/// its thread.
 const MAX_LIST: (usize, usize) = (1_024, 512 << 10);
 
 /// Whether a list of so many rows and bytes is read from the cache.
 pub(super) const fn is_short(rows: usize, bytes: usize) -> bool {
     rows <= MAX_LIST.0 && bytes <= MAX_LIST.1
+}
+
+/// The size of a row's value once it is decompressed.
+pub(super) fn plain_size(value: &[u8]) -> usize {
+    RowHead::decode(value).ok().and_then(|row| row.decompressed_len()).unwrap_or(value.len())
 }
 
 /// The number of writes that a table has applied.
@@ -63,6 +70,8 @@ impl Entry {
 
 struct Slot {
     value: Option<Bytes>,
+    /// See [`plain_size`].
+    plain_size: u32,
     /// The write that has stored it. The default if it was read from the store.
     written: Writes,
     /// Whether it was read since the last eviction passed it.
@@ -70,8 +79,9 @@ struct Slot {
 }
 
 impl Slot {
-    const fn new(value: Option<Bytes>, written: Writes) -> Self {
-        Self { value, written, is_used: AtomicBool::new(false) }
+    fn new(value: Option<Bytes>, written: Writes) -> Self {
+        let plain_size = u32::try_from(value.as_deref().map_or(0, plain_size)).unwrap_or(u32::MAX);
+        Self { value, plain_size, written, is_used: AtomicBool::new(false) }
     }
 
     fn mark_used(&self) {
@@ -130,7 +140,7 @@ impl Table {
         let (mut count, mut bytes) = (0, 0);
         for (key, slot) in slots.clone() {
             count += 1;
-            bytes += key.len() + slot.value.as_ref().map_or(0, Bytes::len);
+            bytes += key.len() + slot.plain_size as usize;
             if !is_short(count, bytes) {
                 return None;
             }
@@ -204,7 +214,10 @@ impl Table {
         let copy = || Some(Bytes::copy_from_slice(value));
         if let Some(slot) = self.rows.get_mut(key) {
             self.row_bytes -= size(key, slot.value.as_ref());
-            (slot.value, slot.written) = (copy(), self.writes);
+            *slot = Slot {
+                is_used: std::mem::take(&mut slot.is_used),
+                ..Slot::new(copy(), self.writes)
+            };
             self.row_bytes += size(key, slot.value.as_ref());
         } else if !is_bulk || self.ranges.around(key).is_some() {
             let slot = Slot::new(copy(), self.writes);
