@@ -8,6 +8,7 @@ pub mod edges;
 mod lifecycle;
 mod open;
 mod read;
+mod row_readers;
 pub mod schemas;
 mod short_lists;
 mod tasks;
@@ -26,6 +27,7 @@ use tokio::sync::watch;
 
 use self::attempts::RecordLocks;
 use self::edges::Edges;
+use self::row_readers::RowReaders;
 use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
@@ -48,6 +50,7 @@ pub(crate) use self::tasks::purge_without_cluster;
 #[derive(Debug)]
 pub struct Database {
     store: Arc<dyn Store>,
+    row_readers: RowReaders,
     writer: Writer,
     locks: RecordLocks,
     digest: Arc<Digest>,

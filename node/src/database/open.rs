@@ -106,6 +106,7 @@ impl Opened {
         let audit = Arc::new(Audit::open(&settings, &state.identity, &store, &writer, &clock)?);
         let database = Arc::new(Database {
             store,
+            row_readers: super::RowReaders::new(),
             writer,
             locks: super::RecordLocks::default(),
             digest,

@@ -69,7 +69,7 @@ impl Database {
             Err(NotCached::OnDisk) => {}
         }
         let (database, key) = (self.clone(), key.clone());
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = self.row_readers.run(move || {
             AclContext::read_present(&database.metadata, &key, head, now, |record| {
                 let row_key = record.encode();
                 let value = database.store.get(Column::Data, &row_key)?;
@@ -95,11 +95,10 @@ impl Database {
     async fn row(self: &Arc<Self>, row_key: Vec<u8>) -> Result<Option<Version>, ReadError> {
         let value = match self.store.get_cached(Column::Data, &row_key)? {
             Cached::Known(value) => value,
-            // Reading in this thread would save processor time, but a slow disk would then block all requests.
             Cached::OnDisk => {
                 let (database, row_key) = (self.clone(), row_key.clone());
                 let reading =
-                    tokio::task::spawn_blocking(move || database.store.get(Column::Data, &row_key));
+                    self.row_readers.run(move || database.store.get(Column::Data, &row_key));
                 reading.await??.map(Bytes::from)
             }
         };
@@ -113,7 +112,7 @@ impl Database {
             let (store, rows) =
                 (self.store.clone(), keys.map(|key| key.row(Kind::Value)).collect());
             // If it fails, they are read one by one.
-            let _ = tokio::task::spawn_blocking(move || store.cache_rows(rows)).await;
+            let _ = self.row_readers.run(move || store.cache_rows(rows)).await;
         }
     }
 

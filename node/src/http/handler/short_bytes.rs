@@ -10,11 +10,15 @@ use http::HeaderValue;
 const CHUNK_BYTES: usize = 512;
 
 thread_local! {
-    static CHUNK: RefCell<BytesMut> = RefCell::new(BytesMut::with_capacity(CHUNK_BYTES));
+    static CHUNK: RefCell<BytesMut> = RefCell::default();
 }
 
 pub(crate) fn copy(bytes: &[u8]) -> Bytes {
     CHUNK.with_borrow_mut(|chunk| {
+        // By itself, a buffer this small would grow by no more than is needed.
+        if !chunk.try_reclaim(bytes.len()) {
+            *chunk = BytesMut::with_capacity(CHUNK_BYTES.max(bytes.len()));
+        }
         chunk.extend_from_slice(bytes);
         chunk.split().freeze()
     })
