@@ -15,8 +15,8 @@ thread_local! {
 
 pub(crate) fn copy(bytes: &[u8]) -> Bytes {
     CHUNK.with_borrow_mut(|chunk| {
-        // By itself, a buffer this small would grow by no more than is needed.
-        if !chunk.try_reclaim(bytes.len()) {
+        // The whole chunk is free again once the earlier responses are sent.
+        if !chunk.try_reclaim(CHUNK_BYTES) && chunk.capacity() < bytes.len() {
             *chunk = BytesMut::with_capacity(CHUNK_BYTES.max(bytes.len()));
         }
         chunk.extend_from_slice(bytes);
