@@ -369,7 +369,7 @@ fn check(text: &str, names: Names) -> Result<(), KeyError> {
 fn is_ordinary(text: &str) -> bool {
     let bytes = text.as_bytes();
     let (Some(first), Some(last)) = (bytes.first(), bytes.last()) else { return false };
-    let is_odd_start = |byte: u8| (byte == b'/') | (byte == b'_') | (byte == b'.');
+    let is_odd_start = |byte: u8| matches!(byte, b'/' | b'_' | b'.');
     // Without an early end, the compiler checks many bytes at once.
     let is_odd = bytes.iter().zip(&bytes[1..]).fold(false, |is_odd, (before, byte)| {
         is_odd | !matches!(byte, b' '..=b'~') | ((*before == b'/') & is_odd_start(*byte))

@@ -167,10 +167,11 @@ proptest! {
         let mut value = encode_row_value(&local, &version, Format::NEWEST);
         let last = value.len() - CHECKSUM - 1;
         value[last] ^= 1;
-        // The head itself has changed if there is no body.
-        match RowHead::decode(&value) {
-            Ok(row) => prop_assert_eq!(row.plain_value(), Err(DecodeError::Checksum)),
-            Err(_) => prop_assert_eq!(version.body, Body::Tombstone),
+        if let Ok(row) = RowHead::decode(&value) {
+            prop_assert_eq!(row.plain_value(), Err(DecodeError::Checksum));
+        } else {
+            // Without a body, the changed byte is one of the head.
+            prop_assert_eq!(version.body, Body::Tombstone);
         }
     }
 
