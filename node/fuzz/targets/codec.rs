@@ -20,7 +20,10 @@ fuzz_target!(|data: &[u8]| {
             );
         }
     }
+    let row = codec::RowHead::decode(&bytes);
+    let _ = row.as_ref().map(|row| (row.plain_value(), row.decompressed_len()));
     if let Ok((local, version)) = codec::decode_row_value(&bytes) {
+        assert_eq!(row.map(|row| row.head), Ok(version.head()));
         assert_eq!(codec::decode_row_head(&bytes), Ok((local.clone(), version.head())));
         for format in formats() {
             let again = codec::encode_row_value(&local, &version, format);
