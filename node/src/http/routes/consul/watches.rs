@@ -4,6 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvs_core::account::Rights;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -119,7 +120,12 @@ impl Watch<'_> {
         let now = node.database().now();
         let has_expired = |answer: &Answer| answer.expiry.is_some_and(|expiry| expiry <= now);
         answers.remove_if(&id, |answer| has_expired(answer));
-        let reading = async { selection.read(node, caller).await.map(Arc::new) };
+        let reading = async {
+            let mut answer = selection.read(node, caller).await?;
+            // Its buffer has room to spare, which would be kept without being counted.
+            answer.body = answer.body.as_deref().map(Bytes::copy_from_slice);
+            Ok(Arc::new(answer))
+        };
         answers.get_or_insert_async(&id, reading).await
     }
 }
@@ -188,6 +194,19 @@ mod tests {
             let is_same = |one: usize, other: usize| Arc::ptr_eq(&answers[one], &answers[other]);
             assert_eq!([is_same(0, 1), is_same(1, 2), is_same(2, 3)], [true, false, true]);
         }
+        fixture.stop().await;
+    }
+
+    #[tokio::test]
+    async fn a_kept_answer_takes_only_the_memory_that_is_counted() {
+        let (fixture, watches) = (Fixture::start(), Watches::new(1, 1 << 20));
+        write(fixture.node(), RecordId::value(Key::client("a/b").unwrap())).await;
+        let mut held = watch(&watches, &fixture, "a/", Form::Pairs);
+        let answer = held.read(fixture.node(), &Caller::local_admin()).await.unwrap();
+        watches.answers.clear();
+        let body = Arc::into_inner(answer).unwrap().body.unwrap().try_into_mut().unwrap();
+        assert_eq!(body.capacity(), body.len());
+        drop(held);
         fixture.stop().await;
     }
 }
