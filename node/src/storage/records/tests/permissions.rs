@@ -117,3 +117,16 @@ fn metadata_is_decoded_once_unless_a_commit_has_overtaken_its_read() {
     };
     assert_eq!([true, false, false].map(is_read), [true, true, false]);
 }
+
+#[test]
+fn a_key_whose_metadata_was_refused_is_forgotten_unless_it_had_some() {
+    let mut fixture = Fixture::new();
+    let command = Command::put(Body::Meta(Meta::default()), VersionId::new(Uuid::new_v4()));
+    fixture.apply(RecordId::meta(key(0)), command.clone());
+    let write = |at| Write { record: RecordId::meta(key(at)), command: command.clone() };
+    let have_own = || [0, 1].map(|at| fixture.metadata.may_have_own(&key(at)));
+    fixture.metadata.begin_group(&[0, 1].map(|at| (write(at), Subject::Node)));
+    assert_eq!(have_own(), [true, true]);
+    fixture.metadata.end_group();
+    assert_eq!(have_own(), [true, false]);
+}

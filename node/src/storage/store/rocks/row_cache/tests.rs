@@ -188,6 +188,19 @@ fn the_size_is_bounded_and_rows_that_are_read_stay() {
     }
 }
 
+#[test]
+fn one_eviction_frees_a_small_part_of_a_large_cache() {
+    let capacity = 64 << 20;
+    let fixture = Fixture::new(capacity);
+    let mut sizes = (0_u32..).map(|number| {
+        fixture.write(&number.to_be_bytes(), Some(&[7; 1_000]));
+        fixture.cache.bytes()
+    });
+    let mut before = 0;
+    let after = sizes.find(|after| *after <= std::mem::replace(&mut before, *after)).unwrap();
+    assert!(capacity as u64 - after < 100 << 10, "{after}");
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     /// Writes rows with values of these sizes, or deletes them.
