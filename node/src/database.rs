@@ -8,7 +8,7 @@ pub mod edges;
 mod lifecycle;
 mod open;
 mod read;
-mod row_readers;
+mod readers;
 pub mod schemas;
 mod short_lists;
 mod tasks;
@@ -27,7 +27,7 @@ use tokio::sync::watch;
 
 use self::attempts::RecordLocks;
 use self::edges::Edges;
-use self::row_readers::RowReaders;
+use self::readers::Readers;
 use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
@@ -50,7 +50,9 @@ pub(crate) use self::tasks::purge_without_cluster;
 #[derive(Debug)]
 pub struct Database {
     store: Arc<dyn Store>,
-    row_readers: RowReaders,
+    row_readers: Readers,
+    /// Apart from those of rows, so that long lists do not delay the reads of single keys.
+    list_readers: Readers,
     writer: Writer,
     locks: RecordLocks,
     digest: Arc<Digest>,

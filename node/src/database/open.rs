@@ -106,7 +106,8 @@ impl Opened {
         let audit = Arc::new(Audit::open(&settings, &state.identity, &store, &writer, &clock)?);
         let database = Arc::new(Database {
             store,
-            row_readers: super::RowReaders::new(),
+            row_readers: super::Readers::new(),
+            list_readers: super::Readers::new(),
             writer,
             locks: super::RecordLocks::default(),
             digest,

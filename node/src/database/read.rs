@@ -76,7 +76,7 @@ impl Database {
                 version_of(&row_key, value.map(Bytes::from).as_ref())
             })
         });
-        Ok(reading.await??)
+        Ok(reading.await?)
     }
 
     /// The newest version of a record, which may be deleted or expired, without a check of permissions.
@@ -99,7 +99,7 @@ impl Database {
                 let (database, row_key) = (self.clone(), row_key.clone());
                 let reading =
                     self.row_readers.run(move || database.store.get(Column::Data, &row_key));
-                reading.await??.map(Bytes::from)
+                reading.await?.map(Bytes::from)
             }
         };
         let version = version_of(&row_key, value.as_ref());
@@ -108,12 +108,21 @@ impl Database {
 
     /// Reads the values of many keys into memory at once, where the checks of their permissions and the writer find them.
     pub(crate) async fn read_ahead(&self, keys: impl ExactSizeIterator<Item = &Key>) {
-        if keys.len() >= READ_AHEAD_KEYS {
-            let (store, rows) =
-                (self.store.clone(), keys.map(|key| key.row(Kind::Value)).collect());
-            // If it fails, they are read one by one.
-            let _ = self.row_readers.run(move || store.cache_rows(rows)).await;
+        if keys.len() < READ_AHEAD_KEYS {
+            return;
         }
+        let rows = keys.map(|key| key.row(Kind::Value));
+        let rows: Vec<_> = rows.filter(|row| !self.store.has_cached_row(row)).collect();
+        if rows.is_empty() {
+            return;
+        }
+        let store = self.store.clone();
+        let reading = self.row_readers.run(move || {
+            store.cache_rows(rows);
+            Ok(())
+        });
+        // If it fails, they are read one by one.
+        let _ = reading.await;
     }
 
     /// Runs longer reads on one snapshot, in a thread that may block.
@@ -132,14 +141,20 @@ impl Database {
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(T, Session), ReadError> {
         let (database, caller) = (self.clone(), caller.clone());
-        let reading = tokio::task::spawn_blocking(move || {
-            database.read_view(&*database.store.snapshot(), &caller, read).inspect_err(|error| {
-                if matches!(error, StoreError::Row { .. }) {
-                    database.store.note_damage(error);
-                }
-            })
-        });
-        Ok(reading.await??)
+        Ok(tokio::task::spawn_blocking(move || database.read_snapshot(&caller, read)).await??)
+    }
+
+    /// Lets `read` see a snapshot with the caller's permissions. It may wait for the disk.
+    pub(super) fn read_snapshot<T>(
+        &self,
+        caller: &Caller,
+        read: impl FnOnce(&View<'_>) -> Result<T, StoreError>,
+    ) -> Result<(T, Session), StoreError> {
+        self.read_view(&*self.store.snapshot(), caller, read).inspect_err(|error| {
+            if matches!(error, StoreError::Row { .. }) {
+                self.store.note_damage(error);
+            }
+        })
     }
 
     /// Lets `read` see `rows` with the caller's permissions. Also returns what the caller was shown.

@@ -26,12 +26,12 @@ impl Database {
         if let Some(found) = from_memory(&*self.store, &self.metadata, (&start, &end), list) {
             return Ok(found);
         }
-        let store = self.store.clone();
-        let caching = move |view: &View<'_>| {
-            store.cache_range(&start, &end);
-            read(view)
-        };
-        self.view_and_note(caller, caching).await
+        let (database, caller) = (self.clone(), caller.clone());
+        let reading = self.list_readers.run(move || {
+            database.store.cache_range(&start, &end);
+            database.read_snapshot(&caller, read)
+        });
+        Ok(reading.await?)
     }
 }
 

@@ -160,6 +160,11 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
     /// Tells that [`Self::list_cached`] did not have a range, so that it may have it the next time. Blocks.
     fn cache_range(&self, _start: &[u8], _end: &[u8]) {}
 
+    /// Whether [`Self::cache_rows`] has nothing to do for this row.
+    fn has_cached_row(&self, _key: &[u8]) -> bool {
+        true
+    }
+
     /// Reads rows of [`Column::Data`] into memory, which is faster together than one by one. Blocks.
     fn cache_rows(&self, _keys: Vec<Vec<u8>>) {}
 

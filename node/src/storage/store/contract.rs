@@ -117,7 +117,9 @@ fn rows_and_ranges_that_were_cached_are_read_without_the_disk() {
     open(dir.path()).write(&batch(&puts), Flush::Synced).unwrap();
     let store = open(dir.path());
     assert_eq!(store.get_cached(Column::Data, b"e").unwrap(), Cached::OnDisk);
+    assert!(!store.has_cached_row(b"e"));
     store.cache_rows(vec![b"f".to_vec(), b"e".to_vec(), b"f".to_vec()]);
+    assert!(store.has_cached_row(b"e") && store.has_cached_row(b"f"));
     assert_eq!(store.get_cached(Column::Data, b"e").unwrap(), Cached::copy_of(Some(b"1")));
     assert_eq!(store.get_cached(Column::Data, b"f").unwrap(), Cached::Known(None));
     assert!(store.list_cached(b"a", b"e").is_none());

@@ -134,8 +134,7 @@ impl RocksStore {
         let path = Self::directory(data_dir);
         compaction::start_thread();
         // With 0, RocksDB estimates the size of an entry itself.
-        let block_cache =
-            Cache::new_hyper_clock_cache(options.block_cache - options.row_cache(), 0);
+        let block_cache = Cache::new_hyper_clock_cache(options.blocks(), 0);
         let columns = columns.iter().map(|column| {
             let mut family = options.column(*column, &block_cache);
             // After a compaction has met damage, RocksDB refuses all writes.
@@ -432,6 +431,10 @@ impl Store for RocksStore {
         let scan = || self.scan(Column::Data, start, end);
         // The list itself meets the error, if it reads that far.
         let _noted = self.row_cache.fill_range(&self.db, (start, end), scan);
+    }
+
+    fn has_cached_row(&self, key: &[u8]) -> bool {
+        self.row_cache.find(&self.db, key) != Cached::OnDisk
     }
 
     fn cache_rows(&self, keys: Vec<Vec<u8>>) {

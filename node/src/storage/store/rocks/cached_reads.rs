@@ -46,7 +46,6 @@ impl RocksStore {
     /// ends at an error, which is for the request that needs the row.
     pub(super) fn read_into_cache(&self, mut keys: Vec<Vec<u8>>) {
         let Ok(family) = self.family(Column::Data) else { return };
-        keys.retain(|key| self.row_cache.find(&self.db, key) == Cached::OnDisk);
         // Neighbours share the blocks of indexes and filters.
         keys.sort_unstable();
         keys.dedup();

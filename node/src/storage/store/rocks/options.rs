@@ -24,7 +24,8 @@ const BLOCK_SIZE: usize = 8 << 10;
 /// Limits for memory and disk, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
-    /// Read cache: two thirds for blocks, a third for current rows.
+    /// Read cache: half for blocks, and a third for current rows. The rest is for the gaps that evictions leave in the
+    /// allocator's pages.
     pub block_cache: usize,
     /// Memtables of all columns together.
     pub write_buffer: usize,
@@ -36,7 +37,12 @@ impl RocksOptions {
     /// For tools, which read a store once.
     pub const SMALL: Self = Self { block_cache: 8 << 20, write_buffer: 16 << 20, disk_reserve: 0 };
 
-    /// The part of `block_cache` for the row cache. By default, it holds about 150,000 small values.
+    /// The part of `block_cache` for RocksDB's blocks.
+    pub(super) const fn blocks(&self) -> usize {
+        self.block_cache / 2
+    }
+
+    /// The part of `block_cache` for the row cache. By default, it holds about 130,000 small values.
     pub(super) const fn row_cache(&self) -> usize {
         self.block_cache / 3
     }

@@ -20,8 +20,9 @@ pub(super) const MAX_ROW: usize = 32 << 10;
 /// A batch with this many rows only updates what is cached. An import or an initial sync would otherwise spend a sixth of
 /// the writer's time on rows that the next ones evict.
 pub(super) const BULK_ROWS: usize = 256;
-/// Memory that a row or a range takes beside its bytes.
-const OVERHEAD: usize = 160;
+/// Memory that a row or a range takes beside its bytes: a slot in a tree whose nodes are two thirds full, the counter of a
+/// shared value, and what the allocator rounds up.
+const OVERHEAD: usize = 200;
 /// The part of the capacity that is freed at once, and the most bytes. All readers wait meanwhile.
 const EVICTED: (usize, usize) = (256, 64 << 10);
 /// The most rows that one eviction passes because they are in use.
