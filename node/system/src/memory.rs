@@ -19,8 +19,11 @@ pub fn fit_to(settings: &Settings) -> impl Future<Output = ()> + use<> {
     allow_huge_pages(false);
     let sizes = sizes_for_huge_pages(settings);
     async move {
-        while let Some(bytes) = resident_bytes().filter(|_| !sizes.is_empty()) {
-            allow_huge_pages(sizes.contains(&bytes));
+        if sizes.is_empty() {
+            return;
+        }
+        loop {
+            allow_huge_pages(resident_bytes().is_some_and(|bytes| sizes.contains(&bytes)));
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
