@@ -16,6 +16,17 @@ dist=${DIST:-$root/dist}
 # The workspace's version.
 version() { sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
 
+# Prints the folders of node/tests/released as VERSION-COMMIT, the oldest first. Sorts by the times of the commits, since
+# releases can have the same version.
+releases() {
+  local folder name time
+  for folder in "$root"/node/tests/released/*/; do
+    name=$(basename "$folder")
+    time=$(git -C "$root" log -1 --format=%ct "${name##*-}" --) || die "needs the history of this repository: git fetch --unshallow"
+    printf '%s %s\n' "$time" "$name"
+  done | sort -n | cut -d ' ' -f 2
+}
+
 # elapsed SECONDS -> "3 min 07 s" or "7 s"
 elapsed() { if (($1 >= 60)); then printf '%d min %02d s' $(($1 / 60)) $(($1 % 60)); else printf '%d s' "$1"; fi; }
 
@@ -63,7 +74,8 @@ go_tool() {
     module=$(mktemp -d)
     (
       cd "$module"
-      go mod init tools && go get "$2@$3" && GOBIN=$cache/tools go install -mod=mod "$2/${4-cmd/$1}"
+      go mod init tools && go get "$2@$3" && GOBIN=$module/bin go install -mod=mod "$2/${4-cmd/$1}" &&
+        mkdir -p "$cache/tools" && mv bin/* "$cache/tools/$1"
     ) >&2 || { rm -rf "$module"; say "$1 could not be built"; return 1; }
     rm -rf "$module"
   fi
@@ -85,5 +97,7 @@ conda_tool() {
 
 consul=(consul consul=1.7.3)
 helm=(helm helm.sh/helm/v4 v4.3.1)
+# The oldest Helm that can take over existing objects.
+helm3=(helm3 helm.sh/helm/v3 v3.17.3 cmd/helm)
 versitygw=(versitygw github.com/versity/versitygw v1.8.0)
 consul_template=(consul-template github.com/hashicorp/consul-template v0.41.1 .)

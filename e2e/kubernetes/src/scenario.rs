@@ -37,6 +37,7 @@ mod reviews;
 mod rolling;
 mod rotation;
 mod scale;
+mod scripts;
 mod sessions;
 mod sites;
 mod upgrade;

@@ -5,7 +5,7 @@ use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
     operators, orphaned, pause, plan, policies, production, quickstart, quota, rbac, resize,
-    restore, reviews, rolling, rotation, scale, sessions, sites, upgrade, users, versions,
+    restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -437,6 +437,14 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(reviews::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "install",
+        criteria: "install.yaml and the operator's chart of every release are upgraded, moved to Helm and removed with \
+                   the documented commands, with Helm 3 and 4 and as Argo CD does: no second set of roles is left",
+        gate: false,
+        requires: &[Requirement::Helm, Requirement::OtherVersions],
+        run: |_testbed, _namespace| Box::pin(scripts::run("install-test")),
     },
     Scenario {
         name: "versions",
