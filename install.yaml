@@ -3984,6 +3984,7 @@ spec:
     subresources:
       status: {}
 ---
+# The rest is rendered from charts/kvs-operator. Checksum: c4e32e0384920006
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -3991,118 +3992,99 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
 ---
+# Source: kvs-operator/templates/rights.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: kvs-operator
   namespace: kvs-system
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
 ---
+# Source: kvs-operator/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: kvs-operator
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
 rules:
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsclusters]
-    verbs: [get, list, watch]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsclusters/status]
-    verbs: [patch]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsclusters/finalizers]
-    verbs: [update]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsbackups]
-    verbs: [list, watch, create, delete]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsbackupschedules, kvsconfigmaps]
-    verbs: [list, watch]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsusers]
-    verbs: [list, watch, patch]
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsbackups/status, kvsbackupschedules/status, kvsusers/status, kvsconfigmaps/status]
-    verbs: [patch]
-  - apiGroups: [apps]
-    resources: [statefulsets]
-    verbs: [get, list, watch, create, patch, delete]
-  - apiGroups: [""]
-    resources: [pods]
-    verbs: [list, watch, create, delete]
-  - apiGroups: [""]
-    resources: [pods/eviction]
-    verbs: [create]
-  - apiGroups: [""]
-    resources: [persistentvolumeclaims]
-    verbs: [list, create, patch, delete]
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [get, create, patch, delete]
-  - apiGroups: [""]
-    resources: [configmaps]
-    verbs: [list, watch, create, patch, delete]
-  - apiGroups: [""]
-    resources: [services]
-    verbs: [list, watch, create, patch, delete]
-  - apiGroups: [""]
-    resources: [namespaces]
-    verbs: [get]
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list]
-  - apiGroups: [""]
-    resources: [serviceaccounts]
-    verbs: [list, watch, create, patch, delete]
-  - apiGroups: [policy]
-    resources: [poddisruptionbudgets]
-    verbs: [list, watch, create, patch, delete]
-  - apiGroups: [networking.k8s.io]
-    resources: [networkpolicies]
-    verbs: [list, watch, create, patch, delete]
-  - apiGroups: [events.k8s.io]
-    resources: [events]
-    verbs: [list, create, patch]
-  - apiGroups: [monitoring.coreos.com]
-    resources: [servicemonitors]
-    verbs: [list, watch, create, patch, delete]
+# Permissions of the operator for the namespaces that it manages: those that it uses, and those that the admission
+# plugin OwnerReferencesPermissionEnforcement requires for setting an owner (update of kvsclusters/finalizers, and
+# delete of each owned kind). `make e2e` compares them with the operator's requests.
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsclusters]
+  verbs: [get, list, watch]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsclusters/status]
+  verbs: [patch]
+# For setting a KvsCluster as an owner, where the admission plugin checks that.
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsclusters/finalizers]
+  verbs: [update]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsbackups]
+  verbs: [list, watch, create, delete]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsbackupschedules, kvsconfigmaps]
+  verbs: [list, watch]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsusers]
+  verbs: [list, watch, patch]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsbackups/status, kvsbackupschedules/status, kvsusers/status, kvsconfigmaps/status]
+  verbs: [patch]
+- apiGroups: [apps]
+  resources: [statefulsets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch, create, delete]
+- apiGroups: [""]
+  resources: [pods/eviction]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [list, create, patch, delete]
+# Only by name: the operator cannot list or watch Secrets.
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [get, create, patch, delete]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch, create, patch, delete]
+# For the uid of the namespace, which distinguishes a site from its copy.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
+# For the pods behind a Service.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]
+- apiGroups: [""]
+  resources: [serviceaccounts]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, watch, create, patch, delete]
+# For the reasons why pods are rejected, which Kubernetes reports only in events.
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [list, create, patch]
+# If the Prometheus operator is installed.
+- apiGroups: [monitoring.coreos.com]
+  resources: [servicemonitors]
+  verbs: [list, watch, create, patch, delete]
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: kvs-operator
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: kvs-operator
-subjects:
-  - kind: ServiceAccount
-    name: kvs-operator
-    namespace: kvs-system
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: kvs-operator
-  namespace: kvs-system
-rules:
-  - apiGroups: [coordination.k8s.io]
-    resources: [leases]
-    verbs: [get, watch, create, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: kvs-operator
-  namespace: kvs-system
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: kvs-operator
-subjects:
-  - kind: ServiceAccount
-    name: kvs-operator
-    namespace: kvs-system
----
+# Source: kvs-operator/templates/users.yaml
 # Who may view a namespace may view its clusters; who may edit it may change them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -4112,11 +4094,14 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
 rules:
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsclusters, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
-    verbs: [get, list, watch]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsclusters, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
+  verbs: [get, list, watch]
 ---
+# Source: kvs-operator/templates/users.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -4124,24 +4109,82 @@ metadata:
   labels:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
 rules:
-  - apiGroups: [kvs.kalzu.dev]
-    resources: [kvsclusters, kvsclusters/scale, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
-    verbs: [create, update, patch, delete]
+- apiGroups: [kvs.kalzu.dev]
+  resources: [kvsclusters, kvsclusters/scale, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
+  verbs: [create, update, patch, delete]
+
 ---
+# Source: kvs-operator/templates/rights.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: kvs-operator
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: kvs-operator
+subjects:
+- kind: ServiceAccount
+  name: kvs-operator
+  namespace: kvs-system
+
+---
+# Source: kvs-operator/templates/rights.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: kvs-operator
+  namespace: kvs-system
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, watch, create, update]
+---
+# Source: kvs-operator/templates/rights.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: kvs-operator
+  namespace: kvs-system
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: kvs-operator
+subjects:
+- kind: ServiceAccount
+  name: kvs-operator
+  namespace: kvs-system
+---
+# Source: kvs-operator/templates/operator.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: kvs-operator
   namespace: kvs-system
-  labels: { app.kubernetes.io/name: kvs-operator }
+  labels:
+    app.kubernetes.io/name: kvs-operator
+    app.kubernetes.io/version: "0.3.0"
 spec:
   replicas: 2
   selector:
-    matchLabels: { app.kubernetes.io/name: kvs-operator }
+    matchLabels:
+      app.kubernetes.io/name: kvs-operator
   template:
     metadata:
-      labels: { app.kubernetes.io/name: kvs-operator }
+      labels:
+        app.kubernetes.io/name: kvs-operator
     spec:
       serviceAccountName: kvs-operator
       enableServiceLinks: false
@@ -4149,32 +4192,36 @@ spec:
         runAsNonRoot: true
         seccompProfile: { type: RuntimeDefault }
       containers:
-        - name: operator
-          image: kvs-operator:0.3.0
-          env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: POD_NAMESPACE
-              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            - name: KVS_OPERATOR_NODE_IMAGE
-              value: kvs:0.3.0
-          ports:
-            - { name: health, containerPort: 8081 }
-          livenessProbe: { httpGet: { path: /livez, port: health } }
-          readinessProbe: { httpGet: { path: /readyz, port: health } }
-          resources:
-            requests: { cpu: 50m, memory: 32Mi }
-            limits: { memory: 128Mi }
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+      - name: operator
+        image: kvs-operator:0.3.0
+        env:
+        - name: POD_NAME
+          valueFrom: { fieldRef: { fieldPath: metadata.name } }
+        - name: POD_NAMESPACE
+          valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+        - name: KVS_OPERATOR_NODE_IMAGE
+          value: kvs:0.3.0
+        ports:
+        - { name: health, containerPort: 8081 }
+        livenessProbe: { httpGet: { path: /livez, port: health } }
+        readinessProbe: { httpGet: { path: /readyz, port: health } }
+        resources:
+          limits:
+            memory: 128Mi
+          requests:
+            cpu: 50m
+            memory: 32Mi
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: { drop: [ALL] }
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: { app.kubernetes.io/name: kvs-operator }
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: kvs-operator

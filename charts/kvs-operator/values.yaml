@@ -56,6 +56,10 @@ podAnnotations: {}
 # Lets whoever may view or edit a namespace view or edit its clusters, by roles that join Kubernetes' own.
 userRoles: true
 
+# Gives the objects the names and the selector that they have in install.yaml. Helm sees by itself whether an existing
+# operator has them, so set this only to take one over with Argo CD or `helm template`.
+manifestNames: false
+
 monitoring:
   # Makes a ServiceMonitor of the operator, for Prometheus' operator.
   serviceMonitor: false

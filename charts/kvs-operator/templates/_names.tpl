@@ -1,21 +1,49 @@
-{{/* What everything is called. NetworkPolicies of clusters know the operator by this name. */}}
-{{- define "operator.name" -}}kvs-operator{{- end }}
-
-{{- define "operator.selector" -}}
-app.kubernetes.io/name: kvs-operator
-app.kubernetes.io/instance: {{ .Release.Name }}
+{{/*
+Not empty if the objects have the names and the selector of install.yaml. Those differ from the chart's own, both are in
+use, and a Deployment's selector and a binding's role cannot be changed. So a Deployment that exists decides. Where Helm
+cannot look it up, as in `helm template`, the value does.
+*/}}
+{{- define "operator.hasManifestNames" -}}
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name }}
+{{- if not (hasKey .spec.selector.matchLabels "app.kubernetes.io/instance") }}true{{ end }}
+{{- else }}
+{{- if .Values.manifestNames }}true{{ end }}
+{{- end }}
 {{- end }}
 
+{{/* The NetworkPolicies of clusters know the operator by the first label. */}}
+{{- define "operator.selector" -}}
+app.kubernetes.io/name: kvs-operator
+{{- if not (include "operator.hasManifestNames" .) }}
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+{{- end }}
+
+{{/* install.yaml must not claim that Helm manages it. Helm adds that label to its objects in any case. */}}
 {{- define "operator.labels" -}}
 {{ include "operator.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+{{- if not (include "operator.hasManifestNames" .) }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
+{{- end }}
 
-{{/* Of what is in no namespace: two releases must not have it in common. */}}
+{{/* The name of what is outside the release's namespace, which two releases must not have in common. */}}
 {{- define "operator.everywhere" -}}
 {{ printf "%s-%s" .Release.Namespace .Release.Name | trunc 63 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "operator.clusterRole" -}}
+{{ if include "operator.hasManifestNames" . }}{{ .Release.Name }}{{ else }}{{ include "operator.everywhere" . }}{{ end }}
+{{- end }}
+
+{{- define "operator.leaseRole" -}}
+{{ .Release.Name }}{{ if not (include "operator.hasManifestNames" .) }}-lease{{ end }}
+{{- end }}
+
+{{- define "operator.userRolePrefix" -}}
+{{ if include "operator.hasManifestNames" . }}kvs{{ else }}{{ include "operator.everywhere" . }}{{ end }}
 {{- end }}
 
 {{- define "operator.subject" -}}

@@ -5,6 +5,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $.Release.Name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "operator.labels" $ | nindent 4 }}
 spec:
   selector: {{- include "operator.selector" $ | nindent 4 }}
@@ -15,6 +16,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $.Release.Name }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "operator.labels" $ | nindent 4 }}
     {{- with .labels }}
@@ -32,6 +34,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $.Release.Name }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "operator.labels" $ | nindent 4 }}
     {{- with .labels }}
@@ -46,6 +49,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $.Release.Name }}-dashboard
+  namespace: {{ $.Release.Namespace }}
   labels:
     grafana_dashboard: "1"
     {{- include "operator.labels" $ | nindent 4 }}

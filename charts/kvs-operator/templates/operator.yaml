@@ -2,6 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
   labels: {{- include "operator.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -31,7 +32,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
       - name: operator
-        image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+        image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | toYaml }}
         {{- with .Values.image.pullPolicy }}
         imagePullPolicy: {{ . }}
         {{- end }}
@@ -41,9 +42,12 @@ spec:
         - name: POD_NAMESPACE
           valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
         - name: KVS_OPERATOR_NODE_IMAGE
-          value: {{ .Values.nodeImage | default (printf "kvs:%s" .Chart.AppVersion) | quote }}
+          value: {{ .Values.nodeImage | default (printf "kvs:%s" .Chart.AppVersion) | toYaml }}
+        {{- /* The default is left out, so that install.yaml does not conflict with `kubectl set env`. */}}
+        {{- if ne .Values.log.filter "info" }}
         - name: KVS_OPERATOR_LOG
           value: {{ .Values.log.filter | quote }}
+        {{- end }}
         {{- if .Values.log.json }}
         - name: KVS_OPERATOR_LOG_JSON
           value: "true"

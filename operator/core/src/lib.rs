@@ -3,8 +3,8 @@
 //! [`crd`] defines the custom resources. [`desired`] and [`observed`] hold desired and observed state;
 //! [`plan`](fn@plan::plan) derives the one next step from the two, [`notice`] what was skipped or set aside, and
 //! [`status`] the status of the resource.
-//! [`build`] renders Kubernetes objects, [`forecast`] runs the plan ahead of time, and [`install`] is the
-//! manifest that installs the operator. [`backup`], [`schedule`], [`user`] and [`config_map`] decide for the
+//! [`build`] renders Kubernetes objects, and [`forecast`] runs the plan ahead of time.
+//! [`backup`], [`schedule`], [`user`] and [`config_map`] decide for the
 //! other custom resources. `kvs-operator` reads the cluster and carries the steps out.
 
 pub mod crd;
@@ -24,8 +24,6 @@ pub mod build;
 pub mod compare;
 
 pub mod status;
-
-pub mod install;
 
 pub mod backup;
 pub mod config_map;

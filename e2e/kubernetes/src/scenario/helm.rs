@@ -25,6 +25,7 @@ const OPERATORS: &[&str] = &[
     "replicas=1",
     "watchNamespaces={a,b}",
     "crds.install=false,userRoles=false",
+    "manifestNames=true",
     "log.json=true,log.filter=debug",
     "image.pullPolicy=Never,image.tag=x,nodeImage=y:z,imagePullSecrets[0].name=pull",
     "nodeSelector.disk=fast,priorityClassName=high,podLabels.team=a,podAnnotations.note=b",

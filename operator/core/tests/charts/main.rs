@@ -1,5 +1,6 @@
 //! Checks the charts, and generates parts of them from the code.
 
+mod manifest;
 mod schema;
 mod values;
 
@@ -25,18 +26,28 @@ fn json(of: &str) -> Value {
     serde_json::from_str(&read(of)).unwrap_or_else(|error| panic!("{of}: {error}"))
 }
 
+fn is_update() -> bool {
+    std::env::var_os("KVS_UPDATE").is_some()
+}
+
 /// Compares a file, or writes it if `KVS_UPDATE` is set.
 fn check(of: &str, text: &str) {
-    if std::env::var_os("KVS_UPDATE").is_some() {
+    if is_update() {
         std::fs::write(path(of), text).unwrap();
     }
     let committed = std::fs::read_to_string(path(of)).unwrap_or_default();
     assert!(committed == text, "charts/{of} is not what the code makes: `make manifests`");
 }
 
-/// The CRD with a switch, which Helm keeps when the release is deleted.
+/// One test, since Helm must not read the chart while its definitions are written.
 #[test]
-fn generated_definitions_are_committed_in_the_chart() {
+fn generated_definitions_and_manifest_are_committed() {
+    check_definitions();
+    manifest::check_manifest();
+}
+
+/// The CRD with a switch, which Helm keeps when the release is deleted.
+fn check_definitions() {
     let text = crd::text().unwrap();
     assert!(!text.contains("{{"), "what Helm would take for its own");
     let kept = "metadata:\n  annotations:\n    helm.sh/resource-policy: keep\n";

@@ -46,14 +46,15 @@ helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-na
 If the images are in a registry, set `image.repository` and `nodeImage` as well.
 
 - **Definitions** (`crds.install`) are part of the release. They stay when it is uninstalled, as do clusters and disks.
-- **Helm refuses** to install the chart if the definitions exist, from `install.yaml` or another release. Leave them alone
-  with `--set crds.install=false`, or take them over with `--take-ownership` (Helm 3.17 or newer).
+- **If you installed `install.yaml`**, one command
+  [moves the operator to Helm](../../docs/install-kubernetes.md#move-from-installyaml-to-helm). If only the definitions
+  exist, from `crds/` or another release, leave them alone with `--set crds.install=false`.
 - **With `watchNamespaces`** the operator has rights in these namespaces only, and to its lease in its own. With
   `userRoles: false` as well, installing it requires no rights in the whole cluster except for the definitions, which
   someone else can apply: `kubectl apply --server-side -f crds/`.
-- **Before you uninstall**, while the operator runs, delete the KvsUsers (`kubectl delete kvsusers --all -A`), and the
-  KvsClusters if you want to remove everything. Only a running operator removes the finalizers of KvsUsers. Without one,
-  neither they nor their namespaces can be deleted.
+- **After you uninstall**, clusters keep running and their KvsUsers can stay, but the tokens of those users are no longer
+  renewed. To delete a KvsUser or its namespace without an operator,
+  [remove its finalizer](../../docs/install-kubernetes.md#delete-a-kvsuser-without-the-operator).
 ";
 
 const EDGE_HEAD: &str = "# kvs-edge
