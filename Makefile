@@ -134,11 +134,12 @@ e2e-gate: ## run the short scenarios on a real Kubernetes cluster
 	@$(E2E) --gate
 
 # It builds the same four programs as the gate. With fewer, cargo would select other features and build them again.
+# The registry has a capital letter, as in the release workflow of an owner with such a name.
 test-release: export DIST := $(CURDIR)/dist/quick
 test-release: export PROFILE := quick
 test-release: ## build a release, install it on a bare Debian, and publish it to a local registry
 	@scripts/dist kvs kvs-operator kubectl-kvs kvs-e2e
-	@BUILT=1 scripts/release
+	@BUILT=1 REGISTRY=localhost/Kalzu scripts/release
 	@e2e/interop/package
 	@scripts/publish --try
 
