@@ -13,6 +13,9 @@ expect() { local what=$1; shift; "$@" || die "failed: $what"; say "ok: $what"; }
 # Folder for programs and images.
 dist=${DIST:-$root/dist}
 
+# Names of images and charts must be in lower case, but a registry is often named after an owner such as Kalzu.
+[[ ! ${REGISTRY:-} ]] || REGISTRY=$(tr '[:upper:]' '[:lower:]' <<<"$REGISTRY")
+
 # The workspace's version.
 version() { sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
 

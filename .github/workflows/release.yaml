@@ -5,6 +5,7 @@ on:
   push: { tags: ["v*"] }
 permissions: { contents: read }
 env:
+  # scripts/lib.bash turns it into lower case, so use it only through the scripts.
   REGISTRY: ghcr.io/${{ github.repository_owner }}
 jobs:
   build:
