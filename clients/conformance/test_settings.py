@@ -1,7 +1,5 @@
-import ssl
-import subprocess
-
-from cluster import HOST, Cluster, eventually
+from certificates import Authority
+from cluster import Cluster, eventually
 from library import fails
 from proxy import respond
 
@@ -47,17 +45,10 @@ def test_a_wrong_setting_is_named(connect, proxy, tmp_path):
 
 
 def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_path):
-    def issue(name, options):
-        command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} {options}"
-        subprocess.run([*command.split(), "-keyout", f"{name}.key", "-out", f"{name}.crt"], cwd=tmp_path, check=True)
-        return (tmp_path / f"{name}.crt").read_text() + (tmp_path / f"{name}.key").read_text()
-
-    leaf = f"-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:{HOST}"
-    issue("ca", "-addext keyUsage=keyCertSign")
-    issue("node", leaf)
-    (tmp_path / "app.pem").write_text(issue("app", leaf), "utf-8-sig", newline="\r\n")
-    tls = {"cert_file": "node.crt", "key_file": "node.key", "client_ca_file": "ca.crt"}
-    with Cluster(tmp_path, 1, ssl.create_default_context(cafile=tmp_path / "ca.crt"), tls=tls) as cluster:
+    authority = Authority(tmp_path / "authority")
+    (tmp_path / "ca.crt").write_text(authority.pem)
+    (tmp_path / "app.pem").write_text(authority.issue("app"), "utf-8-sig", newline="\r\n")
+    with Cluster(tmp_path, 1, authority.context, tls=authority.tls) as cluster:
         [node] = cluster.nodes
         (tmp_path / "url").write_text(node.url)
         (tmp_path / "token").write_text(cluster.token)

@@ -1,0 +1,159 @@
+"""The Secret of a KvsUser, and other files that change while a client runs."""
+
+import json
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from certificates import Authority
+from cluster import HOST, PORTS, Cluster, eventually
+from library import fails
+
+
+def mount(folder: Path, **files: str) -> Path:
+    """Replaces all files at once, as the kubelet does. `ca` stands for ca.crt."""
+    files = {"ca.crt" if name == "ca" else name: text for name, text in files.items()}
+    folder.mkdir(exist_ok=True)
+    version = Path(tempfile.mkdtemp(prefix="..", dir=folder))
+    for name, text in files.items():
+        (version / name).write_text(text)
+    (folder / "..data_tmp").symlink_to(version.name)
+    (folder / "..data_tmp").replace(folder / "..data")
+    for name in "url", "token", "ca.crt":
+        if name not in files:
+            (folder / name).unlink(missing_ok=True)
+        elif not (folder / name).is_symlink():
+            (folder / name).symlink_to(f"..data/{name}")
+    return folder
+
+
+def restart(cluster: Cluster, authority: Authority | None) -> None:
+    """Starts the stopped node at the same port, with TLS if there is an authority."""
+    [node] = cluster.nodes
+    settings = json.loads(node.config.read_text()) | {"tls": authority.tls if authority else {}}
+    node.config.write_text(json.dumps(settings))
+    node.tls = authority and authority.context
+    node.start()
+
+
+@pytest.fixture(scope="session")
+def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+    return Authority(tmp_path_factory.mktemp("authorities") / "first")
+
+
+@pytest.fixture(scope="session")
+def other_authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+    return Authority(tmp_path_factory.mktemp("authorities") / "second")
+
+
+@pytest.fixture(scope="session")
+def secure(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iterator[Cluster]:
+    with Cluster(tmp_path_factory.mktemp("secure"), 1, authority.context, tls=authority.tls) as cluster:
+        yield cluster
+
+
+def test_tls_is_turned_on_renewed_and_turned_off(connect, authority, other_authority, tmp_path):
+    with Cluster(tmp_path, 1) as cluster:
+        [node] = cluster.nodes
+        folder = mount(tmp_path / "secret", url=node.url, token=cluster.token)
+        client = connect(token="", secret_dir=folder, timeout=20)
+        client.live("shop")
+        client.watch("shop")
+        for value, issuer in enumerate([authority, other_authority, None]):
+            node.kill()
+            files = {"url": f"https://{HOST}:{node.port}", "ca": issuer.pem} if issuer else {"url": node.url}
+            mount(folder, token=cluster.token, **files)
+            restart(cluster, issuer)
+            # A write with a condition is not repeated, so its first attempt has to use the new files.
+            client.put(f"shop/{value}", value=value, if_absent=True)
+            while (event := client.event())[0] != "put":
+                pass
+            assert event == ("put", str(value), value)
+            eventually(client.values, {str(n): n for n in range(value + 1)})
+
+
+def test_a_new_address_gets_the_next_request_and_the_session(connect, cluster, proxies, key, tmp_path):
+    first, second = proxies
+    folder = mount(tmp_path, url=f"http://{HOST}:{next(PORTS)},{first.url}", token=cluster.token)
+    client = connect(token="", secret_dir=folder)
+    client.put(key, value=1)
+    client.live(key)
+    mount(folder, url=second.url, token=cluster.token)
+    client.put(f"{key}/a", value=2, if_absent=True)
+    [headers] = [headers for method, headers in second.requests if method == "PUT"]
+    assert headers["kvs-session"]
+    first.down()
+    client.put(f"{key}/a", value=3)
+    eventually(client.values, {"a": 3})
+
+
+def test_files_that_appear_later_are_used(capfd, connect, secure, authority, key, tmp_path):
+    client = connect(*secure.nodes, token="", secret_dir=mount(tmp_path))
+    with fails("(?i)^Other.*certificate"):
+        client.put(key, value=1)
+    mount(tmp_path, ca=authority.pem)
+    with fails(r"Unauthenticated \[credentials-missing]"):
+        client.put(key, value=1)
+    # The address that the program was given keeps its precedence.
+    mount(tmp_path, ca=authority.pem, token=secure.token, url=f"http://{HOST}:{next(PORTS)}")
+    client.put(key, value=1)
+    assert "using the last" not in capfd.readouterr().err
+
+
+def test_damaged_files_keep_the_last_settings(capfd, connect, secure, authority, other_authority, key, tmp_path):
+    url = secure.nodes[0].url
+    client = connect(token="", secret_dir=mount(tmp_path, url=url, token=secure.token, ca=authority.pem))
+    for files in [
+        {"url": "http", "token": "", "ca": other_authority.pem + authority.pem[:200]},
+        {"url": "https:/", "token": "", "ca": authority.pem[:200]},
+        {"url": "", "token": "", "ca": ""},
+        {},
+    ]:
+        mount(tmp_path, **files)
+        client.put(key, value=1)
+    log = capfd.readouterr().err
+    assert [log.count(f"using the last {name}") for name in ("address", "token", "certificate authority")] == [1, 1, 1]
+    # The last authority is not trusted beside a new one, not even for a connection that is open.
+    mount(tmp_path, ca=other_authority.pem)
+    with fails("(?i)^Other.*certificate"):
+        client.put(key, value=2)
+
+
+def test_named_certificates_are_read_again(capfd, connect, secure, authority, other_authority, key, tmp_path):
+    ca, cert, renewed = tmp_path / "ca.pem", tmp_path / "app.pem", authority.issue("app")
+    ca.write_text(other_authority.pem)
+    cert.write_text(authority.issue("nobody"))
+    folder = mount(tmp_path / "secret", ca=authority.pem, token=secure.token)
+    client = connect(*secure.nodes, token="", ca=ca, cert=cert, secret_dir=folder)
+    with fails("(?i)^Other.*certificate"):
+        client.put(key, value=1)
+    ca.write_text(authority.pem)
+    with fails("^Unauthenticated"):
+        client.put(key, value=1)
+    for text in renewed, renewed[:-100], "":
+        cert.write_text(text)
+        client.put(key, value=1)
+    assert capfd.readouterr().err.count("using the last client certificate") == 1
+
+
+def test_the_variables_of_the_secret_come_last(connect, secure, authority, proxy, key, tmp_path):
+    variables = {"secret_url": secure.nodes[0].url, "secret_token": secure.token, "secret_ca": authority.pem}
+    connect(token="", **variables).put(key, value=1)
+    connect(proxy, **variables).put(key, value=1)
+    assert proxy.count("PUT") == 1
+    with fails("(?i)^Other.*certificate"):
+        connect(token="", secret_dir=mount(tmp_path, url=secure.nodes[0].url), **variables).get(key)
+    with fails("KVS_SECRET_CA has no certificate"):
+        connect(token="", **variables | {"secret_ca": "none"})
+
+
+def test_a_rejected_token_of_a_variable_advises_the_mount(connect, proxy, key, tmp_path):
+    client = connect(token="", secret_dir=mount(tmp_path), secret_url=proxy.url, secret_token="outdated")
+    for call in client.get, client.live:
+        with fails("^Unauthenticated.*KVS_SECRET_TOKEN.*mount the Secret"):
+            call(key)
+    mount(tmp_path, token="outdated")
+    with fails("^Unauthenticated(?!.*mount)"):
+        client.get(key)
