@@ -26,7 +26,7 @@ func New(config Config) (*Client, error) {
 }
 
 // Close closes idle connections. Watches and live copies end with their contexts.
-func (c *Client) Close() { c.transport.http.CloseIdleConnections() }
+func (c *Client) Close() { c.transport.connector.current.Load().http.CloseIdleConnections() }
 
 // Get reads a key. The error is [ErrNotFound] if it has no value.
 func (c *Client) Get(ctx context.Context, key string) (Entry, error) { return c.get(ctx, key, nil) }

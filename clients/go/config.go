@@ -1,30 +1,27 @@
 package kvs
 
 import (
-	"bytes"
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 )
 
 // Config has the settings of a [Client]. An empty field is taken from the environment variable that its comment names,
-// or else from the files url, token and ca.crt in KVS_SECRET_DIR, which is /var/run/kvs by default.
+// or else from the files url, token and ca.crt in KVS_SECRET_DIR, which is /var/run/kvs by default, or else from
+// KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are read again before each attempt of a request.
 type Config struct {
 	// Servers are addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER).
 	Servers []string
 	// Token authenticates the client (KVS_TOKEN).
 	Token string
-	// TokenFile has the token, and is read again for each request (KVS_TOKEN_FILE).
+	// TokenFile is a file with the token (KVS_TOKEN_FILE).
 	TokenFile string
 	// CA is a PEM file with the authorities to trust instead of those of the system (KVS_CA).
 	CA string
@@ -36,43 +33,16 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-func (c Config) withDefaults() (Config, error) {
-	c.Timeout = cmp.Or(c.Timeout, 30*time.Second)
-	c.Logger = cmp.Or(c.Logger, slog.Default())
-	c.CA = cmp.Or(c.CA, os.Getenv("KVS_CA"), mounted("ca.crt"))
-	c.Cert = cmp.Or(c.Cert, os.Getenv("KVS_CERT"))
-	if c.Token == "" && c.TokenFile == "" {
-		c.Token, c.TokenFile = os.Getenv("KVS_TOKEN"), os.Getenv("KVS_TOKEN_FILE")
-	}
-	if c.Cert == "" {
-		c.TokenFile = cmp.Or(c.TokenFile, mounted("token"))
-	}
-	list := cmp.Or(strings.Join(c.Servers, ","), os.Getenv("KVS_SERVER"))
-	if file := mounted("url"); list == "" && file != "" {
-		text, err := readText(file)
-		if err != nil {
-			return c, err
-		}
-		list = string(text)
-	}
-	c.Servers = nil
-	for _, server := range strings.Split(cmp.Or(list, "127.0.0.1"), ",") {
+// baseURLs parses addresses that are separated by commas.
+func baseURLs(list string) (urls []string, err error) {
+	for _, server := range strings.Split(list, ",") {
 		base, err := baseURL(strings.TrimSpace(server))
 		if err != nil {
-			return c, err
+			return nil, err
 		}
-		c.Servers = append(c.Servers, base)
+		urls = append(urls, base)
 	}
-	return c, nil
-}
-
-// mounted returns the path of an entry of the mounted Secret, or "" if there is none.
-func mounted(name string) string {
-	path := filepath.Join(cmp.Or(os.Getenv("KVS_SECRET_DIR"), "/var/run/kvs"), name)
-	if _, err := os.Stat(path); err != nil {
-		return ""
-	}
-	return path
+	return urls, nil
 }
 
 func baseURL(server string) (string, error) {
@@ -91,75 +61,52 @@ func baseURL(server string) (string, error) {
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
-func (c Config) tls() (*tls.Config, error) {
-	config := &tls.Config{}
-	if c.CA != "" {
-		pem, err := readText(c.CA)
-		if err != nil {
-			return nil, err
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", c.CA)
+func parseServers(text string) ([]string, error) {
+	for _, server := range strings.Split(text, ",") {
+		// The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+		if server = strings.TrimSpace(server); strings.HasPrefix("http://", server) || strings.HasPrefix("https://", server) {
+			return nil, errors.New("has no complete address")
 		}
 	}
-	if c.Cert != "" {
-		pem, err := readText(c.Cert)
-		if err != nil {
-			return nil, err
-		}
-		pair, err := tls.X509KeyPair(pem, pem)
-		if err != nil {
-			return nil, fmt.Errorf("%s needs a certificate and its key in PEM: %w", c.Cert, err)
-		}
-		config.Certificates = []tls.Certificate{pair}
+	urls, err := baseURLs(text)
+	if err != nil {
+		return nil, fmt.Errorf("is invalid: %w", err)
 	}
-	return config, nil
+	return urls, nil
 }
 
-// readText omits the byte order mark and the white space that editors add.
-func readText(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
-	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))), err
-}
-
-// tokenSource returns a function for the current token. While its file is being replaced, that is the last one.
-func (c Config) tokenSource() (func() string, error) {
-	if c.Token != "" || c.TokenFile == "" {
-		token := strings.TrimSpace(c.Token)
-		if !isVisibleASCII(token) {
-			return nil, errors.New("the token has characters other than visible ASCII")
-		}
-		return func() string { return token }, nil
+func parseAuthorities(text string) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	if isCutShort(text) || !pool.AppendCertsFromPEM([]byte(text)) {
+		return nil, errors.New("has no certificate in PEM")
 	}
-	var mu sync.Mutex
-	var isFailing bool
-	last, err := readToken(c.TokenFile)
-	return func() string {
-		mu.Lock()
-		defer mu.Unlock()
-		token, err := readToken(c.TokenFile)
-		if err == nil {
-			last = token
-		} else if !isFailing {
-			c.Logger.Warn("kvs: using the last token", "error", err)
-		}
-		isFailing = err != nil
-		return last
-	}, err
+	return pool, nil
 }
 
-func readToken(path string) (string, error) {
-	text, err := readText(path)
+func parseCertificate(text string) ([]tls.Certificate, error) {
+	pair, err := tls.X509KeyPair([]byte(text), []byte(text))
+	if err == nil && isCutShort(text) {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return nil, fmt.Errorf("needs a certificate and its key in PEM: %w", err)
+	}
+	return []tls.Certificate{pair}, nil
+}
+
+// isCutShort reports whether a PEM text ends within a block, which the parser would skip.
+func isCutShort(text string) bool {
+	return strings.LastIndex(text, "-----BEGIN") > strings.LastIndex(text, "-----END")
+}
+
+func parseToken(text string) (string, error) {
 	switch {
-	case err != nil:
-		return "", fmt.Errorf("cannot read the token: %w", err)
-	case len(text) == 0:
-		return "", fmt.Errorf("the token file %s is empty", path)
-	case !isVisibleASCII(string(text)):
-		return "", fmt.Errorf("the token file %s has characters other than visible ASCII", path)
+	case text == "":
+		return "", errors.New("is empty")
+	case !isVisibleASCII(text):
+		return "", errors.New("has characters other than visible ASCII")
 	}
-	return string(text), nil
+	return text, nil
 }
 
 func isVisibleASCII(text string) bool {

@@ -7,7 +7,8 @@ import (
 
 // nodes tracks which server gets the requests. The client stays with one until it fails or is cut off.
 type nodes struct {
-	urls []string
+	// count returns the number of servers, which can change at any time.
+	count func() int
 
 	mu       sync.Mutex
 	index    int
@@ -40,7 +41,7 @@ func (n *nodes) move(from, to int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if from == n.index {
-		n.index, n.heardAt, n.isCutOff = to%len(n.urls), time.Time{}, false
+		n.index, n.heardAt, n.isCutOff = to%n.count(), time.Time{}, false
 	}
 }
 
@@ -49,11 +50,11 @@ func (n *nodes) move(from, to int) {
 func (n *nodes) candidates() []int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.isCutOff || len(n.urls) == 1 || time.Now().Before(n.searchAt) {
+	if !n.isCutOff || time.Now().Before(n.searchAt) {
 		return nil
 	}
 	others := n.others(n.index)
-	if n.searchAt.IsZero() {
+	if n.searchAt.IsZero() || others == nil {
 		return others
 	}
 	n.searchAt, n.searches = time.Now().Add(cutOffTurn), n.searches+1
@@ -67,7 +68,7 @@ func (n *nodes) searched() {
 }
 
 func (n *nodes) others(node int) (others []int) {
-	for other := range n.urls {
+	for other := range n.count() {
 		if other != node {
 			others = append(others, other)
 		}

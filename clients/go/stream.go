@@ -47,8 +47,8 @@ func newStream(t *transport, prefix, cursor string) (*stream, error) {
 // follow yields each change, an empty change for other signs of life, and an error for each failed connection.
 func (s *stream) follow(ctx context.Context) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
-		servers := len(s.transport.nodes.urls)
 		for failures := 1; ; failures++ {
+			s.transport.reload()
 			began := time.Now()
 			err := s.read(ctx, yield)
 			if err == nil || ctx.Err() != nil || !yield(Change{}, err) {
@@ -60,6 +60,7 @@ func (s *stream) follow(ctx context.Context) iter.Seq2[Change, error] {
 			if problemOf(err).Code() == "session-invalid" {
 				s.needsSession = false
 			}
+			servers := s.transport.nodes.count()
 			s.node = (s.node + 1) % servers
 			if !sleep(ctx, backoff(failures, servers, err)) {
 				return
@@ -96,7 +97,7 @@ func (s *stream) read(ctx context.Context, yield func(Change, error) bool) error
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("the stream from %s has ended: %w", s.transport.nodes.urls[s.node], err)
+			return fmt.Errorf("the stream from %s has ended: %w", s.transport.connector.current.Load().url(s.node), err)
 		}
 	}
 	return errCutOff
@@ -122,7 +123,7 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 	}
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
 		defer response.Body.Close()
-		return nil, readProblem(response)
+		return nil, s.transport.errorFor(response)
 	}
 	s.cutOffAt = time.Time{}
 	if header := response.Header.Get("Kvs-Cut-Off"); header != "" {

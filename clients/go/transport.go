@@ -2,13 +2,13 @@ package kvs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -22,6 +22,8 @@ const (
 	firstPatience = 3 * time.Second
 	// How long a node that is cut off is used before another one is tried.
 	cutOffTurn = 5 * time.Second
+
+	tokenAdvice = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
 )
 
 // effect decides whether a request can be repeated if its response is lost.
@@ -43,33 +45,33 @@ type request struct {
 
 // transport sends each request to a node that can serve it.
 type transport struct {
-	http    *http.Transport
-	token   func() string
-	timeout time.Duration
-	log     *slog.Logger
-	nodes   nodes
-	session session
+	connector *connector
+	timeout   time.Duration
+	log       *slog.Logger
+	nodes     nodes
+	session   session
 }
 
 func newTransport(config Config) (*transport, error) {
-	config, err := config.withDefaults()
+	connector, err := newConnector(config)
 	if err != nil {
 		return nil, err
 	}
-	// This uses HTTP/1.1. With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
-	pool := &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: firstPatience}).DialContext,
-		TLSHandshakeTimeout: firstPatience,
-		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     30 * time.Second,
+	return &transport{
+		connector: connector,
+		timeout:   cmp.Or(config.Timeout, 30*time.Second),
+		log:       cmp.Or(config.Logger, slog.Default()),
+		nodes:     nodes{count: func() int { return len(connector.current.Load().urls) }},
+	}, nil
+}
+
+// reload applies changed files. This precedes each attempt instead of following a failure, since a write in plain HTTP to
+// a port with TLS fails in a way that leaves its outcome unknown.
+func (t *transport) reload() {
+	if t.connector.reload(t.log) {
+		node, _ := t.nodes.current()
+		t.nodes.move(node, 0)
 	}
-	if pool.TLSClientConfig, err = config.tls(); err != nil {
-		return nil, err
-	}
-	t := &transport{http: pool, timeout: config.Timeout, log: config.Logger, nodes: nodes{urls: config.Servers}}
-	t.token, err = config.tokenSource()
-	return t, err
 }
 
 // call repeats a request as long as that is safe and can help, and decodes the response into result.
@@ -79,6 +81,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 	patience, refusals, mayBeApplied := firstPatience, map[int]bool{}, false
 	var cause error
 	for failures := 1; ; failures++ {
+		t.reload()
 		node, err := t.choose(ctx, r, patience)
 		isSent := false
 		if err == nil {
@@ -111,7 +114,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 		if remedy == otherNode {
 			refusals[node] = true
 		}
-		isRefusedByAll := len(refusals) == len(t.nodes.urls)
+		isRefusedByAll := len(refusals) >= t.nodes.count()
 		if isRefusedByAll && problemOf(err).Code() == "session-invalid" {
 			t.log.Warn("kvs: the servers have another store than before; starting a new session")
 			t.session.replace(t.session.get(), nil)
@@ -123,7 +126,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 			}
 			return fmt.Errorf("kvs: %s %s: %w", r.method, r.path, err)
 		}
-		if !sleep(ctx, backoff(failures, len(t.nodes.urls), err)) {
+		if !sleep(ctx, backoff(failures, t.nodes.count(), err)) {
 			break
 		}
 	}
@@ -161,7 +164,7 @@ func (t *transport) attempt(ctx context.Context, node int, r request, patience t
 // to one that is cut off.
 func (t *transport) choose(ctx context.Context, r request, patience time.Duration) (int, error) {
 	node, heardAt := t.nodes.current()
-	if heardAt.IsZero() && len(t.nodes.urls) > 1 || r.effect != reads && time.Since(heardAt) > time.Second {
+	if heardAt.IsZero() && t.nodes.count() > 1 || r.effect != reads && time.Since(heardAt) > time.Second {
 		brief, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		_, err := t.exchange(brief, node, request{method: http.MethodGet, path: "/livez"}, nil, nil)
@@ -207,7 +210,7 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 	t.nodes.heard(node, response.Header.Get("Kvs-Cut-Off") != "")
 	t.updateSession(session, response.Header)
 	if response.StatusCode >= http.StatusMultipleChoices {
-		return nil, readProblem(response)
+		return nil, t.errorFor(response)
 	}
 	body, err := io.ReadAll(response.Body)
 	switch {
@@ -223,7 +226,8 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 
 // open follows no redirects, so that the token gets to no other server.
 func (t *transport) open(ctx context.Context, node int, r request, session []string) (*http.Response, error) {
-	out, err := http.NewRequestWithContext(ctx, r.method, t.nodes.urls[node]+r.path, bytes.NewReader(r.body))
+	connection := t.connector.current.Load()
+	out, err := http.NewRequestWithContext(ctx, r.method, connection.url(node)+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
@@ -235,8 +239,8 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 			out.Header.Set(name, value)
 		}
 	}
-	if token := t.token(); token != "" {
-		out.Header.Set("Authorization", "Bearer "+token)
+	if connection.token != "" {
+		out.Header.Set("Authorization", "Bearer "+connection.token)
 	}
 	if len(session) > 0 {
 		out.Header.Set("Kvs-Session", strings.Join(session, ","))
@@ -245,9 +249,17 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	if r.effect == reads {
 		out.Header.Set("Prefer", "wait=1")
 	}
-	response, err := t.http.RoundTrip(out)
+	response, err := connection.http.RoundTrip(out)
 	if err != nil {
-		return nil, fmt.Errorf("no response from %s: %w", t.nodes.urls[node], err)
+		return nil, fmt.Errorf("no response from %s: %w", connection.url(node), err)
 	}
 	return response, nil
+}
+
+func (t *transport) errorFor(response *http.Response) error {
+	err := readProblem(response)
+	if response.StatusCode == http.StatusUnauthorized && t.connector.current.Load().isTokenFromVariable {
+		problemOf(err).Detail += "; " + tokenAdvice
+	}
+	return err
 }

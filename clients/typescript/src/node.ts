@@ -1,76 +1,83 @@
 import { randomUUID, X509Certificate } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { readFile, rename, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
 import { env } from "node:process";
 import { createSecureContext } from "node:tls";
 // The global `fetch` has no options for TLS.
 import { Agent, fetch, type RequestInit } from "undici";
 import { KvsError } from "./errors.js";
 import { FIRST_PATIENCE } from "./retry.js";
-import { checkedToken, type Platform, type Settings } from "./settings.js";
+import { findSecret, Setting } from "./setting.js";
+import { baseUrls, checkedToken, type Platform, type Settings } from "./settings.js";
 
 export function platform(settings: Settings): Platform {
-  const certFile = settings.cert || env.KVS_CERT;
-  const cert = pem(certFile, "needs a certificate and its key", (text) =>
-    createSecureContext({ cert: text, key: text }),
-  );
-  const ca = pem(
-    settings.ca || env.KVS_CA || mounted("ca.crt"),
-    "has no certificate",
-    (text) => new X509Certificate(text),
-  );
-  const connect = { ca, cert, key: cert, timeout: FIRST_PATIENCE };
-  const dispatcher = new Agent({ connect, headersTimeout: 0, bodyTimeout: 0 });
+  const [secret, certFile] = [findSecret(), settings.cert || env.KVS_CERT || undefined];
+  const list = settings.servers?.length ? settings.servers : env.KVS_SERVER;
   const given =
     settings.token || settings.tokenFile ? settings : { token: env.KVS_TOKEN, tokenFile: env.KVS_TOKEN_FILE };
-  const tokenFile = given.tokenFile || (certFile ? undefined : mounted("token"));
-  const urlFile = mounted("url");
+  const tokenOrigin = given.tokenFile || (certFile ? undefined : secret("token"));
+  const servers = new Setting("address", parseServers, list ? undefined : secret("url"));
+  const ca = new Setting("certificate authority", parseAuthorities, settings.ca || env.KVS_CA || secret("ca.crt"));
+  const cert = new Setting("client certificate", parseCertificate, certFile);
+  const token = new Setting("token", checkedToken, given.token ? undefined : tokenOrigin);
+  const newAgent = () => {
+    const connect = { ca: ca.value, cert: cert.value, key: cert.value, timeout: FIRST_PATIENCE };
+    return new Agent({ connect, headersTimeout: 0, bodyTimeout: 0 });
+  };
+  let dispatcher = newAgent();
   return {
-    servers: settings.servers?.length ? settings.servers : env.KVS_SERVER || (urlFile && read(urlFile)),
-    token: given.token || (tokenFile && tokenOf(tokenFile, settings.warn)),
+    get servers() {
+      return list || servers.value;
+    },
+    token: given.token || (() => token.value ?? ""),
+    get isTokenFromVariable() {
+      return token.isFromVariable;
+    },
+    reload(warn) {
+      // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
+      const changes = [servers, ca, cert].map((setting) => setting.reload(warn));
+      token.reload(warn);
+      if (!changes.includes(true)) return false;
+      // Requests and streams that are under way keep their connections, and idle ones time out.
+      dispatcher = newAgent();
+      return true;
+    },
     fetch: (url, init) => fetch(url, { ...(init as RequestInit), dispatcher }) as Promise<unknown> as Promise<Response>,
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),
     save,
   };
 }
 
-function mounted(name: string): string | undefined {
-  return [join(env.KVS_SECRET_DIR || "/var/run/kvs", name)].find(existsSync);
-}
-
-function read(file: string): string {
+function parseServers(text: string, source: string): string[] {
+  // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+  const isCut = (server: string) => ["http://", "https://"].some((scheme) => scheme.startsWith(server.trim()));
+  if (text.split(",").some(isCut)) throw new KvsError(`${source} has no complete address`);
   try {
-    // This also removes a byte order mark.
-    return readFileSync(file, "utf8").trim();
+    return baseUrls(text);
   } catch (cause) {
-    throw new KvsError(`cannot read ${file}: ${cause}`, { cause });
+    throw new KvsError(`${source} is invalid: ${(cause as KvsError).message}`, { cause });
   }
 }
 
-function pem(file: string | undefined, fault: string, check: (text: string) => void): string | undefined {
-  if (!file) return undefined;
-  const text = `${read(file)}\n`;
-  try {
-    check(text);
-    return text;
-  } catch (cause) {
-    throw new KvsError(`${file} ${fault} in PEM`, { cause });
-  }
+function parseAuthorities(text: string, source: string): string {
+  return checkedPem(text, `${source} has no certificate`, (pem) => new X509Certificate(pem));
 }
 
-function tokenOf(file: string, warn: Settings["warn"]): () => string {
-  const load = () => checkedToken(read(file), `the token file ${file}`);
-  let [last, isFailing] = [load(), false];
-  return () => {
-    try {
-      [last, isFailing] = [load(), false];
-    } catch (error) {
-      if (!isFailing) warn?.(`using the last token: ${error}`);
-      isFailing = true;
-    }
-    return last;
-  };
+function parseCertificate(text: string, source: string): string {
+  const check = (pem: string) => createSecureContext({ cert: pem, key: pem });
+  return checkedPem(text, `${source} needs a certificate and its key`, check);
+}
+
+function checkedPem(text: string, fault: string, check: (pem: string) => void): string {
+  const pem = `${text}\n`;
+  try {
+    check(pem);
+    // Node.js would ignore a block that is cut short.
+    if (pem.lastIndexOf("-----BEGIN") > pem.lastIndexOf("-----END")) throw new Error("the last block has no end");
+    return pem;
+  } catch (cause) {
+    throw new KvsError(`${fault} in PEM`, { cause });
+  }
 }
 
 /** Writes a file that only its owner can read, and that is complete even after a crash. */

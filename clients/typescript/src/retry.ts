@@ -5,6 +5,8 @@ import type { KvsError } from "./errors.js";
 export const FIRST_PATIENCE = 3000;
 /** How long a node that is cut off is used before another one is tried. */
 export const CUT_OFF_TURN = 5000;
+/** The connection or its TLS handshake has failed. */
+const NOT_CONNECTED = /ECONNREFUSED|CONNECT_TIMEOUT|connect|getaddrinfo|CERT|UNABLE_TO_VERIFY|WRONG_VERSION_NUMBER/;
 
 /** With "wait", the same node will accept the request later. With "other-node", it never will. */
 export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "other-node" {
@@ -17,7 +19,7 @@ export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "o
 
 /** Whether the error proves that the request was not executed. A 503 from a proxy does not. */
 export function isRefusal(error: KvsError): boolean {
-  if (!error.status) return /ECONNREFUSED|CONNECT_TIMEOUT|connect|getaddrinfo/.test(reason(error));
+  if (!error.status) return NOT_CONNECTED.test(reason(error));
   return error.status < 500 || (error.status > 500 && error.code !== "");
 }
 

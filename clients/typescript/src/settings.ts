@@ -2,14 +2,15 @@ import { KvsError } from "./errors.js";
 
 /**
  * In Node.js, an omitted setting is taken from its environment variable, or else from the files url, token and ca.crt in
- * KVS_SECRET_DIR (default: /var/run/kvs). Browsers have neither variables nor files.
+ * KVS_SECRET_DIR (default: /var/run/kvs), or else from KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are
+ * read again before each attempt of a request. Browsers have neither variables nor files.
  */
 export interface Settings {
   /** Addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). */
   servers?: string | readonly string[];
   /** Authenticates the client (KVS_TOKEN). A function is called for each request. */
   token?: string | (() => string);
-  /** Has the token, and is read again for each request (KVS_TOKEN_FILE). */
+  /** A file with the token (KVS_TOKEN_FILE). */
   tokenFile?: string;
   /** A PEM file with the authorities to trust instead of those of Node.js (KVS_CA). */
   ca?: string;
@@ -23,6 +24,10 @@ export interface Settings {
 
 /** What differs between Node.js and browsers. */
 export interface Platform extends Pick<Settings, "servers" | "token"> {
+  /** Whether the token is that of KVS_SECRET_TOKEN. */
+  readonly isTokenFromVariable?: boolean;
+  /** Reads all files again, and returns whether the servers or the certificates have changed. */
+  reload?(warn: (message: string) => void): boolean;
   fetch(url: string, init: RequestInit): Promise<Response>;
   /** Returns null if nothing was saved under the name. */
   load(name: string): Promise<string | null>;

@@ -1,4 +1,4 @@
-import { fromNetwork, fromResponse, KvsError } from "./errors.js";
+import { fromNetwork, KvsError } from "./errors.js";
 import { parse } from "./json.js";
 import { keyPath } from "./request.js";
 import { backoff, CUT_OFF_TURN, remedyFor } from "./retry.js";
@@ -47,6 +47,8 @@ export class Stream {
   /** Yields an update for each event, and an error for each failed connection. */
   async *follow(signal?: AbortSignal): AsyncGenerator<Update | KvsError, never> {
     for (let failures = 1; ; failures++) {
+      this.transport.reload();
+      if (!this.transport.urls.includes(this.#node)) this.#node = this.transport.node;
       const began = performance.now();
       const error = yield* this.#read(signal);
       signal?.throwIfAborted();
@@ -94,7 +96,7 @@ export class Stream {
     const session = this.#needsSession ? await this.transport.sessionFor(this.#node, signal) : [];
     const response = await this.transport.open(this.#node, { path: this.#path, query, headers }, session, signal);
     if (!response.body || !response.headers.get("content-type")?.startsWith("text/event-stream")) {
-      throw fromResponse(response, await response.text());
+      throw this.transport.errorFor(response, await response.text());
     }
     const seconds = response.headers.get("kvs-cut-off");
     this.cutOffAt = seconds ? Date.now() - Number(seconds) * 1000 : undefined;

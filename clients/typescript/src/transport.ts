@@ -17,11 +17,12 @@ import { sleep, within } from "./time.js";
 
 /** Proxies commonly allow 8 KiB for a header. */
 const MAX_SESSION_BYTES = 6000;
+const TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs";
 
 /** Sends each request to a node that can serve it. The client stays with a node until that fails or is cut off. */
 export class Transport {
   readonly platform: Platform;
-  readonly urls: string[];
+  urls: string[];
   readonly timeout: number;
   readonly warn: (message: string) => void;
   node: string;
@@ -34,7 +35,7 @@ export class Transport {
 
   constructor(settings: Settings) {
     this.warn = settings.warn ?? ((message) => console.warn(`kvs: ${message}`));
-    this.platform = platform({ ...settings, warn: this.warn });
+    this.platform = platform(settings);
     this.urls = [...new Set(baseUrls(this.platform.servers))];
     this.node = this.urls[0] as string;
     this.timeout = settings.timeoutMs ?? 30_000;
@@ -49,6 +50,7 @@ export class Transport {
     let [patience, mayBeApplied] = [FIRST_PATIENCE, false];
     let cause: KvsError | undefined;
     for (let failures = 1; ; failures++) {
+      this.reload();
       let node = this.node;
       let isSent = false;
       try {
@@ -87,6 +89,23 @@ export class Transport {
       : new UnavailableError(`no node could serve the request: ${cause.message}`, { ...cause, cause });
   }
 
+  /**
+   * Applies changed files. This precedes each attempt instead of following a failure, since a write in plain HTTP to a
+   * port with TLS fails in a way that leaves its outcome unknown.
+   */
+  reload(): void {
+    if (!this.platform.reload?.(this.warn)) return;
+    this.urls = [...new Set(baseUrls(this.platform.servers))];
+    if (!this.urls.includes(this.node)) this.#move(this.node, this.after(this.node));
+  }
+
+  errorFor(response: Response, body: string): KvsError {
+    const error = fromResponse(response, body);
+    if (error.status === 401 && this.platform.isTokenFromVariable) error.message += `; ${TOKEN_ADVICE}`;
+    return error;
+  }
+
+  /** The next server, or the first one if the node is no longer listed. */
   after(node: string): string {
     return this.urls[(this.urls.indexOf(node) + 1) % this.urls.length] ?? node;
   }
@@ -143,7 +162,7 @@ export class Transport {
     if (received.length || lost) for (const token of session) this.#session.delete(token);
     for (const token of received) this.#session.add(token);
     const body = await response.text();
-    if (!response.ok) throw fromResponse(response, body);
+    if (!response.ok) throw this.errorFor(response, body);
     return [response, body];
   }
 
@@ -177,12 +196,12 @@ export class Transport {
   }
 
   #allRefuse(refusals: Set<string>, error: KvsError): boolean {
-    if (refusals.size === this.urls.length && error.code === "session-invalid") {
+    if (refusals.size >= this.urls.length && error.code === "session-invalid") {
       this.warn("the servers have another store than before; starting a new session");
       this.#session.clear();
       refusals.clear();
     }
-    return refusals.size === this.urls.length;
+    return refusals.size >= this.urls.length;
   }
 
   /** Does nothing if a concurrent request has already left the node. */

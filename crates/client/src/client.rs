@@ -71,6 +71,8 @@ pub struct Client {
     base: Url,
     /// Marked as sensitive, so that debug output does not contain it.
     authorization: Option<HeaderValue>,
+    /// See [`Client::with_token_advice`].
+    token_advice: Option<&'static str>,
     /// Set by [`Client::with_settings`].
     servers: Option<Arc<Servers>>,
     sessions: Arc<Sessions>,
@@ -95,6 +97,10 @@ struct LastResponse {
     cut_off: Option<Duration>,
     retry_after: Option<Duration>,
 }
+
+/// Accompanies a response that rejects the token, until that becomes an error.
+#[derive(Clone, Copy)]
+struct TokenAdvice(&'static str);
 
 impl Client {
     /// A client of the server at `base_url`, such as `http://127.0.0.1:8080`, that authenticates with `token`. The URL may
@@ -123,6 +129,7 @@ impl Client {
             http,
             base,
             authorization,
+            token_advice: None,
             servers: None,
             sessions: Arc::default(),
             session_wait: None,
@@ -150,13 +157,19 @@ impl Client {
         Self { sites: Some(sites), ..self.clone() }
     }
 
+    /// The same client, which adds this advice to the error if a node rejects its token.
+    #[must_use]
+    pub fn with_token_advice(self, token_advice: Option<&'static str>) -> Self {
+        Self { token_advice, ..self }
+    }
+
     /// For how long the node had reached no other member, if it was cut off at its last response to this client or a clone. Such
     /// a node serves what it has, which lacks the writes of other nodes.
     pub fn cut_off(&self) -> Option<Duration> {
         self.last_response().cut_off
     }
 
-    /// The URL of the server.
+    /// The URL of the server. Of several, it is the first one that the client was created with.
     pub fn base_url(&self) -> &Url {
         &self.base
     }
@@ -229,7 +242,10 @@ impl Client {
     async fn execute(&self, request: reqwest::Request) -> Result<Response, ClientError> {
         let url = request.url().clone();
         let response = self.http.execute(request).await;
-        let response = response.map_err(|error| ClientError::transport(url, error))?;
+        let mut response = response.map_err(|error| ClientError::transport(url, error))?;
+        if let (StatusCode::UNAUTHORIZED, Some(advice)) = (response.status(), self.token_advice) {
+            response.extensions_mut().insert(TokenAdvice(advice));
+        }
         *self.last_response() = LastResponse {
             cut_off: seconds(&response, CUT_OFF_HEADER),
             retry_after: seconds(&response, "retry-after"),
@@ -355,12 +371,18 @@ async fn failure(response: Response) -> ClientError {
     let (url, status) = (response.url().clone(), response.status().as_u16());
     let is_problem =
         content_type(&response).is_some_and(|kind| kind.starts_with(PROBLEM_CONTENT_TYPE));
+    let advice = response.extensions().get::<TokenAdvice>().copied();
     let body = match read_body(response).await {
         Ok(body) => body,
         Err(error) => return error,
     };
     match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) if is_problem => ClientError::Problem(Box::new(problem)),
+        Ok(mut problem) if is_problem => {
+            if let Some(TokenAdvice(advice)) = advice {
+                problem.detail.extend(["; ", advice]);
+            }
+            ClientError::Problem(Box::new(problem))
+        }
         _ => ClientError::unexpected(url, status, excerpt(&body)),
     }
 }

@@ -41,7 +41,7 @@ pub use client::{
     node::{AuditOptions, FullClient},
     past::{RollbackOptions, RollbackTarget},
     retry::{ErrorClass, OUTCOME_UNKNOWN, UNAVAILABLE},
-    settings::{Settings, SettingsError, with_scheme},
+    settings::{Secret, Setting, Settings, SettingsError, with_scheme},
     values::{Condition, Head, PutOptions, Raw},
     watch::{Watch, WatchEvent, WatchUpdate},
 };

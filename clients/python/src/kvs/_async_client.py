@@ -8,7 +8,8 @@ from typing import Any, Self, Unpack
 from . import _batch
 from ._live import AsyncLive, Follower
 from ._request import Copies, PutOptions, Request, WriteOptions, key_path, present, write
-from ._settings import File, Servers, Settings
+from ._setting import File
+from ._settings import Servers, Settings
 from ._stream import Stream, Watch
 from ._transport import Transport
 from ._values import Blob, Change, Child, Entry, Revision, Version, encode, to_entry
@@ -84,7 +85,7 @@ class AsyncClient:
         """Closes the live copies and the connections."""
         for follower in self._followers.copy():
             await follower.close()
-        await self._transport.http.aclose()
+        await self._transport.pools.aclose()
 
     async def __aenter__(self) -> Self:
         return self

@@ -13,7 +13,8 @@ from ._batch import Operation, Result
 from ._live import Follower, View
 from ._loop import Loop
 from ._request import Copies, PutOptions, WriteOptions
-from ._settings import File, Servers, Settings
+from ._setting import File
+from ._settings import Servers, Settings
 from ._values import Change, Child, Entry, Revision, Version
 
 T = TypeVar("T")
@@ -43,7 +44,8 @@ class Client:
     """A client of one cluster. Threads can share it, and it keeps working after a fork.
 
     `servers` are addresses such as "db1:8080" or "https://db1" (KVS_SERVER). An omitted setting is taken from its
-    environment variable, or else from the files url, token and ca.crt in KVS_SECRET_DIR (default: /var/run/kvs).
+    environment variable, or else from the files url, token and ca.crt in KVS_SECRET_DIR (default: /var/run/kvs), or
+    else from KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are read again before each attempt.
     """
 
     def __init__(self, servers: Servers = None, **settings: Unpack[Settings]) -> None:
@@ -136,8 +138,8 @@ class Client:
             with self._forking:
                 if self._loop.pid != os.getpid():
                     transport, followers, loop = self._async._transport, list(self._async._followers), Loop()
-                    _inherited.append((self._loop, transport.http, [follower.task for follower in followers]))
-                    transport.http = transport.new_pool()
+                    _inherited.append((self._loop, transport.pools, [follower.task for follower in followers]))
+                    transport.pools = transport.new_pools()
                     for follower in followers:
                         loop.soon(follower.spawn)
                     self._loop = loop

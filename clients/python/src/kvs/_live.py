@@ -14,7 +14,7 @@ from . import _cache
 from ._content import Content
 from ._errors import KvsError, UnavailableError
 from ._retry import Remedy, remedy_for
-from ._settings import File
+from ._setting import File
 from ._stream import CUT_OFF, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport, log
 

@@ -1,18 +1,16 @@
 """The settings of a client: from arguments, environment variables or a mounted Secret."""
 
 import contextlib
-import logging
 import os
 import re
 import ssl
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TypedDict
 from urllib.parse import urlsplit
 
 from ._errors import KvsError
+from ._setting import File, Secret, Setting
 
-File = str | os.PathLike[str]
 Servers = str | Sequence[str] | None
 
 
@@ -20,7 +18,7 @@ class Settings(TypedDict, total=False):
     token: str
     """Authenticates the client (KVS_TOKEN)."""
     token_file: File
-    """Has the token, and is read again for each request (KVS_TOKEN_FILE)."""
+    """A file with the token (KVS_TOKEN_FILE)."""
     ca: File
     """A PEM file with the authorities to trust instead of those of the system (KVS_CA)."""
     cert: File
@@ -29,49 +27,72 @@ class Settings(TypedDict, total=False):
     """Limits a request with all of its retries. The default is 30 seconds."""
 
 
-class Token:
-    def __init__(self, settings: Settings) -> None:
+class Connector:
+    """What requests are sent with, as of the last reading of the files."""
+
+    def __init__(self, servers: Servers, settings: Settings) -> None:
+        secret, cert = Secret(), settings.get("cert") or os.getenv("KVS_CERT")
+        self._servers, self._token = Setting("address", _parse_servers), Setting("token", _parse_token)
+        self._ca = Setting("certificate authority", _parse_authorities)
+        self._cert = Setting("client certificate", _parse_certificate)
+        if servers := servers or os.getenv("KVS_SERVER"):
+            self._servers.value = base_urls(servers)
+        else:
+            self._servers.open(None, secret, "url")
+        self._open_token(settings, None if cert else secret)
+        self._ca.open(settings.get("ca") or os.getenv("KVS_CA"), secret, "ca.crt")
+        self._cert.open(cert)
+        self.tls = self._ca.value or ssl.create_default_context()
+        try:
+            self._apply_certificates()
+        except ValueError as fault:
+            raise KvsError(f"the file {cert} {fault}") from fault
+
+    @property
+    def urls(self) -> list[str]:
+        return self._servers.value or ["http://127.0.0.1:8080"]
+
+    @property
+    def token(self) -> str | None:
+        return self._token.value
+
+    @property
+    def is_token_from_variable(self) -> bool:
+        return self._token.is_from_variable
+
+    def reload(self) -> bool:
+        """Reads all files again, and returns whether requests need new connections."""
+        last = self.urls, self._applied
+        # The address comes first: if the Secret changes in between, a new address still gets its authority and token.
+        for setting in self._servers, self._ca, self._cert, self._token:
+            setting.reload()
+        if self._applied != (self._ca.value, self._cert.value):
+            # A context takes a client certificate only from its file, so a new authority waits until that is valid.
+            with contextlib.suppress(ValueError):
+                self._apply_certificates()
+        return last != (self.urls, self._applied)
+
+    def _open_token(self, settings: Settings, secret: Secret | None) -> None:
         text, file = settings.get("token"), settings.get("token_file")
         if not text and not file:
             text, file = os.getenv("KVS_TOKEN"), os.getenv("KVS_TOKEN_FILE")
-        self._file = None if text else file or (None if _cert(settings) else _mounted("token"))
-        self._last = _checked(text.strip(), "the token") if text else ""
-        self._is_failing = False
-        self._reload()
-
-    def current(self) -> str:
-        """While the file is being replaced, this is the last token that it had."""
+        if not text:
+            self._token.open(file, secret, "token")
+            return
         try:
-            self._reload()
-            self._is_failing = False
-        except KvsError as error:
-            if not self._is_failing:
-                logging.getLogger("kvs").warning("using the last token: %s", error)
-            self._is_failing = True
-        return self._last
+            self._token.value = _parse_token(text.strip(), None)
+        except ValueError as fault:
+            raise KvsError(f"the token {fault}") from None
 
-    def _reload(self) -> None:
-        if self._file:
-            self._last = _checked(_read(self._file), f"the token file {self._file}")
+    def _apply_certificates(self) -> None:
+        context = self._ca.value or self.tls
+        if self._cert.file:
+            _load_certificate(context, self._cert.file)
+        self.tls, self._applied = context, (self._ca.value, self._cert.value)
 
 
-def base_urls(servers: Servers) -> list[str]:
-    servers = servers or os.getenv("KVS_SERVER") or (_read(file) if (file := _mounted("url")) else "127.0.0.1")
+def base_urls(servers: str | Sequence[str]) -> list[str]:
     return [_base_url(server.strip()) for server in (servers.split(",") if isinstance(servers, str) else servers)]
-
-
-def tls(settings: Settings) -> ssl.SSLContext:
-    ca = settings.get("ca") or os.getenv("KVS_CA") or _mounted("ca.crt")
-    try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as error:
-        raise KvsError(f"{ca} has no certificate in PEM: {error}") from error
-    if cert := _cert(settings):
-        try:
-            context.load_cert_chain(cert, password="")
-        except OSError as error:
-            raise KvsError(f"{cert} needs a certificate and its key in PEM: {error}") from error
-    return context
 
 
 def _base_url(server: str) -> str:
@@ -83,23 +104,38 @@ def _base_url(server: str) -> str:
     raise KvsError(f"{server!r} is not an address such as db1:8080 or https://db1")
 
 
-def _cert(settings: Settings) -> File | None:
-    return settings.get("cert") or os.getenv("KVS_CERT")
-
-
-def _mounted(name: str) -> Path | None:
-    path = Path(os.getenv("KVS_SECRET_DIR") or "/var/run/kvs", name)
-    return path if os.path.exists(path) else None
-
-
-def _read(file: File) -> str:
+def _parse_servers(text: str, _: File | None) -> list[str]:
+    # The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+    if any(scheme.startswith(server.strip()) for server in text.split(",") for scheme in ("http://", "https://")):
+        raise ValueError("has no complete address")
     try:
-        return Path(file).read_text("utf-8-sig", "replace").strip()
+        return base_urls(text)
+    except KvsError as error:
+        raise ValueError(f"is invalid: {error}") from error
+
+
+def _parse_token(text: str, _: File | None) -> str:
+    if not re.fullmatch("[!-~]+", text):
+        raise ValueError("has characters other than visible ASCII" if text else "is empty")
+    return text
+
+
+def _parse_authorities(text: str, file: File | None) -> ssl.SSLContext:
+    try:
+        # Without any text, the context would trust the authorities of the system.
+        return ssl.create_default_context(cafile=file, cadata=None if file else text or "none")
+    except (OSError, TypeError) as error:
+        raise ValueError(f"has no certificate in PEM: {error}") from error
+
+
+def _parse_certificate(text: str, file: File | None) -> str:
+    # A failure can leave a context without its key, so the one that is in use gets only a certificate that was checked.
+    _load_certificate(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), file or os.devnull)
+    return text
+
+
+def _load_certificate(context: ssl.SSLContext, file: File) -> None:
+    try:
+        context.load_cert_chain(file, password="")
     except OSError as error:
-        raise KvsError(f"cannot read {file}: {error.strerror}") from error
-
-
-def _checked(token: str, source: str) -> str:
-    if not re.fullmatch("[!-~]+", token):
-        raise KvsError(f"{source} has characters other than visible ASCII" if token else f"{source} is empty")
-    return token
+        raise ValueError(f"needs a certificate and its key in PEM: {error}") from error

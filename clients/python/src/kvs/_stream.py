@@ -9,7 +9,7 @@ from typing import Any, Literal
 import httpx
 
 from . import _json
-from ._errors import KvsError, from_response
+from ._errors import KvsError
 from ._request import Request, key_path
 from ._retry import Remedy, backoff, remedy_for
 from ._sse import Event, Parser
@@ -73,11 +73,12 @@ class Stream:
 
     async def follow(self) -> AsyncGenerator[Update | KvsError, None]:
         """Yields an update for each event, and an error for each failed connection."""
-        failures, servers = 0, len(self._transport.urls)
+        failures = 0
         while True:
+            self._transport.reload()
             began, parser, error = monotonic(), Parser(), KvsError(CUT_OFF)
             try:
-                async with aclosing(await self._open()) as response:
+                async with self._transport.pools.use() as http, aclosing(await self._open(http)) as response:
                     chunks, turn_end = response.aiter_bytes(), monotonic() + CUT_OFF_TURN
                     while self.cut_off_at is None or monotonic() < turn_end:
                         async with self._transport.within(self._node, _MAX_SILENCE):
@@ -86,7 +87,7 @@ class Stream:
                             update, self.cursor = self._decode(event), event.id or self.cursor
                             yield update
             except StopAsyncIteration:
-                error = KvsError(f"the stream from {self._transport.urls[self._node]} has ended")
+                error = KvsError(f"the stream from {self._transport.url(self._node)} has ended")
             except (ValueError, LookupError, TypeError) as failure:
                 error = KvsError(f"invalid event: {failure!r}")
             except KvsError as failure:
@@ -94,10 +95,11 @@ class Stream:
             yield error
             failures = 1 if monotonic() - began > CUT_OFF_TURN else failures + 1
             self._needs_session &= error.code != "session-invalid"
+            servers = len(self._transport.urls)
             self._node = (self._node + 1) % servers
             await asyncio.sleep(backoff(failures, servers, error))
 
-    async def _open(self) -> httpx.Response:
+    async def _open(self, http: httpx.AsyncClient) -> httpx.Response:
         request = Request("GET", self._path, {"values": "true"}, {"accept": "text/event-stream", "kvs-heartbeat": "2"})
         if self.cursor == "start":
             request.query["after"] = "start"
@@ -106,17 +108,17 @@ class Stream:
             request.headers["last-event-id"] = self.cursor
         async with self._transport.within(self._node, _MAX_SILENCE):
             session = await self._transport.session_for(self._node) if self._needs_session else []
-            response = await self._transport.http.send(self._transport.build(self._node, request, session), stream=True)
+            response = await http.send(self._transport.build(self._node, request, session), stream=True)
             if not response.headers.get("content-type", "").startswith("text/event-stream"):
                 await response.aread()
-                raise from_response(response)
+                raise self._transport.error_for(response)
         seconds = response.headers.get("kvs-cut-off", "")
         self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
         if self.cut_off_at is not None and self.cursor == "start" and not self._has_searched:
             await response.aclose()
             other = await self._transport.find_in_contact(self._transport.others(self._node))
             self._node, self._has_searched = self._node if other is None else other, True
-            return await self._open()
+            return await self._open(http)
         return response
 
     def _decode(self, event: Event) -> Update:

@@ -14,9 +14,10 @@ import httpx
 
 from . import _json
 from ._errors import KvsError, NotFoundError, OutcomeUnknownError, UnacknowledgedError, UnavailableError, from_response
+from ._pools import Pools
 from ._request import Effect, Request, check_names
 from ._retry import Remedy, backoff, is_refusal, is_timeout, remedy_for
-from ._settings import Servers, Settings, Token, base_urls, tls
+from ._settings import Connector, Servers, Settings
 
 # A node that takes more seconds for a read counts as frozen. The time doubles with each such attempt.
 FIRST_PATIENCE = 3.0
@@ -24,6 +25,7 @@ FIRST_PATIENCE = 3.0
 CUT_OFF_TURN = 5.0
 # Proxies commonly allow 8 KiB for a header.
 _MAX_SESSION_BYTES = 6000
+_TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
 
 log = logging.getLogger("kvs")
 
@@ -31,23 +33,38 @@ log = logging.getLogger("kvs")
 class Transport:
     def __init__(self, servers: Servers, settings: Settings) -> None:
         check_names(settings, Settings)
-        self.urls, self.timeout = base_urls(servers), settings.get("timeout", 30.0)
-        self._token, self._tls = Token(settings), tls(settings)
-        self.http = self.new_pool()
+        self._connector, self.timeout = Connector(servers, settings), settings.get("timeout", 30.0)
+        self.urls, self.pools = self._connector.urls, self.new_pools()
         self.node = self._searches = 0
         self._heard_at = self._search_at = -math.inf
         self._is_cut_off = False
         # Each Kvs-Session header covers what its request had sent, so there is one for each concurrent request.
         self._session: set[str] = set()
 
-    def new_pool(self) -> httpx.AsyncClient:
-        is_local = all(re.match(r"\w+://(localhost\b|127\.|\[::1])", url) for url in self.urls)
-        return httpx.AsyncClient(
-            verify=self._tls,
-            trust_env=not is_local,
-            timeout=None,
-            limits=httpx.Limits(max_connections=None, max_keepalive_connections=20, keepalive_expiry=30),
-        )
+    def new_pools(self) -> Pools:
+        return Pools(self._connector.urls, self._connector.tls)
+
+    def reload(self) -> None:
+        """Applies changed files.
+
+        This precedes each attempt instead of following a failure, since a write in plain HTTP to a port with TLS fails
+        in a way that leaves its outcome unknown.
+        """
+        if self._connector.reload():
+            self.pools.renew(self._connector.urls, self._connector.tls)
+            if self.urls != self._connector.urls:
+                self.urls = self._connector.urls
+                self._move(self.node, 0)
+
+    def url(self, node: int) -> str:
+        """The list may have become shorter since the caller chose the node."""
+        return self.urls[node % len(self.urls)]
+
+    def error_for(self, response: httpx.Response) -> KvsError:
+        error = from_response(response)
+        if error.status == 401 and self._connector.is_token_from_variable:
+            error.args = (f"{error}; {_TOKEN_ADVICE}",)
+        return error
 
     async def call(self, request: Request) -> Any:
         """Repeats a request as long as that is safe and can help, and returns the JSON of the response."""
@@ -55,6 +72,7 @@ class Transport:
         refusals: set[int] = set()
         cause = KvsError("")
         for failures in itertools.count(1):
+            self.reload()
             node, is_sent = self.node, False
             try:
                 while not await self._stays_with(node, request, patience, deadline):
@@ -107,7 +125,7 @@ class Transport:
             async with asyncio.timeout(seconds):
                 yield
         except (httpx.RequestError, OSError) as error:
-            raise KvsError(f"no response from {self.urls[node]}: {str(error) or type(error).__name__}") from error
+            raise KvsError(f"no response from {self.url(node)}: {str(error) or type(error).__name__}") from error
 
     async def session_for(self, node: int) -> list[str]:
         """The tokens of the session, which the node merges until they fit into one header."""
@@ -125,22 +143,25 @@ class Transport:
         for name, value in headers.items():
             if not re.fullmatch("[ -~]*", value):
                 raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
-        if token := self._token.current():
+        if token := self._connector.token:
             headers["authorization"] = f"Bearer {token}"
         if session:
             headers["kvs-session"] = ",".join(session)
         # Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
         if request.effect == Effect.READS:
             headers["prefer"] = "wait=1"
-        url = self.urls[node] + request.path
-        return self.http.build_request(request.method, url, params=request.query, headers=headers, content=request.body)
+        url = self.url(node) + request.path
+        return self.pools.current.build_request(
+            request.method, url, params=request.query, headers=headers, content=request.body
+        )
 
     async def _exchange(
         self, node: int, request: Request, session: Sequence[str], connect: float | None = None
     ) -> httpx.Response:
-        built = self.build(node, request, session)
-        built.extensions["timeout"] = httpx.Timeout(None, connect=connect).as_dict()
-        response = await self.http.send(built)
+        async with self.pools.use() as http:
+            built = self.build(node, request, session)
+            built.extensions["timeout"] = httpx.Timeout(None, connect=connect).as_dict()
+            response = await http.send(built)
         if node == self.node:
             self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
             if not self._is_cut_off:
@@ -150,7 +171,7 @@ class Transport:
         if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
             self._session = self._session.difference(session).union(received)
         if not response.is_success:
-            raise from_response(response)
+            raise self.error_for(response)
         return response
 
     async def _stays_with(self, node: int, request: Request, patience: float, deadline: float) -> bool:
@@ -198,11 +219,11 @@ class Transport:
 
     def _all_refuse(self, refusals: set[int], node: int, error: KvsError) -> bool:
         refusals.add(node)
-        if len(refusals) == len(self.urls) and error.code == "session-invalid":
+        if len(refusals) >= len(self.urls) and error.code == "session-invalid":
             log.warning("the servers have another store than before; starting a new session")
             self._session.clear()
             refusals.clear()
-        return len(refusals) == len(self.urls)
+        return len(refusals) >= len(self.urls)
 
     def _is_alive(self) -> bool:
         return monotonic() - self._heard_at < 1

@@ -86,8 +86,8 @@ impl Endpoint {
 
     /// A client of this node, with the session and the options of another client.
     pub(super) fn client_like(&self, other: &Client) -> Client {
-        let Client { http, base, authorization, .. } = self.client.clone();
-        Client { http, base, authorization, servers: None, ..other.clone() }
+        let Client { http, base, authorization, token_advice, .. } = self.client.clone();
+        Client { http, base, authorization, token_advice, servers: None, ..other.clone() }
     }
 
     /// Boxed, since the future of a request can contain that of a probe, which sends requests.

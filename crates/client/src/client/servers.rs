@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use self::call::Call;
 use super::Client;
-use super::settings::TokenFile;
+use super::settings::Connector;
 use crate::{CUT_OFF_HEADER, ClientError, Endpoint, Endpoints, Readiness};
 
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,10 +24,10 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Servers {
     /// At least one.
-    endpoints: Vec<Endpoint>,
+    endpoints: Mutex<Vec<Endpoint>>,
     pub(super) timeout: Duration,
-    /// Takes precedence over the tokens of the endpoints.
-    pub(super) token_file: Option<TokenFile>,
+    /// Replaces the endpoints when the files of the settings change.
+    pub(super) connector: Option<Mutex<Connector>>,
     /// Whether the error for a key without a value gets the name of the key.
     pub(super) names_missing_keys: bool,
     choice: Mutex<Choice>,
@@ -55,24 +55,27 @@ impl Client {
     /// The same client for only the node that it uses now, without retries.
     #[must_use]
     pub fn current_node(&self) -> Self {
-        let servers = self.servers.as_ref();
-        servers.map_or_else(|| self.clone(), |servers| servers.at(servers.current(), self))
+        let Some(servers) = &self.servers else { return self.clone() };
+        servers.reload();
+        servers.at(servers.current(), self)
     }
 }
 
 impl Endpoints for Servers {
     /// Begins with the node that gets the requests.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Endpoint>, String>> {
-        let mut all: Vec<_> = (0..self.endpoints.len()).map(|node| self.endpoint(node)).collect();
-        all.rotate_left(self.current());
+        self.reload();
+        let mut all = lock(&self.endpoints).clone();
+        let first = self.current() % all.len();
+        all.rotate_left(first);
         Box::pin(std::future::ready(Ok(all)))
     }
 }
 
 impl Servers {
     pub(super) fn new(endpoints: Vec<Endpoint>, timeout: Duration) -> Self {
-        let choice = Mutex::default();
-        Self { endpoints, timeout, token_file: None, names_missing_keys: false, choice }
+        let (endpoints, choice) = (endpoints.into(), Mutex::default());
+        Self { endpoints, timeout, connector: None, names_missing_keys: false, choice }
     }
 
     /// Those of a client, which may have been created with a single URL.
@@ -85,13 +88,26 @@ impl Servers {
         self.choice().node
     }
 
-    /// One node, with the present token.
+    /// The list may have become shorter since the caller chose the node.
     pub(super) fn endpoint(&self, node: usize) -> Endpoint {
-        let mut endpoint = self.endpoints[node].clone();
-        if let Some(file) = &self.token_file {
-            endpoint.client.authorization = Some(file.authorization());
+        let endpoints = lock(&self.endpoints);
+        endpoints[node % endpoints.len()].clone()
+    }
+
+    fn count(&self) -> usize {
+        lock(&self.endpoints).len()
+    }
+
+    /// Applies changed files. This precedes each attempt instead of following a failure, since a write in plain HTTP to a port
+    /// with TLS fails in a way that leaves its outcome unknown.
+    fn reload(&self) {
+        let Some(mut connector) = self.connector.as_ref().map(lock) else { return };
+        let Some(new) = connector.reload() else { return };
+        let mut endpoints = lock(&self.endpoints);
+        if !new.iter().map(|node| &node.name).eq(endpoints.iter().map(|node| &node.name)) {
+            *self.choice() = Choice::default();
         }
-        endpoint
+        *endpoints = new;
     }
 
     fn at(&self, node: usize, client: &Client) -> Client {
@@ -108,6 +124,7 @@ impl Servers {
             return Call::new(self, client, request).run().await;
         }
         // A repeated request to leave the cluster would remove the next node.
+        self.reload();
         let first = self.at(0, client);
         first.execute_in_session(redirect(request, client, &first)).await
     }
@@ -124,7 +141,7 @@ impl Servers {
             let readiness = timeout(limit, self.endpoint(node).probe(session)).await;
             (readiness == Ok(Readiness::Ready)).then_some(node)
         };
-        let others = (0..self.endpoints.len()).filter(|node| *node != except);
+        let others = (0..self.count()).filter(|node| *node != except);
         let probes: FuturesUnordered<_> = others.map(probe).collect();
         probes.filter_map(std::future::ready).next().await
     }
@@ -142,7 +159,7 @@ impl Servers {
 
     /// Whether the current node has yet to respond, and another one could take its place.
     fn is_untried(&self) -> bool {
-        self.endpoints.len() > 1 && self.choice().heard_at.is_none()
+        self.count() > 1 && self.choice().heard_at.is_none()
     }
 
     fn is_alive(&self) -> bool {
@@ -160,15 +177,20 @@ impl Servers {
 
     /// Does nothing if a concurrent request has already left the node.
     fn change(&self, from: usize, to: usize) {
+        let node = to % self.count();
         let mut choice = self.choice();
         if choice.node == from {
-            *choice = Choice { node: to % self.endpoints.len(), ..Choice::default() };
+            *choice = Choice { node, ..Choice::default() };
         }
     }
 
     fn choice(&self) -> MutexGuard<'_, Choice> {
-        self.choice.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.choice)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Gives a request of one client the address and the token of another.

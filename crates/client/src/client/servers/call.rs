@@ -64,6 +64,7 @@ impl<'a> Call<'a> {
     pub(super) async fn run(&mut self) -> Result<Response, ClientError> {
         let (mut failures, mut last_problem) = (0, None);
         loop {
+            self.servers.reload();
             let node = self.servers.current();
             (self.pending, self.is_sent, self.retry_after) = (Some(node), false, Duration::ZERO);
             let result = match self.check_node(node).await {
@@ -87,9 +88,7 @@ impl<'a> Call<'a> {
                 });
             }
             failures += 1;
-            if let Some(pause) =
-                retry::backoff(failures, self.servers.endpoints.len(), error.class())
-            {
+            if let Some(pause) = retry::backoff(failures, self.servers.count(), error.class()) {
                 sleep(self.left().min(pause + self.retry_after)).await;
             }
             // The reason that one node gives is more useful than the silence of another.
@@ -141,7 +140,7 @@ impl<'a> Call<'a> {
             return class != ErrorClass::Refused;
         }
         self.refusals.insert(node);
-        self.refusals.len() < self.servers.endpoints.len()
+        self.refusals.len() < self.servers.count()
             || (class == ErrorClass::OtherStore && std::mem::take(&mut self.keeps_session))
     }
 

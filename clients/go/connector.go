@@ -1,0 +1,118 @@
+package kvs
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// connection has what requests are sent with. It is replaced as a whole when a file changes.
+type connection struct {
+	urls  []string
+	token string
+	// Whether the token is that of KVS_SECRET_TOKEN.
+	isTokenFromVariable bool
+	http                *http.Transport
+}
+
+// url tolerates that the list has become shorter since the caller chose the node.
+func (c *connection) url(node int) string { return c.urls[node%len(c.urls)] }
+
+// connector turns the settings of a client into a connection.
+type connector struct {
+	current atomic.Pointer[connection]
+
+	mu      sync.Mutex
+	servers setting[[]string]
+	token   setting[string]
+	ca      setting[*x509.CertPool]
+	cert    setting[[]tls.Certificate]
+}
+
+func newConnector(config Config) (*connector, error) {
+	c := &connector{
+		servers: setting[[]string]{name: "address", parse: parseServers},
+		token:   setting[string]{name: "token", parse: parseToken},
+		ca:      setting[*x509.CertPool]{name: "certificate authority", parse: parseAuthorities},
+		cert:    setting[[]tls.Certificate]{name: "client certificate", parse: parseCertificate},
+	}
+	secret, cert := findSecret(), cmp.Or(config.Cert, os.Getenv("KVS_CERT"))
+	err := cmp.Or(
+		c.openServers(config, secret),
+		c.ca.open(cmp.Or(config.CA, os.Getenv("KVS_CA")), secret, "ca.crt"),
+		c.cert.open(cert, nil, ""),
+		c.openToken(config, secret, cert != ""),
+	)
+	if err != nil {
+		return nil, err
+	}
+	c.publish(c.newPool())
+	return c, nil
+}
+
+func (c *connector) openServers(config Config, secret *secret) (err error) {
+	list := cmp.Or(strings.Join(config.Servers, ","), os.Getenv("KVS_SERVER"))
+	if c.servers.value, err = baseURLs(cmp.Or(list, "127.0.0.1")); list != "" {
+		return err
+	}
+	return c.servers.open("", secret, "url")
+}
+
+func (c *connector) openToken(config Config, secret *secret, hasCert bool) error {
+	text, file := config.Token, config.TokenFile
+	if text == "" && file == "" {
+		text, file = os.Getenv("KVS_TOKEN"), os.Getenv("KVS_TOKEN_FILE")
+	}
+	if text != "" {
+		if c.token.value = strings.TrimSpace(text); !isVisibleASCII(c.token.value) {
+			return errors.New("the token has characters other than visible ASCII")
+		}
+		return nil
+	}
+	if hasCert {
+		secret = nil
+	}
+	return c.token.open(file, secret, "token")
+}
+
+// reload reads all files again, and reports whether the addresses have changed.
+func (c *connector) reload(log *slog.Logger) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// The address comes first: if the Secret changes in between, a new address still gets its authority and token.
+	hasMoved, isNewCA, isNewCert := c.servers.reload(log), c.ca.reload(log), c.cert.reload(log)
+	isNewToken, pool := c.token.reload(log), c.current.Load().http
+	if hasMoved || isNewCA || isNewCert {
+		c.publish(c.newPool())
+		// Requests and streams that are under way keep their connections.
+		pool.CloseIdleConnections()
+	} else if isNewToken {
+		c.publish(pool)
+	}
+	return hasMoved
+}
+
+func (c *connector) publish(pool *http.Transport) {
+	c.current.Store(&connection{c.servers.value, c.token.value, c.token.isFromVariable, pool})
+}
+
+// newPool uses HTTP/1.1. With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
+func (c *connector) newPool() *http.Transport {
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: firstPatience}).DialContext,
+		TLSClientConfig:     &tls.Config{RootCAs: c.ca.value, Certificates: c.cert.value},
+		TLSHandshakeTimeout: firstPatience,
+		MaxIdleConnsPerHost: 64,
+		IdleConnTimeout:     30 * time.Second,
+	}
+}

@@ -1,0 +1,89 @@
+//! Turns the settings of a client into its endpoints, and again whenever a file has changed.
+
+use reqwest::{Certificate, Identity, Url};
+
+use super::{Secret, Setting, Settings, SettingsError, parse_urls, variable};
+use crate::client::servers::FIRST_PATIENCE;
+use crate::client::{Client, http_builder, http_client, invalid_base};
+use crate::{ClientError, Endpoint};
+
+#[derive(Debug)]
+pub(in crate::client) struct Connector {
+    servers: Setting<Vec<Url>>,
+    token: Setting<String>,
+    authorities: Setting<Vec<Certificate>>,
+    identity: Setting<Identity>,
+    /// `None` after a change that needs new connections. Requests and streams that are under way keep theirs.
+    http: Option<reqwest::Client>,
+}
+
+impl Connector {
+    pub(super) fn open(settings: Settings) -> Result<Self, SettingsError> {
+        let Settings { servers, mut token, mut token_file, ca, cert, .. } = settings;
+        let secret = Secret::from_env();
+        let ca = ca.or_else(|| variable("KVS_CA"));
+        let cert = cert.or_else(|| variable("KVS_CERT"));
+        if token.is_none() && token_file.is_none() {
+            (token, token_file) = (variable("KVS_TOKEN"), variable("KVS_TOKEN_FILE"));
+        }
+        let list =
+            if servers.is_empty() { variable("KVS_SERVER") } else { Some(servers.join(",")) };
+        Ok(Self {
+            token: match token {
+                Some(text) => Setting::token(None, None)?.fixed(text.trim().to_owned()),
+                None => Setting::token(token_file.as_deref(), cert.is_none().then_some(&secret))?,
+            },
+            servers: match list {
+                Some(list) => Setting::servers(None)?.fixed(parse_urls(&list)?),
+                None => Setting::servers(Some(&secret))?,
+            },
+            authorities: Setting::authorities(ca.as_deref(), Some(&secret))?,
+            identity: Setting::identity(cert.as_deref())?,
+            http: None,
+        })
+    }
+
+    /// Reads all files again, and returns the endpoints if one has changed.
+    pub(in crate::client) fn reload(&mut self) -> Option<Vec<Endpoint>> {
+        let warn = |text: String| log::warn!("{text}");
+        // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
+        let changes =
+            [self.servers.reload(warn), self.authorities.reload(warn), self.identity.reload(warn)];
+        let is_new_token = self.token.reload(warn);
+        if changes.contains(&true) {
+            self.http = None;
+        } else if !is_new_token {
+            return None;
+        }
+        self.endpoints().inspect_err(|error| warn(format!("using the last settings: {error}"))).ok()
+    }
+
+    /// At least one.
+    pub(super) fn endpoints(&mut self) -> Result<Vec<Endpoint>, ClientError> {
+        let urls = self.servers.value().cloned().map_or_else(|| parse_urls("127.0.0.1"), Ok)?;
+        let http = self.http.clone().map_or_else(|| self.new_http(&urls), Ok)?;
+        self.http = Some(http.clone());
+        let token = self.token.value().map(String::as_str);
+        let endpoint = |url: &Url| {
+            let client = Client::with_http(url.as_str(), token, http.clone())?;
+            Ok(Endpoint::of(client.with_token_advice(self.token.advice())))
+        };
+        urls.iter().map(endpoint).collect()
+    }
+
+    fn new_http(&self, urls: &[Url]) -> Result<reqwest::Client, ClientError> {
+        let mut hosts = urls.iter().filter_map(Url::host_str);
+        let is_local =
+            hosts.all(|host| matches!(host, "localhost" | "[::1]") || host.starts_with("127."));
+        let (identity, authorities) = (self.identity.value(), self.authorities.value());
+        let builder = || {
+            // With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
+            let http = http_builder().http1_only().connect_timeout(FIRST_PATIENCE);
+            let http = if is_local { http.no_proxy() } else { http };
+            let http = identity.into_iter().cloned().fold(http, reqwest::ClientBuilder::identity);
+            authorities.into_iter().cloned().fold(http, reqwest::ClientBuilder::tls_certs_only)
+        };
+        let url = urls[0].as_str();
+        http_client(url, builder).map_err(|error| invalid_base(url, error.to_string()))
+    }
+}
