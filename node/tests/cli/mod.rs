@@ -18,6 +18,7 @@ mod offline;
 mod programs;
 mod released;
 mod run;
+mod secret;
 mod starts;
 mod texts;
 mod tombstones;

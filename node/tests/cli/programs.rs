@@ -3,32 +3,35 @@
 use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::ChildStderr;
+use std::process::{Child, ChildStderr};
 
 use rustix::process::Signal;
 
 use crate::support::{Foreground, Machine, OneNode, one_line, signal, stderr, stdout};
 
 /// A command that follows keys, with its messages.
-struct Following {
+pub(super) struct Following {
     run: Foreground,
     messages: Lines<BufReader<ChildStderr>>,
 }
 
 impl Following {
     fn new<const N: usize>(machine: &Machine, arguments: [&str; N]) -> Self {
-        let mut child = machine.spawn(arguments);
+        Self::of(machine.spawn(arguments))
+    }
+
+    pub(super) fn of(mut child: Child) -> Self {
         let messages = BufReader::new(child.stderr.take().unwrap()).lines();
         Self { run: Foreground::new(child), messages }
     }
 
     /// The next line of its output.
-    fn line(&mut self) -> String {
+    pub(super) fn line(&mut self) -> String {
         self.run.line_with("")
     }
 
     /// Skips messages up to one with this text.
-    fn wait_for_message(&mut self, text: &str) {
+    pub(super) fn wait_for_message(&mut self, text: &str) {
         let is_it = |line: Result<String, _>| line.unwrap().contains(text);
         assert!(self.messages.by_ref().any(is_it), "it ended without: {text}");
     }
@@ -39,7 +42,7 @@ impl Following {
 }
 
 /// Prints a variable, and runs until a signal.
-const SHOW: &str = "echo $VALUE; exec tail -f /dev/null";
+pub(super) const SHOW: &str = "echo $VALUE; exec tail -f /dev/null";
 
 #[test]
 fn a_program_gets_keys_as_variables_and_its_exit_code_is_passed_on() {

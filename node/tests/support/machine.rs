@@ -179,7 +179,8 @@ impl Machine {
         names.filter(|name| name.starts_with(start)).collect()
     }
 
-    fn std<const N: usize>(&self, arguments: [&str; N]) -> std::process::Command {
+    /// A command in the folder of the test, for callers that start it themselves.
+    pub(crate) fn std<const N: usize>(&self, arguments: [&str; N]) -> std::process::Command {
         let mut command = kvs();
         command.env("HOME", self.path("home")).current_dir(self.dir.path()).args(arguments);
         command

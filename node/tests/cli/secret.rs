@@ -1,0 +1,144 @@
+//! Commands in a pod that has the Secret of a `KvsUser`, as a folder or as variables.
+
+use std::process::Stdio;
+
+use assert_cmd::Command;
+use rcgen::{CertificateParams, KeyPair};
+
+use super::accounts::pem;
+use super::programs::{Following, SHOW};
+use crate::support::{Machine, free_port, one_line, stdout};
+
+const FOLDER: &str = "KVS_SECRET_DIR";
+
+/// A node with the user `app` and the key `app/value`, and a pod without a node.
+struct Setup {
+    server: Machine,
+    pod: Machine,
+    port: u16,
+    token: String,
+}
+
+impl Setup {
+    fn new() -> Self {
+        let (server, pod, port) = (Machine::new(), Machine::new(), free_port());
+        let mut setup = Self { server, pod, port, token: String::new() };
+        setup.start("");
+        setup.server.run(["put", "app/value", "1"]);
+        setup.server.run(["user", "create", "app", "--scope", "read"]);
+        setup.token = setup.server.run(["token", "create", "--user", "app"]);
+        setup.pod.file("secret/url", &setup.url("http"));
+        setup.pod.file("secret/token", &setup.token);
+        setup
+    }
+
+    fn url(&self, scheme: &str) -> String {
+        format!("{scheme}://127.0.0.1:{}", self.port)
+    }
+
+    fn start(&self, settings: &str) {
+        let config =
+            format!("port: {}\ndigest_leaves: 65536\ndata_dir: data\n{settings}", self.port);
+        self.server.file("node1.yaml", &config);
+        self.server.run(["start", "node1"]);
+    }
+
+    /// Restarts the node with a certificate of a new authority, after the Secret has got that. Returns the authority.
+    fn renew_certificate(&self) -> String {
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+        let certificate = pem("CERTIFICATE", params.self_signed(&key).unwrap().der());
+        self.server.run(["stop", "node1"]);
+        self.server.file("node.pem", &certificate);
+        self.server.file("node.key", &pem("PRIVATE KEY", &key.serialize_der()));
+        self.pod.file("secret/ca.crt", &certificate);
+        self.pod.file("secret/url", &self.url("https"));
+        self.start("tls: {cert_file: node.pem, key_file: node.key}");
+        certificate
+    }
+
+    /// A command with the mounted Secret.
+    fn kvs<const N: usize>(&self, machine: &Machine, arguments: [&str; N]) -> Command {
+        let mut command = machine.kvs(arguments);
+        command.env(FOLDER, self.pod.path("secret"));
+        command
+    }
+
+    fn follow<const N: usize>(&self, machine: &Machine, arguments: [&str; N]) -> Following {
+        let mut command = machine.std(arguments);
+        command.env(FOLDER, self.pod.path("secret")).stdin(Stdio::null());
+        Following::of(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+    }
+}
+
+fn user(command: &mut Command) -> String {
+    stdout(&command.assert().success()).lines().next().unwrap().to_owned()
+}
+
+#[test]
+fn commands_that_run_for_long_follow_the_mounted_secret() {
+    let setup = Setup::new();
+    assert_eq!(user(&mut setup.kvs(&setup.pod, ["token", "whoami"])), "app");
+    let mut env = setup.follow(&setup.pod, ["env", "app", "--", "sh", "-c", SHOW]);
+    let mut watch = setup.follow(&setup.pod, ["watch", "app", "--values", "--after", "start"]);
+    let mut expect = |value: &str| {
+        assert_eq!(env.line(), value);
+        assert!(watch.line().ends_with(&format!("app/value  {value}")));
+    };
+    expect("1");
+    setup.pod.file("secret/token", "");
+    for value in ["2", "3"] {
+        setup.renew_certificate();
+        setup.server.run(["put", "app/value", value]);
+        expect(value);
+    }
+    env.wait_for_message("using the last token");
+}
+
+#[test]
+fn the_secret_comes_after_options_and_local_nodes_and_before_its_variables() {
+    let setup = Setup::new();
+    let (authority, url) = (setup.renew_certificate(), setup.url("https"));
+    let (server, pod, whoami) = (&setup.server, &setup.pod, ["token", "whoami"]);
+    let owner = user(&mut server.kvs(whoami));
+    assert_ne!(owner, "app");
+    assert_eq!(user(&mut setup.kvs(server, whoami)), owner);
+    assert_eq!(user(setup.kvs(server, whoami).args(["--server", &url])), "app");
+    let root = server.run(["token", "create", "--root"]);
+    assert_eq!(
+        user(setup.kvs(pod, whoami).args(["--token-file", "/dev/stdin"]).write_stdin(root)),
+        "root"
+    );
+
+    let with_variables = |token: &str| {
+        let mut command = setup.kvs(pod, whoami);
+        command.env("KVS_SECRET_URL", &url).env("KVS_SECRET_CA", &authority);
+        command.env("KVS_SECRET_TOKEN", token);
+        command
+    };
+    assert_eq!(user(&mut with_variables("outdated")), "app");
+    assert_eq!(user(with_variables(&setup.token).env(FOLDER, "none")), "app");
+    let rejected = with_variables("outdated").env(FOLDER, "none").assert().code(1);
+    one_line(&rejected, ["KVS_SECRET_TOKEN", "mount the Secret"]);
+
+    // Commands for a node of this machine do not even read the Secret.
+    pod.file("secret/token", "no token");
+    one_line(&setup.kvs(pod, whoami).assert().code(1), ["secret/token"]);
+    let socket = format!("unix:{}", server.path("data/admin.sock").display());
+    assert_eq!(user(setup.kvs(pod, whoami).args(["--server", &socket])), owner);
+    assert_eq!(user(setup.kvs(server, whoami).args(["--local", "node1"])), owner);
+}
+
+#[test]
+fn a_command_stays_with_its_local_node_while_that_restarts() {
+    let (setup, machine) = (Setup::new(), Machine::new());
+    machine.start("own");
+    machine.run(["put", "app/value", "5"]);
+    let mut env = setup.follow(&machine, ["env", "app", "--", "sh", "-c", SHOW]);
+    assert_eq!(env.line(), "5");
+    machine.run(["stop", "own"]);
+    env.wait_for_message("keeping the last values");
+    machine.run(["start", "own"]);
+    machine.run(["put", "app/value", "6"]);
+    assert_eq!(env.line(), "6");
+}
