@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, UNAVAILABLE};
+use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, Secret, UNAVAILABLE};
 use kvs_system::config::{Environment, LoadError};
 use kvs_system::text::escaped_lines;
 use kvs_types::causes::with_root_cause;
@@ -111,6 +111,9 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         }
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
+        }
+        ClientError::Problem(problem) if problem.detail.ends_with(Secret::TOKEN_ADVICE) => {
+            String::new()
         }
         error if error.code() == Some(ErrorCode::TokenExpired) => EXPIRED_TOKEN_HINT.to_owned(),
         error if error.status() == Some(401) => credentials_hint(),

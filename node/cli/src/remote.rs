@@ -1,10 +1,12 @@
 //! The options of client commands that select a node, and the connection to it.
 
 mod choice;
+mod sources;
 
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -12,8 +14,9 @@ use http::HeaderValue;
 use kvs_client::{Client, http_client, with_scheme};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
-use kvs_types::causes::with_root_cause;
 
+pub(crate) use self::sources::Certificates;
+use self::sources::Sources;
 use crate::failure::Failure;
 use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::session::Saved;
@@ -32,16 +35,16 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(1);
 
 const SERVER_HELP: &str = "Address of the node, such as db1:8080 or https://db1, or unix:PATH for its \
                            admin.sock; of several, separated by commas, the first that can serve \
-                           [env: KVS_SERVER] [default: the node that runs on this machine, else \
-                           http://127.0.0.1:8080]";
+                           [env: KVS_SERVER] [default: the node that runs on this machine, else url \
+                           in the Secret at KVS_SECRET_DIR or /var/run/kvs, else http://127.0.0.1:8080]";
 const CA_HELP: &str = "File with CA certificates in PEM that the node's certificate is verified \
-                       with, instead of the system's [env: KVS_CA]";
+                       with, instead of the system's [env: KVS_CA] [default: ca.crt in the Secret]";
 const CERT_HELP: &str =
     "File with a client certificate and its key in PEM, to authenticate with [env: KVS_CERT]";
-const TOKEN_HELP: &str = "Token to authenticate with [env: KVS_TOKEN] [default: none, which your own \
-                          node on this machine accepts]";
-const TOKEN_FILE_HELP: &str = "File with the token; commands that run for long read it again when the \
-                               token is no longer valid [env: KVS_TOKEN_FILE]";
+const TOKEN_HELP: &str = "Token to authenticate with [env: KVS_TOKEN] [default: none for your own node \
+                          on this machine, else token in the Secret]";
+const TOKEN_FILE_HELP: &str = "File with the token; env, render and watch read it again for each \
+                               connection [env: KVS_TOKEN_FILE]";
 const LOCAL_HELP: &str =
     "Node on this machine, by its name or configuration file; no token is needed";
 
@@ -69,6 +72,9 @@ pub struct Remote {
     /// Print JSON, one object a line
     #[arg(long)]
     pub json: bool,
+
+    #[arg(skip)]
+    sources: Arc<Sources>,
 }
 
 /// Where a node listens for clients.
@@ -161,11 +167,6 @@ impl Remote {
             .map(|node| node.config))
     }
 
-    /// The file with the CA certificates for the nodes.
-    pub fn authorities<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
-        self.ca.as_deref().or(environment.ca.as_deref())
-    }
-
     pub(crate) fn client_in_session(
         &self,
         address: &Address,
@@ -184,7 +185,7 @@ impl Remote {
                 (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?, server)
             }
             Address::Url(url) => {
-                let http = http(&url, &self.certificates(environment), READ_TIMEOUT)?;
+                let http = http(&url, &self.certificates(environment)?, READ_TIMEOUT)?;
                 (url.clone(), http, url)
             }
         };
@@ -200,7 +201,9 @@ impl Remote {
 
     /// The session of the last commands to these servers. Nodes of this machine need none.
     pub(crate) fn saved_session(&self, environment: &Environment) -> Saved {
-        let is_given = self.local.is_none() && self.server(environment).is_some();
+        let is_in_secret = || self.secret_addresses(environment).is_ok_and(|found| found.is_some());
+        let is_given =
+            self.local.is_none() && (self.server(environment).is_some() || is_in_secret());
         let Some(home) = environment.home.as_deref().filter(|_| is_given) else {
             return Saved::default();
         };
@@ -208,8 +211,8 @@ impl Remote {
         Saved::load(home, addresses.iter().filter_map(Address::url))
     }
 
-    /// The addresses of the node: at least one, and several only if `--server` has them. Without an option, the result depends
-    /// on which nodes run now.
+    /// The addresses of the node: at least one, and several only if `--server` or the Secret has them. Without those, the result
+    /// depends on which nodes run now.
     pub(crate) fn addresses(&self, environment: &Environment) -> Result<Vec<Address>, Failure> {
         if let Some(config) = &self.local {
             let data_dir = LocalNodes::find(environment).named(config)?.data_dir;
@@ -223,10 +226,12 @@ impl Remote {
             }
             return servers.split(',').map(|server| Address::parse(server.trim(), home)).collect();
         }
+        if let Some(addresses) = self.secret_addresses(environment)? {
+            return Ok(addresses);
+        }
         let node = LocalNodes::find(environment).for_requests()?;
         // With credentials, the request is made as their user and not as the owner of the data.
-        let has_credentials =
-            self.token(environment)?.is_some() || self.certificates(environment).cert.is_some();
+        let has_credentials = self.has_credentials(environment);
         let socket = node.as_ref().filter(|_| !has_credentials).and_then(LocalNode::open_socket);
         Ok(vec![match (socket, node) {
             (Some(socket), _) => Address::Socket(socket),
@@ -242,43 +247,9 @@ impl Remote {
             Address::Socket(path) => return connect_socket(path, READ_TIMEOUT),
             Address::Url(url) => url,
         };
-        connect(url, token.as_deref(), &self.certificates(environment), READ_TIMEOUT)
-    }
-
-    fn server<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {
-        self.server.as_deref().or(environment.server.as_deref())
-    }
-
-    pub(crate) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
-        match self.token_source(environment) {
-            (Some(token), _) => Ok(Some(token.clone())),
-            (None, Some(file)) => read_token(file).map(Some),
-            (None, None) => Ok(None),
-        }
-    }
-
-    /// The file of the token, if that has no text yet.
-    pub(crate) fn empty_token_file(&self, environment: &Environment) -> Option<PathBuf> {
-        let (None, Some(file)) = self.token_source(environment) else { return None };
-        read_token(file).is_ok_and(|token| token.is_empty()).then(|| file.clone())
-    }
-
-    /// Options take precedence over variables, and an own node needs no token.
-    fn token_source<'a>(
-        &'a self,
-        environment: &'a Environment,
-    ) -> (Option<&'a String>, Option<&'a PathBuf>) {
-        match (self.token.as_ref(), self.token_file.as_ref()) {
-            _ if self.local.is_some() => (None, None),
-            (None, None) => (environment.token.as_ref(), environment.token_file.as_ref()),
-            given => given,
-        }
-    }
-
-    fn certificates<'a>(&'a self, environment: &'a Environment) -> Certificates<'a> {
-        let ca = self.authorities(environment);
-        let cert = self.cert.as_deref().or(environment.cert.as_deref());
-        Certificates { ca, cert }
+        let client =
+            connect(url, token.as_deref(), &self.certificates(environment)?, READ_TIMEOUT)?;
+        Ok(client.with_token_advice(self.token_advice()))
     }
 }
 
@@ -305,18 +276,11 @@ fn socket_http(path: &Path, timeout: Duration) -> Result<reqwest::Client, Failur
     Ok(builder(timeout).no_proxy().tls_certs_only([]).unix_socket(path).build()?)
 }
 
-/// PEM files for connections with TLS.
-#[derive(Debug, Default)]
-pub(crate) struct Certificates<'a> {
-    ca: Option<&'a Path>,
-    cert: Option<&'a Path>,
-}
-
 /// Connects to an address, without a proxy if it is on this machine.
 pub(crate) fn connect(
     server: &str,
     token: Option<&str>,
-    certificates: &Certificates<'_>,
+    certificates: &Certificates,
     timeout: Duration,
 ) -> Result<Client, Failure> {
     Ok(Client::with_http(server, token, http(server, certificates, timeout)?)?)
@@ -324,20 +288,21 @@ pub(crate) fn connect(
 
 fn http(
     server: &str,
-    certificates: &Certificates<'_>,
+    certificates: &Certificates,
     timeout: Duration,
 ) -> Result<reqwest::Client, Failure> {
-    let authorities = certificates.ca.map(read_authorities).transpose()?;
-    let identity = certificates.cert.map(read_identity).transpose()?;
+    let Certificates { authorities, trusts_system, identity } = certificates;
     let builder = || {
         let mut http = builder(timeout);
         if is_local(server) {
             http = http.no_proxy();
         }
-        if let Some(authorities) = &authorities {
-            http = http.tls_certs_only(authorities.clone());
-        }
-        if let Some(identity) = &identity {
+        http = match authorities.clone() {
+            Some(authorities) if *trusts_system => http.tls_certs_merge(authorities),
+            Some(authorities) => http.tls_certs_only(authorities),
+            None => http,
+        };
+        if let Some(identity) = identity {
             http = http.identity(identity.clone());
         }
         http
@@ -350,32 +315,6 @@ fn builder(timeout: Duration) -> reqwest::ClientBuilder {
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .read_timeout(timeout)
         .redirect(reqwest::redirect::Policy::none())
-}
-
-fn read_token(path: &Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|error| {
-        Failure::new(format!("cannot read the token in {}: {error}", path.display()))
-    })?;
-    Ok(text.trim().to_owned())
-}
-
-fn read_authorities(path: &Path) -> Result<Vec<reqwest::Certificate>, Failure> {
-    let invalid = |reason: String| {
-        Failure::new(format!("cannot use the CA certificates in {}: {reason}", path.display()))
-    };
-    let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
-    let found = reqwest::Certificate::from_pem_bundle(&pem);
-    let found = found.map_err(|error| invalid(with_root_cause(&error)))?;
-    if found.is_empty() { Err(invalid("there is none".to_owned())) } else { Ok(found) }
-}
-
-fn read_identity(path: &Path) -> Result<reqwest::Identity, Failure> {
-    let invalid = |reason: String| {
-        Failure::new(format!("cannot use the client certificate {}: {reason}", path.display()))
-    };
-    let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
-    reqwest::Identity::from_pem(&pem)
-        .map_err(|_error| invalid("the file needs a certificate and its key in PEM".to_owned()))
 }
 
 fn is_local(server: &str) -> bool {

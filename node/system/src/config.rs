@@ -1,6 +1,6 @@
 //! Reads the configuration from files, environment variables and flags. `kvs_config` defines the settings.
 //!
-//! Only this module reads the environment.
+//! Only this module reads the environment, except that client commands find their Secret with `kvs_client`.
 
 mod aws;
 

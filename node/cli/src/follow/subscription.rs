@@ -41,8 +41,8 @@ pub(crate) struct Subscription {
     pub(super) last_failure: Option<(String, u8)>,
 }
 
-/// Finds the nodes anew for each connection: a node of this machine may come back at another address, and the token in a
-/// file may change.
+/// Finds the nodes anew for each connection: a node of this machine may come back at another address, and the files
+/// with the address, the token and the certificates may change.
 struct Source {
     remote: Remote,
     environment: Environment,

@@ -1,0 +1,147 @@
+//! Where a command finds what its options omit: variables, files, and the Secret of a `KvsUser`. Each connection gets the
+//! present content of the files.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use kvs_client::{Secret, Setting, SettingsError};
+use kvs_system::config::Environment;
+use reqwest::{Certificate, Identity, Url};
+
+use super::{Address, Remote, UNIX};
+use crate::failure::Failure;
+use crate::local_nodes::{self, LocalNodes};
+use crate::output;
+
+/// A setting that is opened at its first use, and again after a failure.
+type Lazy<T> = Mutex<Option<Setting<T>>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Sources {
+    /// Decided once: a command must not change to the store of the Secret while its local node restarts.
+    secret: OnceLock<Option<Secret>>,
+    servers: Lazy<Vec<Url>>,
+    token: Lazy<String>,
+    authorities: Lazy<Vec<Certificate>>,
+    identity: Lazy<Identity>,
+}
+
+/// What connections with TLS use.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates {
+    pub(super) authorities: Option<Vec<Certificate>>,
+    /// Whether the authorities of the system are trusted beside these.
+    pub(super) trusts_system: bool,
+    pub(super) identity: Option<Identity>,
+}
+
+impl Remote {
+    /// The file with the CA certificates for the nodes of [`Self::urls`].
+    pub fn authorities<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
+        let secret = || self.secret(environment).filter(|_| self.server(environment).is_none());
+        self.ca_file(environment).or_else(|| secret()?.ca_file())
+    }
+
+    pub(super) fn server<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {
+        self.server.as_deref().or(environment.server.as_deref())
+    }
+
+    /// The addresses in the Secret, if the command uses that.
+    pub(super) fn secret_addresses(
+        &self,
+        environment: &Environment,
+    ) -> Result<Option<Vec<Address>>, Failure> {
+        let urls = current(&self.sources.servers, || Setting::servers(self.secret(environment)))?;
+        let address = |url: &Url| Address::Url(url.as_str().trim_end_matches('/').to_owned());
+        Ok(urls.map(|urls| urls.iter().map(address).collect()))
+    }
+
+    /// Whether an option or a variable names a token or a client certificate.
+    pub(super) fn has_credentials(&self, environment: &Environment) -> bool {
+        self.given_token(environment) != (None, None) || self.cert_file(environment).is_some()
+    }
+
+    pub(super) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
+        match self.read_token(environment) {
+            // The node may need no token, and a command that follows keys waits for one.
+            Err(error) if error.empty_file().is_some() => Ok(Some(String::new())),
+            token => Ok(token?),
+        }
+    }
+
+    /// The file of the token, if that has no text yet.
+    pub(crate) fn empty_token_file(&self, environment: &Environment) -> Option<PathBuf> {
+        self.read_token(environment).err()?.empty_file().map(Path::to_owned)
+    }
+
+    /// What to do if a node rejects the last result of [`Self::token`].
+    pub(super) fn token_advice(&self) -> Option<&'static str> {
+        self.sources.token.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.advice()
+    }
+
+    pub(super) fn certificates(&self, environment: &Environment) -> Result<Certificates, Failure> {
+        let (file, secret) = (self.ca_file(environment), self.secret(environment));
+        let cert = self.cert_file(environment);
+        Ok(Certificates {
+            authorities: current(&self.sources.authorities, || Setting::authorities(file, secret))?,
+            // A server that is named apart from the Secret may have a public certificate.
+            trusts_system: file.is_none() && self.server(environment).is_some(),
+            identity: current(&self.sources.identity, || Setting::identity(cert))?,
+        })
+    }
+
+    /// The Secret, unless the command is for a node of this machine. Such a node comes first, since the commands that
+    /// administer it must never reach another store. A named server gets the Secret's token, as in the libraries: a pod
+    /// names its local edge that way, or has only the token of its ServiceAccount in the folder.
+    fn secret(&self, environment: &Environment) -> Option<&Secret> {
+        let is_local = || match self.server(environment) {
+            _ if self.local.is_some() => true,
+            Some(servers) => servers.split(',').any(|server| server.trim().starts_with(UNIX)),
+            None => local_nodes::is_in_pod() || !LocalNodes::find(environment).choices().is_empty(),
+        };
+        let find = || Some(Secret::from_env()).filter(|secret| secret.exists() && !is_local());
+        self.sources.secret.get_or_init(find).as_ref()
+    }
+
+    fn read_token(&self, environment: &Environment) -> Result<Option<String>, SettingsError> {
+        let (text, file) = self.given_token(environment);
+        if let Some(text) = text {
+            return Ok(Some(text.to_owned()));
+        }
+        let secret = self.secret(environment).filter(|_| self.cert_file(environment).is_none());
+        current(&self.sources.token, || Setting::token(file, secret))
+    }
+
+    /// Options take precedence over variables, and an own node needs no token.
+    fn given_token<'a>(
+        &'a self,
+        environment: &'a Environment,
+    ) -> (Option<&'a str>, Option<&'a Path>) {
+        match (self.token.as_deref(), self.token_file.as_deref()) {
+            _ if self.local.is_some() => (None, None),
+            (None, None) => (environment.token.as_deref(), environment.token_file.as_deref()),
+            given => given,
+        }
+    }
+
+    fn ca_file<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
+        self.ca.as_deref().or(environment.ca.as_deref())
+    }
+
+    fn cert_file<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
+        self.cert.as_deref().or(environment.cert.as_deref())
+    }
+}
+
+/// Opens a setting, or reads its file again.
+fn current<T: Clone>(
+    setting: &Lazy<T>,
+    open: impl FnOnce() -> Result<Setting<T>, SettingsError>,
+) -> Result<Option<T>, SettingsError> {
+    let mut setting = setting.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(opened) = setting.as_mut() {
+        opened.reload(output::notice);
+        return Ok(opened.value().cloned());
+    }
+    Ok(setting.insert(open()?).value().cloned())
+}
