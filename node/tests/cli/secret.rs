@@ -7,7 +7,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::accounts::pem;
 use super::programs::{Following, SHOW};
-use crate::support::{Machine, free_port, one_line, stdout};
+use crate::support::{Machine, free_port, namespace, one_line, stdout};
 
 const FOLDER: &str = "KVS_SECRET_DIR";
 
@@ -130,15 +130,21 @@ fn the_secret_comes_after_options_and_local_nodes_and_before_its_variables() {
 }
 
 #[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_command_stays_with_its_local_node_while_that_restarts() {
-    let (setup, machine) = (Setup::new(), Machine::new());
-    machine.start("own");
-    machine.run(["put", "app/value", "5"]);
-    let mut env = setup.follow(&machine, ["env", "app", "--", "sh", "-c", SHOW]);
-    assert_eq!(env.line(), "5");
-    machine.run(["stop", "own"]);
-    env.wait_for_message("keeping the last values");
-    machine.run(["start", "own"]);
-    machine.run(["put", "app/value", "6"]);
-    assert_eq!(env.line(), "6");
+    // Without its node, the command tries the default address, which must not be that of another program.
+    namespace::run(&["--net"], |_folder| {
+        let loopback = std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status();
+        assert!(loopback.unwrap().success());
+        let (setup, machine) = (Setup::new(), Machine::new());
+        machine.start("own");
+        machine.run(["put", "app/value", "5"]);
+        let mut env = setup.follow(&machine, ["env", "app", "--", "sh", "-c", SHOW]);
+        assert_eq!(env.line(), "5");
+        machine.run(["stop", "own"]);
+        env.wait_for_message("keeping the last values");
+        machine.run(["start", "own"]);
+        machine.run(["put", "app/value", "6"]);
+        assert_eq!(env.line(), "6");
+    });
 }
