@@ -8,11 +8,14 @@
 #
 # `make image` makes the same from programs that were built on this machine, without a registry.
 FROM rust:1.95-bookworm AS build
+# `make kubernetes` builds less, and with a faster profile.
+ARG PROFILE=release
+ARG PROGRAMS="kvs kvs-operator kvs-e2e"
 WORKDIR /src
 COPY . .
 # The caches outlive a build, so RocksDB and the dependencies are compiled once.
 RUN --mount=type=cache,target=/root/.cache/kvs --mount=type=cache,target=/usr/local/cargo/registry \
-    scripts/setup build && scripts/dist kvs kvs-operator kvs-e2e && scripts/stage
+    scripts/setup build && scripts/dist $PROGRAMS && scripts/stage
 
 # scripts/image takes what follows, and gives it its own folder as `build`.
 FROM scratch AS operator

@@ -27,12 +27,18 @@ E2E := e2e/kubernetes/run $(if $(ALLOW_MISSING),--allow-missing $(ALLOW_MISSING)
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
 help:
-	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
 
 ##@ Try it
 
 run: setup ## build a node and run it here in the foreground
 	@program=$$(scripts/trial-program); exec "$$program" run config.yaml
+
+kubernetes: ## start Kubernetes on this machine, with the operator and a cluster of three nodes
+	@scripts/kubernetes
+
+kubernetes-wipe: ## delete that Kubernetes with all its data
+	@scripts/kubernetes wipe
 
 cluster: ## start a cluster of three nodes on this machine
 	@scripts/cluster

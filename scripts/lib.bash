@@ -19,6 +19,9 @@ dist=${DIST:-$root/dist}
 # The workspace's version.
 version() { sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
 
+# with_images REGISTRY TAG: copies an install.yaml from stdin to stdout, with other names of the two images.
+with_images() { sed -E "s#(image|value): (kvs|kvs-operator):[0-9].*#\\1: $1/\\2:$2#"; }
+
 # Prints the folders of node/tests/released as VERSION-COMMIT, the oldest first. Sorts by the times of the commits, since
 # releases can have the same version.
 releases() {

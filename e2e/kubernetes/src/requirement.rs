@@ -32,6 +32,8 @@ pub(crate) enum Requirement {
     Cli,
     /// The charts and images of the last release
     LastRelease,
+    /// The programs of the images, and a way to start another cluster on this machine
+    LocalCluster,
 }
 
 impl Requirement {
@@ -52,6 +54,9 @@ impl Requirement {
             ),
             Self::OtherVersions => {
                 (testbed.versions().is_some(), "API servers of other releases require e2e/cluster")
+            }
+            Self::LocalCluster => {
+                (testbed.archives().is_ok(), "the cluster was not started on this machine")
             }
             Self::S3 => (testbed.s3().is_some(), "there is no image of an S3 server"),
             Self::Helm => (machine::is_installed("helm"), "helm is not installed"),

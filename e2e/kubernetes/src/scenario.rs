@@ -28,7 +28,6 @@ mod pause;
 mod plan;
 mod policies;
 mod production;
-mod quickstart;
 mod quota;
 mod rbac;
 mod resize;

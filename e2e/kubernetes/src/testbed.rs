@@ -346,7 +346,7 @@ impl Testbed {
     }
 
     /// Paths of all image archives.
-    fn archives(&self) -> Result<Vec<String>, Failure> {
+    pub(crate) fn archives(&self) -> Result<Vec<String>, Failure> {
         expect(!self.archives.is_empty(), || "no image archives are available".into())?;
         Ok(self.archives.iter().map(|one| one.display().to_string()).collect())
     }

@@ -4,8 +4,8 @@ use super::Scenario;
 use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    operators, orphaned, pause, plan, policies, production, quickstart, quota, rbac, resize,
-    restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
+    operators, orphaned, pause, plan, policies, production, quota, rbac, resize, restore, reviews,
+    rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -77,10 +77,11 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "quickstart",
-        criteria: "the commands of docs/quickstart-kubernetes.md, from a manifest to a value that is read",
+        criteria: "`make kubernetes` on a cluster of its own, with a KUBECONFIG that stays untouched: the commands \
+                   that it prints and those of docs/quickstart-kubernetes.md work, and running it again keeps the data",
         gate: false,
-        requires: &[Requirement::Plugin],
-        run: |testbed, namespace| Box::pin(quickstart::run(testbed, namespace)),
+        requires: &[Requirement::LocalCluster],
+        run: |_testbed, _namespace| Box::pin(scripts::run("quickstart-test")),
     },
     Scenario {
         name: "production",
