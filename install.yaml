@@ -3984,7 +3984,7 @@ spec:
     subresources:
       status: {}
 ---
-# The rest is rendered from charts/kvs-operator. Checksum: c4e32e0384920006
+# The rest is rendered from charts/kvs-operator. Checksum: aa63641291948e8d
 apiVersion: v1
 kind: Namespace
 metadata:
