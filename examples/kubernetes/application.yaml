@@ -45,9 +45,9 @@ spec:
               value: http://db.default.svc:8080
           # Send it as `Authorization: Bearer …`. Kubernetes renews it before it expires: read the file again.
           volumeMounts:
-            - { name: token, mountPath: /var/run/kvs, readOnly: true }
+            - { name: kvs-token, mountPath: /var/run/kvs, readOnly: true }
       volumes:
-        - name: token
+        - name: kvs-token
           projected:
             sources:
               - serviceAccountToken: { audience: kvs, expirationSeconds: 3600, path: token }
