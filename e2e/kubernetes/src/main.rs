@@ -9,6 +9,7 @@ mod failure;
 mod kubernetes;
 mod load;
 mod machine;
+mod manual;
 mod report;
 mod requirement;
 mod scenario;

@@ -24,6 +24,7 @@ mod ipv6;
 mod lost;
 mod operators;
 mod orphaned;
+mod pages;
 mod pause;
 mod plan;
 mod policies;

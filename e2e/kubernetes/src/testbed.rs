@@ -351,7 +351,8 @@ impl Testbed {
         Ok(self.archives.iter().map(|one| one.display().to_string()).collect())
     }
 
-    fn script(&self) -> Result<&Path, Failure> {
+    /// Path of `e2e/cluster/cluster`.
+    pub(crate) fn script(&self) -> Result<&Path, Failure> {
         let missing = || Failure::new("the machines of this cluster cannot be reached");
         self.machines.as_deref().ok_or_else(missing)
     }

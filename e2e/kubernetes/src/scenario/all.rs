@@ -4,8 +4,8 @@ use super::Scenario;
 use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    operators, orphaned, pause, plan, policies, production, quota, rbac, resize, restore, reviews,
-    rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
+    operators, orphaned, pages, pause, plan, policies, production, quota, rbac, resize, restore,
+    reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -82,6 +82,22 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[Requirement::LocalCluster],
         run: |_testbed, _namespace| Box::pin(scripts::run("quickstart-test")),
+    },
+    Scenario {
+        name: "install-pages",
+        criteria: "the commands of docs/install-kubernetes.md and of the charts' pages, on a second Kubernetes: a \
+                   cluster keeps serving without the operator, and each newly installed operator starts a new one",
+        gate: false,
+        requires: &[Requirement::Helm, Requirement::Machines],
+        run: |testbed, namespace| Box::pin(pages::install::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "edges-page",
+        criteria: "the commands of docs/edges-kubernetes.md: a pod reads from the edge on its machine, and a KvsCluster \
+                   pulls and pushes",
+        gate: false,
+        requires: &[Requirement::Helm],
+        run: |testbed, namespace| Box::pin(pages::edges::run(testbed, namespace)),
     },
     Scenario {
         name: "production",
@@ -232,7 +248,7 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "network-policies",
         criteria: "NetworkPolicies select exactly the intended pods, and their ports are those of the pods: clients \
-                   may connect from anywhere",
+                   may connect from anywhere, unless `allowedClients` lists them",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(policies::run(testbed, namespace)),
@@ -266,7 +282,7 @@ pub(super) static ALL: &[Scenario] = &[
         criteria: "the cluster's secret, the signing key for tokens and the TLS certificate replaced under load: no \
                    failed request, no restart",
         gate: false,
-        requires: &[Requirement::Cli],
+        requires: &[Requirement::Cli, Requirement::Plugin],
         run: |testbed, namespace| Box::pin(rotation::run(testbed, namespace)),
     },
     Scenario {
@@ -376,9 +392,9 @@ pub(super) static ALL: &[Scenario] = &[
         name: "site-lifecycle",
         criteria: "two sites rotate their secret; a copy has no links; a site that lost all disks copies the data \
                    again; a site that has left stays out; a forgotten site is refused, keeps its data, and \
-                   comes back with one rejoin and one merge",
+                   comes back with one rejoin and one merge; a lost site is invited again; a Linux machine joins as a site",
         gate: false,
-        requires: &[Requirement::Machines],
+        requires: &[Requirement::Machines, Requirement::Plugin, Requirement::Cli],
         run: |testbed, namespace| Box::pin(sites::lifecycle::run(testbed, namespace)),
     },
     Scenario {
@@ -411,7 +427,7 @@ pub(super) static ALL: &[Scenario] = &[
         criteria: "KvsBackups with the operator killed or stopped as each is created: each backup is made once or \
                    reported as failed; a schedule makes one at a time and keeps the specified number",
         gate: false,
-        requires: &[],
+        requires: &[Requirement::Plugin],
         run: |testbed, namespace| Box::pin(backups::run(testbed, namespace)),
     },
     Scenario {

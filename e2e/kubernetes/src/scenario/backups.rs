@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::Outcome;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
@@ -43,6 +44,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     expect(made == reported, || {
         format!("the nodes have {made:?}, but KvsBackups report {reported:?}")
     })?;
+    as_in_manual(&cluster).await?;
     let minutes = scheduled(&cluster).await?;
     Ok(format!(
         "one in {took:.1?}; {KILLS} created as the operator was stopped, the first time {}: {kills}; {} backups, each with one \
@@ -109,6 +111,18 @@ async fn on_disks(cluster: &Cluster) -> Result<BTreeSet<String>, Failure> {
         }
     }
     Ok(names)
+}
+
+/// Creates a backup with the plugin, and the schedule of the example.
+async fn as_in_manual(cluster: &Cluster) -> Result<(), Failure> {
+    let before = on_disks(cluster).await?;
+    let terminal = Terminal::open(cluster).await?;
+    let printed = terminal.run(&blocks::BACK_UP.read()?).await?;
+    let after = on_disks(cluster).await?;
+    let is_reported = after.difference(&before).any(|name| printed.contains(name));
+    expect(is_reported && printed.contains("0 3 * * *"), || {
+        format!("the nodes have {after:?}, and the commands printed {printed}")
+    })
 }
 
 /// Runs a schedule every minute that keeps one backup; returns the time until the first is deleted.

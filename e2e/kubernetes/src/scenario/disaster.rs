@@ -13,6 +13,7 @@ use super::{Outcome, drain};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::load::Report;
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
@@ -122,7 +123,9 @@ pub(super) async fn disk(testbed: &Testbed, namespace: &str) -> Outcome {
             expect(is_listed, || members).map(Some)
         })
         .await?;
-        cluster.change_spec(json!({ "forget": [node] })).await?;
+        let forget =
+            blocks::FORGET.read()?.replace("0190b6f2-4c1e-4c7e-9d0a-0a8a3c1f2b11", node)?;
+        cluster.change(forget.yaml()?).await?;
     }
     let (took, _) = recovers(&cluster, &agent, began).await?;
     let RecoveryTimes { fixed, moved } = machine_gone(&cluster, &agent).await?;
@@ -174,12 +177,12 @@ async fn fixed(cluster: &Cluster) -> Result<Duration, Failure> {
     cluster
         .wait_for_condition("Progressing", "True", "restart pod 2: pod 1 is not ready", TIMEOUT)
         .await?;
-    let expired = json!({ "gate": "Readiness", "expires": "2020-01-01T00:00:00Z" });
-    cluster.change_spec(json!({ "rollout": { "override": expired } })).await?;
+    let expiring =
+        |time: &str| blocks::OVERRIDE.read()?.replace("2026-01-31T12:00:00Z", time)?.yaml();
+    cluster.change(expiring("2020-01-01T00:00:00Z")?).await?;
     cluster.wait_for_condition("OverrideExpired", "True", "2020-01-01", TIMEOUT).await?;
     expect(serving().await? == before, || "a pod was restarted while a machine was lost".into())?;
-    let without = json!({ "gate": "Readiness", "expires": "2100-01-01T00:00:00Z" });
-    cluster.change_spec(json!({ "rollout": { "override": without } })).await?;
+    cluster.change(expiring("2100-01-01T00:00:00Z")?).await?;
     let ((), took) = until("both others serve with the fix", TIMEOUT, async || {
         let now = serving().await?;
         Ok((now.len() == before.len() && now.is_disjoint(&before)).then_some(()))
@@ -193,7 +196,7 @@ async fn replaced(cluster: &Cluster) -> Result<Duration, Failure> {
     let claims = cluster.of::<PersistentVolumeClaim>();
     let old = claims.get("data-db-1").await?;
     let began = Instant::now();
-    cluster.plugin(&["replace", "db", "1"]).await?;
+    Terminal::open(cluster).await?.run(&blocks::REPLACE.read()?.replace("db 2", "db 1")?).await?;
     cluster.wait_until_settled(3, TIMEOUT).await?;
     let new = claims.get("data-db-1").await?;
     expect(new.uid() != old.uid(), || "the pod is back on its old disk".into())?;

@@ -1,16 +1,18 @@
 //! The Secret with the cluster file is lost: nothing starts, and no other one is created.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::DeleteParams;
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Cluster, Testbed};
 
 const NAME: &str = "db-identity";
@@ -35,7 +37,10 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     agent.load("db", 100, 0).await?;
     sleep(Duration::from_secs(3)).await;
     let report = agent.stop_without_failures().await?;
-    let mut kept = cluster.of::<Secret>().get(NAME).await?;
+    let terminal = Terminal::open(&cluster).await?;
+    terminal.run(&blocks::SAVE_IDENTITY.read()?).await?;
+    let mode = terminal.path("cluster.kvs").metadata()?.permissions().mode() & 0o777;
+    expect(mode == 0o600, || format!("the copy of the cluster file has the mode {mode:o}"))?;
     cluster.of::<Secret>().delete(NAME, &DeleteParams::default()).await?;
     cluster.of::<Secret>().delete(ASLEEP, &DeleteParams::default()).await?;
     let ((message, reported), (_, late)) = tokio::try_join!(reported(&cluster), reported(&asleep))?;
@@ -44,9 +49,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     }
     sleep(STILL).await;
     nothing_starts(&cluster).await?;
-    kept.metadata.resource_version = None;
-    kept.metadata.uid = None;
-    cluster.of::<Secret>().create(&PostParams::default(), &kept).await?;
+    let restore = "kubectl create secret generic db-identity --from-file=cluster.kvs";
+    terminal.run(&blocks::SAVE_IDENTITY.quoted(restore)?).await?;
     let back = cluster.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
     Ok(format!(

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{Outcome, config_map, drain};
 use crate::failure::{Failure, expect};
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 use crate::{kubernetes, machine};
@@ -88,7 +89,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 
     let reported = lose_the_disk(&cluster).await?;
     secret_is_whole(&cluster, "ClusterUnreachable").await?;
-    cluster.plugin(&["start-empty", "db"]).await?;
+    Terminal::open(&cluster).await?.run(&blocks::START_EMPTY.read()?).await?;
     cluster.wait_until_settled(1, WITHIN).await?;
     secret_is_whole(&cluster, "NoKeys").await?;
     import(&cluster, r#"{"key":"app/one","data":2}"#).await?;

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
+use crate::manual::blocks;
 use crate::testbed::{Agent, Cluster, OPERATOR, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
 
@@ -62,6 +63,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     wanted.extend(NAMES.map(|port| (Peers::Any, port.to_owned())));
     expect(out == wanted, || format!("egress is open for {out:?}, not {wanted:?}"))?;
     let operators = operators(testbed).await?.len();
+    restrict_clients(&cluster).await?;
     switched(&cluster).await?;
     Ok(format!(
         "selects the 2 nodes of 5 pods; ingress {into:?}, with {operators} operators; egress {out:?}; \
@@ -152,6 +154,25 @@ async fn operators(testbed: &Testbed) -> Result<Vec<String>, Failure> {
     let found = select(&pods, Some(&selector)).await?;
     expect(!found.is_empty(), || "there is no operator".into())?;
     Ok(found)
+}
+
+/// With the manual's `allowedClients`, no rule is open to all, and one admits those clients.
+async fn restrict_clients(cluster: &Cluster) -> Result<(), Failure> {
+    let change = blocks::ALLOWED_CLIENTS.read()?.yaml()?;
+    let clients: Vec<NetworkPolicyPeer> =
+        serde_json::from_value(change["spec"]["allowedClients"].clone())?;
+    cluster.change(change).await?;
+    until("the policy admits only the listed clients", Duration::from_secs(10), async || {
+        let policy = cluster.of::<NetworkPolicy>().get("db").await?.spec.unwrap_or_default();
+        let rules = policy.ingress.into_iter().flatten();
+        let peers: Vec<_> = rules.map(|rule| rule.from.unwrap_or_default()).collect();
+        let has_clients =
+            peers.iter().any(|from| clients.iter().all(|client| from.contains(client)));
+        expect(has_clients && !peers.iter().any(Vec::is_empty), || format!("it admits {peers:?}"))
+            .map(Some)
+    })
+    .await
+    .map(drop)
 }
 
 /// Only the disabled policy is deleted.

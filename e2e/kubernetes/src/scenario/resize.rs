@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Outcome, drain};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
@@ -32,7 +33,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     cluster.make(json!({ "storage": { "retain": "DeleteOnScaleDown" } })).await?;
     cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
     agent.load("db", 200, 200).await?;
-    let more = to(&cluster, 5).await?;
+    Terminal::open(&cluster).await?.run(&blocks::SCALE.read()?).await?;
+    let more = cluster.wait_until_settled(5, WITHIN).await?;
     let leaving = async {
         let fewer = to(&cluster, 3).await?;
         Ok((fewer, claims_are(&cluster, 3).await?))

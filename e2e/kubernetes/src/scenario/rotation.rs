@@ -1,8 +1,5 @@
 //! Rotates secrets, keys and certificates under load, as described in docs/operate-kubernetes.md.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -14,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
-use crate::machine;
+use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Authority, Cluster, Testbed};
 use crate::wait::until;
 
@@ -29,7 +26,7 @@ const RING: &str = "reloaded the cluster file";
 /// Log line of a node that has reloaded its certificates.
 const CERTIFICATE: &str = "reloaded the TLS certificates";
 /// Steps for rotating the secret in one's own Secret.
-const STEPS: [&[&str]; 3] = [&["add"], &["promote", "2"], &["drop", "2"]];
+const STEPS: [&str; 3] = ["add", "promote 2", "drop 2"];
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let authority = Authority::new(testbed, namespace, "authority").await?;
@@ -45,20 +42,15 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     agent.load_as(&token, &url, LOAD).await?;
     let signed = key(&agent, &url, &token).await?;
     let replaced = replace(&cluster).await?;
-    let ((), new_key) = until("tokens are signed by another key", WITHIN, async || {
-        Ok((key(&agent, &url, &token).await? != signed).then_some(()))
-    })
-    .await?;
+    let new_key = wait_for_other_key(&agent, &url, &token, &signed).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     let began = Instant::now();
-    let file = ClusterFile::of(&cluster).await?;
-    for step in STEPS {
-        let seen = count_in_logs(&cluster, RING).await?;
-        file.rotate(&cluster, step).await?;
-        wait_for_log(&cluster, RING, &seen).await?;
-        cluster.wait_until_settled(3, WITHIN).await?;
-    }
+    rotate_by_hand(&cluster).await?;
     let by_hand = began.elapsed();
+    let signed = key(&agent, &url, &token).await?;
+    let rotate_key = blocks::ROTATE_OWN_FILE.quoted("kubectl exec db-0 -- kvs token rotate-key")?;
+    Terminal::open(&cluster).await?.run(&rotate_key).await?;
+    wait_for_other_key(&agent, &url, &token, &signed).await?;
     let seen = count_in_logs(&cluster, CERTIFICATE).await?;
     let began = Instant::now();
     authority.issue(testbed, namespace, CERTIFICATES, &names).await?;
@@ -124,28 +116,22 @@ pub(super) async fn wait_for_log(
     Ok(())
 }
 
-/// Changes the cluster file on this machine and writes it back to the Secret.
-struct ClusterFile(PathBuf);
-
-impl ClusterFile {
-    async fn of(cluster: &Cluster) -> Result<Self, Failure> {
-        let path = cluster.testbed.folder("cluster-file")?.join(CLUSTER_FILE);
-        let secret = cluster.of::<Secret>().get("db-identity").await?;
-        let bytes = secret.data.and_then(|mut data| data.remove(CLUSTER_FILE));
-        fs::write(&path, bytes.ok_or_else(|| Failure::new("no cluster file"))?.0)?;
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
-        Ok(Self(path))
+/// Takes the manual's steps for a Secret of one's own, with the Secret that the cluster has.
+async fn rotate_by_hand(cluster: &Cluster) -> Result<(), Failure> {
+    let secrets =
+        async || Ok::<_, Failure>(ring(&cluster.of::<Secret>().get("db-identity").await?));
+    let (terminal, old) = (Terminal::open(cluster).await?, secrets().await?);
+    let commands = blocks::ROTATE_OWN_FILE.read()?.replace("mine", "db-identity")?;
+    for step in STEPS {
+        let seen = count_in_logs(cluster, RING).await?;
+        terminal.run(&commands.clone().replace("add", step)?).await?;
+        wait_for_log(cluster, RING, &seen).await?;
+        cluster.wait_until_settled(3, WITHIN).await?;
     }
-
-    async fn rotate(&self, cluster: &Cluster, step: &[&str]) -> Result<(), Failure> {
-        let path = self.0.display().to_string();
-        let rotate = ["cluster", "rotate", &path];
-        machine::run(Path::new("kvs"), &[&rotate[..], step].concat()).await?;
-        let patch = json!({ "stringData": { CLUSTER_FILE: fs::read_to_string(&self.0)? } });
-        let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
-        cluster.of::<Secret>().patch("db-identity", &params, &patch).await?;
-        Ok(())
-    }
+    let logs = terminal.run(&blocks::ROTATE_OWN_FILE.quoted("kubectl kvs logs db")?).await?;
+    expect(logs.contains(RING), || format!("the plugin does not show the reloads: {logs}"))?;
+    let new = secrets().await?;
+    expect(new.len() == 1 && new != old, || "the old secret was not replaced".into())
 }
 
 /// Lets the operator rotate the secret; returns the time that took.
@@ -174,6 +160,19 @@ fn ring(secret: &Secret) -> Vec<String> {
     let file = secret.data.as_ref().and_then(|data| data.get(CLUSTER_FILE));
     let text = file.map(|file| String::from_utf8_lossy(&file.0).into_owned()).unwrap_or_default();
     text.lines().filter(|line| line.starts_with('-')).map(str::to_owned).collect()
+}
+
+async fn wait_for_other_key(
+    agent: &Agent,
+    url: &str,
+    token: &str,
+    old: &Value,
+) -> Result<Duration, Failure> {
+    let ((), took) = until("tokens are signed by another key", WITHIN, async || {
+        Ok((key(agent, url, token).await? != *old).then_some(()))
+    })
+    .await?;
+    Ok(took)
 }
 
 /// Id of the current signing key. Older ones stay valid: the load uses one.

@@ -70,6 +70,11 @@ impl Authority {
         Ok(kubernetes::apply_object(&testbed.client, namespace, &object).await?)
     }
 
+    /// The CA's own certificate.
+    pub(crate) fn certificate(&self) -> Result<String, Failure> {
+        self.read("ca.crt")
+    }
+
     async fn make(&self, name: &str, more: &[&str]) -> Result<(), Failure> {
         let (certificate, key) =
             (self.path(&format!("{name}.crt")), self.path(&format!("{name}.key")));

@@ -1,24 +1,32 @@
 //! The procedures of the manual, on two sites in two namespaces.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Pod, Service};
+use kube::api::{Patch, PatchParams};
 use kvs_client::ClusterFile;
 use kvs_operator_core::names::CLUSTER_FILE;
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use tokio::try_join;
 
-use super::{WITHIN, apply, invite, kubectl, other_members, wait_for_links, wait_for_value};
+use super::{WITHIN, invite, kubectl, other_members, wait_for_links, wait_for_value};
 use crate::failure::{Failure, expect};
-use crate::scenario::{Outcome, copied};
+use crate::manual::{Terminal, blocks};
+use crate::scenario::{Outcome, copied, rotation};
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
-use crate::{kubernetes, machine, say};
+use crate::{kubernetes, say};
 
-const REPLICAS: i32 = 2;
+/// The default, which the manual's first site has.
+const REPLICAS: i32 = 3;
+/// Makes this machine stand in for one that is reached with `ssh`. Its node listens only on the loopback interface.
+const LINUX_MACHINE: &str = r#"
+kvs() { HOME=$PWD command kvs "$@"; }
+ssh() { "${@:2}"; }
+sudo() { "$@" --bind-address 127.0.0.1; }
+printf 'port: %s\npeer_port: 0\n' PORT >config.yaml
+kvs start"#;
 
 pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let [second, copy] = ["iad", "copy"].map(|name| format!("{namespace}-{name}"));
@@ -35,58 +43,65 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
 }
 
 async fn procedures(fra: &Cluster, iad: &Cluster, copy: &str) -> Outcome {
-    let address = format!("db-link.{}.svc:9081", fra.namespace);
-    let site = json!({ "name": "fra", "service": { "type": "ClusterIP" }, "address": address });
-    fra.make(json!({ "replicas": REPLICAS, "site": site })).await?;
-    fra.wait_until_settled(REPLICAS, WITHIN).await?;
+    let terminal = Terminal::with_contexts(&[("iad", iad), ("fra", fra)]).await?;
+    let first_site = blocks::FIRST_SITE.read()?;
+    try_join!(terminal.run(&first_site), provide_load_balancer(fra))?;
     fra.kvs(&["put", "first", "1"]).await?;
-    invite(fra, iad).await?;
-    let rotated = rotate(fra, iad).await?;
+    terminal.run(&blocks::SECOND_SITE.read()?).await?;
+    let first = iad.kvs(&["get", "first"]).await?;
+    expect(first.trim() == "1", || format!("the new site serves {first}"))?;
+    wait_for_links([fra, iad], "True", "").await?;
+    let rotated = rotate(fra, iad, &terminal).await?;
     copy_namespace(iad, copy).await?;
     let recovered = lose_disks(fra, iad).await?;
-    leave(fra, iad).await?;
+    leave(fra, iad, &terminal).await?;
     invite(fra, iad).await?;
     let refusal = forget(fra, iad).await?;
-    let rejoined = rejoin(fra, iad).await?;
+    let rejoined = rejoin(fra, iad, &terminal).await?;
+    let invited = lose_site(fra, iad, &terminal).await?;
+    join_linux_machine(fra, &terminal).await?;
     Ok(format!(
         "secret rotated in {rotated:.0?} without a failed request; a copy has no links; the first site had its data \
          back {recovered:.0?} after losing all disks; a site left, stayed out, and joined again by invitation; once \
-         forgotten, it kept its data and reported {refusal}; it rejoined and merged in {rejoined:.0?}",
+         forgotten, it kept its data and reported {refusal}; it rejoined and merged in {rejoined:.0?}; the first \
+         site was lost, and back by invitation in {invited:.0?}; a Linux machine joined as a third site",
     ))
 }
 
+/// Acts as the controller of load balancers; returns the address for other sites.
+async fn provide_load_balancer(site: &Cluster) -> Result<String, Failure> {
+    let hostname = format!("db-link.{}.svc", site.namespace);
+    set_ingress(site, json!({ "hostname": hostname })).await?;
+    Ok(format!("{hostname}:9081"))
+}
+
+async fn set_ingress(site: &Cluster, ingress: Value) -> Result<(), Failure> {
+    let status = Patch::Merge(json!({ "status": { "loadBalancer": { "ingress": [ingress] } } }));
+    until("there is a Service of the type LoadBalancer", WITHIN, async || {
+        Ok(Some(
+            site.of::<Service>().patch_status("db-link", &PatchParams::default(), &status).await?,
+        ))
+    })
+    .await
+    .map(drop)
+}
+
 /// The later procedures open new links, which need the new secret.
-async fn rotate(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
+async fn rotate(fra: &Cluster, iad: &Cluster, terminal: &Terminal) -> Result<Duration, Failure> {
     say("rotating the secret");
     let (agent, began) = (Agent::start(&fra.testbed, &fra.namespace).await?, Instant::now());
-    agent.load("db", 20, 20).await?;
-    let file = fra.testbed.folder("site-secret")?.join(CLUSTER_FILE);
-    let mut data = fra.of::<Secret>().get("db-identity").await?.data.unwrap_or_default();
-    fs::write(&file, data.remove(CLUSTER_FILE).unwrap_or_default().0)?;
-    fs::set_permissions(&file, Permissions::from_mode(0o600))?;
-    let path = file.display().to_string();
-    for step in [&["add"][..], &["promote", "2"], &["drop", "2"]] {
-        machine::run(Path::new("kvs"), &[&["cluster", "rotate", &path], step].concat()).await?;
-        for (site, secret) in [(fra, "db-identity"), (iad, "db-identity.iad")] {
-            let create = [
-                "create",
-                "secret",
-                "generic",
-                secret,
-                "--from-file",
-                &path,
-                "--dry-run=client",
-                "-oyaml",
-            ];
-            apply(site, &kubectl(site, &create).await?).await?;
-            // A change of a pod makes its kubelet update the files at once.
-            kubectl(site, &["annotate", "pods", "--all", &format!("{}=done", step[0])]).await?;
+    let (token, url) = (fra.root_token().await?, format!("http://db.{}.svc:8080", fra.namespace));
+    agent.load_as(&token, &url, 20).await?;
+    terminal.run(&blocks::ROTATE_AT_SITES.read()?).await?;
+    for step in ["step add", "step promote 2", "step drop 2"] {
+        terminal.run(&blocks::ROTATE_AT_SITES.quoted(step)?).await?;
+        for site in [fra, iad] {
+            rotation::update_volumes(site).await?;
         }
-        let secrets = json!(ClusterFile::load(&file)?.fingerprints());
-        let url = format!("http://db.{}.svc:8080/cluster", fra.namespace);
+        let secrets = json!(ClusterFile::load(&terminal.path(CLUSTER_FILE))?.fingerprints());
         until("all members have the new file", WITHIN, async || {
-            let status: Value =
-                serde_json::from_str(&agent.ask("GET", &url, None, None).await?.body)?;
+            let status = agent.ask("GET", &format!("{url}/cluster"), None, Some(&token)).await?;
+            let status: Value = serde_json::from_str(&status.body)?;
             let ready =
                 other_members(&status).chain([&status]).filter(|one| one["secrets"] == secrets);
             expect(i32::try_from(ready.count())? == 2 * REPLICAS, || status.to_string()).map(Some)
@@ -94,7 +109,7 @@ async fn rotate(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
         .await?;
     }
     agent.stop_without_failures().await?;
-    agent.find(&iad.addresses().await?, WITHIN).await?;
+    agent.find_as(&token, &iad.addresses().await?, WITHIN).await?;
     Ok(began.elapsed())
 }
 
@@ -130,11 +145,11 @@ async fn lose_disks(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
     Ok(took)
 }
 
-async fn leave(fra: &Cluster, iad: &Cluster) -> Result<(), Failure> {
+async fn leave(fra: &Cluster, iad: &Cluster, terminal: &Terminal) -> Result<(), Failure> {
     say("making a site leave");
     let before = iad.uids().await?;
     iad.kvs(&["put", "last", "1"]).await?;
-    iad.kvs(&["site", "leave", "--yes"]).await?;
+    terminal.run(&blocks::REMOVE_SITE.read()?).await?;
     wait_for_value(fra, "last", "1").await?;
     iad.wait_for_condition("Degraded", "True", "SiteLeft", WITHIN).await?;
     fra.wait_for_condition("Linked", "False", "NoOtherSite", WITHIN).await?;
@@ -154,16 +169,15 @@ async fn forget(fra: &Cluster, iad: &Cluster) -> Outcome {
     Ok(refusal)
 }
 
-async fn rejoin(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
+async fn rejoin(fra: &Cluster, iad: &Cluster, terminal: &Terminal) -> Result<Duration, Failure> {
     say("making the forgotten site rejoin");
     iad.kvs(&["put", "apart", "1"]).await?;
     let began = Instant::now();
-    iad.kvs(&["cluster", "rejoin", "--yes"]).await?;
-    iad.kvs(&["cluster", "merge"]).await?;
+    terminal.run(&blocks::REJOIN_SITE.read()?).await?;
     wait_for_value(fra, "apart", "1").await?;
     let took = began.elapsed();
     iad.wait_for_condition("Degraded", "True", "StoreKept", WITHIN).await?;
-    for pod in ["db-0", "db-1"] {
+    for pod in ["db-0", "db-1", "db-2"] {
         iad.kvs_in(pod, &["cluster", "merge"]).await?;
         iad.kvs_in(pod, &["cluster", "kept", "--delete", "--yes"]).await?;
     }
@@ -171,6 +185,42 @@ async fn rejoin(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
     iad.wait_until_settled(REPLICAS, WITHIN).await?;
     wait_for_links([fra, iad], "True", "").await?;
     Ok(took)
+}
+
+/// The first site loses its `KvsCluster` too. The remaining site has no address, so it has to dial the new one.
+async fn lose_site(fra: &Cluster, iad: &Cluster, terminal: &Terminal) -> Result<Duration, Failure> {
+    say("losing a site, and inviting it again");
+    kubectl(fra, &["delete", "kvs,pvc,secret", "--all", "--cascade=foreground"]).await?;
+    iad.wait_for_condition("Linked", "False", "LinkDown", WITHIN).await?;
+    let began = Instant::now();
+    terminal.run(&blocks::INVITE_LOST_SITE.read()?).await?;
+    let address = provide_load_balancer(fra).await?;
+    iad.change_spec(json!({ "site": { "links": [address] } })).await?;
+    for site in [fra, iad] {
+        site.wait_until_settled(REPLICAS, WITHIN).await?;
+    }
+    wait_for_links([fra, iad], "True", "").await?;
+    wait_for_value(fra, "apart", "1").await?;
+    Ok(began.elapsed())
+}
+
+async fn join_linux_machine(fra: &Cluster, terminal: &Terminal) -> Result<(), Failure> {
+    say("joining a Linux machine");
+    // This machine has a route to pods, but none to Services.
+    let pod = fra.of::<Pod>().get("db-0").await?.status.unwrap_or_default();
+    set_ingress(fra, json!({ "ip": pod.pod_ip, "ipMode": "Proxy" })).await?;
+    let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    terminal.shell(&LINUX_MACHINE.replace("PORT", &port.to_string())).await?;
+    let joined = async {
+        terminal.run(&blocks::INVITE_LINUX.read()?).await?;
+        let first = terminal.shell("kvs get first --local config.yaml").await?;
+        expect(first.trim() == "1", || format!("the machine serves {first}"))?;
+        terminal.shell("kvs put lab 1 --local config.yaml").await?;
+        wait_for_value(fra, "lab", "1").await
+    };
+    let joined = joined.await;
+    let stopped = terminal.shell("kvs stop").await;
+    joined.and(stopped.map(drop))
 }
 
 async fn set_mode(site: &Cluster, mode: &str, pods: i32) -> Result<Duration, Failure> {
