@@ -135,9 +135,10 @@ groups:
       summary: A node started over, and keeps its earlier store.
       description: "That store of {{ $labels.pod }} may have writes that the cluster lacks. `kvs cluster kept` merges or deletes it."
   - alert: KvsErrors
+    # Probes do not count: `/readyz` returns 503 whenever a node starts or stops. Other alerts name a lasting cause.
     expr: >-
-      sum by (namespace, pod) (rate(kvs_requests_total{status="5xx"}[5m]))
-      / sum by (namespace, pod) (rate(kvs_requests_total[5m])) > 0.01
+      sum by (namespace, pod) (rate(kvs_requests_total{operation!~"livez|readyz", status="5xx"}[5m]))
+      / sum by (namespace, pod) (rate(kvs_requests_total{operation!~"livez|readyz"}[5m])) > 0.01
     for: 5m
     labels: {severity: critical}
     annotations:

@@ -33,6 +33,12 @@ tests:
     values: 0+600x20
   - series: kvs_requests_total{namespace="a", pod="db-0", operation="get", status="5xx"}
     values: 0x5 0+60x15
+  # A node that is not ready fails its probes, and no request of a client.
+  - series: kvs_requests_total{namespace="a", pod="db-1", operation="readyz", status="5xx"}
+    values: 0+30x20
+  # Probes that succeed do not hide the errors of clients either.
+  - series: kvs_requests_total{namespace="a", pod="db-0", operation="livez", status="2xx"}
+    values: 0+6x20
   - series: kvs_twin{namespace="a", pod="db-2"}
     values: 0x5 1x15
   - series: kvs_audit_peers{namespace="a", pod="db-2", state="rewritten"}
