@@ -12,6 +12,7 @@ mod error;
 mod field;
 mod issuer;
 mod load;
+mod memory;
 mod path;
 mod print;
 mod quantity;

@@ -99,7 +99,8 @@ settings! {
         digest_leaves: u32 = 1_048_576, one_of(&[65_536, 1_048_576]);
 
         /// Memory for data that was read from disk. Larger: fewer reads from disk. With `write_buffer`,
-        /// `queue_size` and the digest tree, this is most of the memory of a node.
+        /// `queue_size` and the digest tree, this is most of the memory of a node. The defaults of all three
+        /// are smaller if the node has less than about 900 MiB, such as in a container with a memory limit.
         block_cache: Size = Size::mib(256), between(Size::mib(8), Size::gib(1024));
 
         /// Memory for writes that are not in sorted files yet. Larger: fewer and larger files, but a longer

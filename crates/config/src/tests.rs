@@ -3,6 +3,7 @@
 mod default_file;
 mod layers;
 mod listing;
+mod memory;
 mod quantities;
 mod ranges;
 mod reference;

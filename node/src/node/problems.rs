@@ -15,6 +15,7 @@ mod facts;
 mod files;
 mod lifecycle;
 mod log;
+mod memory;
 mod peers;
 mod progress;
 mod sites;
@@ -42,6 +43,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     facts::problems,
     files::problems,
     lifecycle::problems,
+    memory::problems,
     peers::problems,
     progress::problems,
     sites::problems,

@@ -13,7 +13,7 @@ use thiserror::Error;
 
 pub use aws::AwsVariables;
 
-use crate::text;
+use crate::{memory, text};
 
 /// The configuration file if none is given. It is created if it does not exist.
 pub const DEFAULT_FILE: &str = "config.yaml";
@@ -49,6 +49,8 @@ pub struct Environment {
     /// `JOURNAL_STREAM`: device and inode of the output that systemd writes to its journal. Child processes inherit
     /// the variable, whatever their own output is.
     pub journal: Option<String>,
+    /// The bytes that the process may use. Defaults are fitted to it.
+    pub memory_limit: Option<u64>,
     /// Variables that begin with `KVS__`.
     variables: Vec<(String, String)>,
 }
@@ -83,6 +85,7 @@ impl Environment {
             state: named("STATE_DIRECTORY")
                 .and_then(|folders| folders.split(':').next().map(PathBuf::from)),
             journal: named("JOURNAL_STREAM"),
+            memory_limit: memory::limit(),
             editor: named("VISUAL").or_else(|| named("EDITOR")),
             variables: std::env::vars_os()
                 // The first line of an environment file may begin with a byte order mark.
@@ -204,6 +207,9 @@ impl Sources {
         let variables = self.environment.variables.iter().cloned();
         let mut effective = kvs_config::load(files, variables, self.flags.iter().cloned())?;
         self.settle_paths(&mut effective)?;
+        if let Some(limit) = self.environment.memory_limit {
+            effective.fit_to_memory(limit);
+        }
         effective.settings.node_id.get_or_insert_with(host_name);
         Ok(effective)
     }
@@ -366,6 +372,13 @@ mod tests {
             "{:?}",
             effective.warnings
         );
+    }
+
+    #[test]
+    fn defaults_are_fitted_to_the_memory_limit() {
+        let environment = Environment { memory_limit: Some(256 << 20), ..Environment::default() };
+        let settings = Sources { environment, ..Sources::default() }.load().unwrap().settings;
+        assert!(settings.memory() < 160 << 20, "{}", settings.memory());
     }
 
     #[test]

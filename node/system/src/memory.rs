@@ -4,11 +4,15 @@
 //! of 2 MiB. That doubles the size of an empty node, and adds half to one whose caches are full. So a node gets them only
 //! while it has memory to spare.
 
+mod limit;
+
 use std::fs;
 use std::ops::Range;
 use std::time::Duration;
 
 use kvs_config::Settings;
+
+pub use self::limit::limit;
 
 /// From this size on, what huge pages waste is a small part.
 const GROWN_BYTES: u64 = 80 << 20;
@@ -53,12 +57,12 @@ fn allow_huge_pages(is_allowed: bool) {
 
 /// The resident memory of this process, where the system reports it.
 pub fn resident_bytes() -> Option<u64> {
-    parse_resident(&fs::read_to_string("/proc/self/status").ok()?)
+    parse_size(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
 }
 
-/// The line `VmRSS:     1234 kB` (see `proc_pid_status(5)`); the unit is 1,024 bytes.
-fn parse_resident(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+/// A line such as `VmRSS:     1234 kB` (see `proc_pid_status(5)`); the unit is 1,024 bytes.
+fn parse_size(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kibibytes * 1_024)
 }
@@ -81,9 +85,9 @@ mod tests {
     #[test]
     fn resident_memory_is_parsed_from_the_process_status() {
         assert_eq!(
-            parse_resident("Name:\tkvs\nVmRSS:\t    1234 kB\nThreads:\t3\n"),
+            parse_size("Name:\tkvs\nVmRSS:\t    1234 kB\nThreads:\t3\n", "VmRSS:"),
             Some(1234 * 1024)
         );
-        assert_eq!(parse_resident("Name:\tkvs\n"), None);
+        assert_eq!(parse_size("Name:\tkvs\n", "VmRSS:"), None);
     }
 }

@@ -39,6 +39,7 @@ codes! {
     DiskFull = "disk-full", Critical, Writes;
     DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
     DiskSlow = "disk-slow", Warning, Nothing;
+    MemoryShort = "memory-short", Warning, Nothing;
     StoreDamaged = "store-damaged", Critical, Replication;
     ClusterFileDamaged = "cluster-file-damaged", Critical, Nothing;
     StoreKept = "store-kept", Warning, Nothing;

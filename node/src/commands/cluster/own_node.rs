@@ -40,10 +40,12 @@ impl OwnNode {
 
     pub(crate) fn load(
         config: PathBuf,
-        environment: Environment,
+        mut environment: Environment,
         flags: Vec<(String, String)>,
     ) -> Result<Self, Failure> {
         check_changeable(&config)?;
+        // Fitted defaults would look like settings that a person has changed.
+        environment.memory_limit = None;
         let started = LocalNodes::find(&environment).started_with(&config).cloned();
         let effective = sources(Some(&config), environment, flags)?.load()?;
         let is_of_file =

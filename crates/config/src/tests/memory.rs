@@ -1,0 +1,28 @@
+use super::layered;
+use crate::{Settings, check};
+
+/// `block_cache`, `write_buffer` and `queue_size` for a limit, all in MiB.
+fn fitted(file: &str, limit: u64) -> [u64; 3] {
+    let mut effective = layered(file, &[], &[]).unwrap();
+    effective.fit_to_memory(limit << 20);
+    assert_eq!(check::refusals(&effective).count(), 0);
+    let Settings { block_cache, write_buffer, queue_size, .. } = effective.settings;
+    [block_cache, write_buffer, queue_size].map(|size| size.as_bytes() >> 20)
+}
+
+#[test]
+fn defaults_shrink_with_the_limit_and_never_grow() {
+    assert_eq!(fitted("", 0), [8, 4, 16]);
+    assert_eq!(fitted("", 256), [31, 15, 16]);
+    assert_eq!(fitted("", 512), [119, 59, 29]);
+    assert_eq!(fitted("", 1_024), [256, 128, 64]);
+    assert_eq!(fitted("", u64::MAX >> 20), [256, 128, 64]);
+}
+
+#[test]
+fn a_setting_keeps_its_value_and_leaves_less_for_the_others() {
+    assert_eq!(fitted("block_cache: 256MiB", 256), [256, 4, 16]);
+    assert_eq!(fitted("block_cache: 10MiB", 256), [10, 29, 16]);
+    assert_eq!(fitted("limits: {batch_size: 48MiB}", 256), [31, 15, 48]);
+    assert_eq!(fitted("block_cache: 1GiB\nwrite_buffer: 1GiB\nqueue_size: 1GiB", 256), [1_024; 3]);
+}
