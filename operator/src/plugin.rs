@@ -2,6 +2,7 @@
 
 mod annotate;
 mod backup;
+mod connection;
 mod dry_run;
 mod gather;
 mod invite;
@@ -15,13 +16,13 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use kube::api::LogParams;
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
-use kube::{Api, Client, Config};
-use kvs_operator_core::crd::KvsCluster;
+use kube::config::KubeconfigError;
 use thiserror::Error;
 
+pub(crate) use self::connection::Connection;
+use self::connection::ConnectionArgs;
 use crate::api_error::error_chain;
 
 /// A command failed. Nothing was changed, unless the message says so.
@@ -63,20 +64,6 @@ pub struct Command {
     args: ConnectionArgs,
     #[command(subcommand)]
     command: PluginCommand,
-}
-
-/// Options for connecting to Kubernetes.
-#[derive(Clone, Debug, Args)]
-struct ConnectionArgs {
-    /// Namespace (default: that of the context)
-    #[arg(short, long, global = true)]
-    namespace: Option<String>,
-    /// Context of the kubeconfig (default: the current one)
-    #[arg(long, global = true)]
-    context: Option<String>,
-    /// Path of the kubeconfig (default: $KUBECONFIG, or ~/.kube/config)
-    #[arg(long, global = true, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -167,33 +154,9 @@ enum PluginCommand {
     },
 }
 
-pub(crate) struct Connection {
-    pub(crate) client: Client,
-    pub(crate) namespace: String,
-}
-
-impl Connection {
-    async fn new(args: &ConnectionArgs) -> Result<Self, PluginError> {
-        let context = args.context.clone();
-        let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
-        let config = match &args.kubeconfig {
-            Some(path) => {
-                Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &options).await?
-            }
-            None => Config::from_kubeconfig(&options).await?,
-        };
-        let namespace = args.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
-        Ok(Self { client: Client::try_from(config)?, namespace })
-    }
-
-    pub(crate) fn clusters(&self) -> Api<KvsCluster> {
-        Api::namespaced(self.client.clone(), &self.namespace)
-    }
-}
-
 impl Command {
     pub async fn run(self, out: &mut impl Write) -> Result<(), PluginError> {
-        let connection = Connection::new(&self.args).await?;
+        let connection = Connection::new(self.args).await?;
         match self.command {
             PluginCommand::Status { name: None, all_namespaces } => {
                 let namespace = (!all_namespaces).then_some(connection.namespace.as_str());
@@ -204,7 +167,7 @@ impl Command {
             }
             PluginCommand::Members { name } => status::members(&connection, &name, out).await,
             PluginCommand::Ui { name, no_browser } => {
-                ui::ui(&connection, &self.args, &name, no_browser, out).await
+                ui::ui(&connection, &name, no_browser, out).await
             }
             PluginCommand::Plan { filename } => plan::plan(&connection, &filename, out).await,
             PluginCommand::Logs { name, tail, previous, follow } => {

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::time::Duration;
 
+use http::StatusCode;
 use kube::api::{ListParams, PostParams};
-use kube::{Api, ResourceExt};
+use kube::{Api, Error, ResourceExt};
 use kvs_operator_core::crd::{BackupPhase, KvsBackup, KvsBackupSpec, KvsBackupStatus};
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +24,7 @@ pub(super) async fn backup(
         Some(name) => connection.clusters().get(&name).await?.name_any(),
         None => only_one(connection).await?,
     };
-    let backups: Api<KvsBackup> = Api::namespaced(connection.client.clone(), &connection.namespace);
+    let mut backups = api(connection);
     let mut wanted = KvsBackup::new("", KvsBackupSpec { cluster: cluster.clone() });
     wanted.metadata.name = None;
     wanted.metadata.generate_name = Some(format!("{cluster}-"));
@@ -31,7 +32,14 @@ pub(super) async fn backup(
     writeln!(out, "{name}: requested")?;
     let (until, mut said) = (Instant::now() + timeout, String::new());
     loop {
-        let status = backups.get(&name).await?.status.unwrap_or_default();
+        let found = match backups.get(&name).await {
+            Err(Error::Api(status)) if status.code == StatusCode::UNAUTHORIZED => {
+                backups = api(&connection.renewed().await?);
+                backups.get(&name).await
+            }
+            found => found,
+        };
+        let status = found?.status.unwrap_or_default();
         let line = line(&status);
         if line != said {
             writeln!(out, "{name}: {line}")?;
@@ -48,6 +56,10 @@ pub(super) async fn backup(
         }
         sleep(LOOK_EVERY).await;
     }
+}
+
+fn api(connection: &Connection) -> Api<KvsBackup> {
+    Api::namespaced(connection.client.clone(), &connection.namespace)
 }
 
 /// Fails unless the namespace has exactly one cluster.

@@ -40,7 +40,7 @@ pub(super) async fn plan(
             || PluginError::Failed(format!("a KvsCluster in {} has no name", file.display()));
         let name = metadata("name").ok_or_else(unnamed)?;
         let namespace = metadata("namespace").unwrap_or_else(|| connection.namespace.clone());
-        let connection = Connection { client: connection.client.clone(), namespace };
+        let connection = connection.in_namespace(namespace);
         let made = forecast_for(&connection, &name, cluster).await?;
         write!(out, "{}", render(&name, &made))?;
     }

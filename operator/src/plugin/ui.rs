@@ -11,7 +11,7 @@ use kube::{Api, ResourceExt};
 use kvs_operator_core::crd::TlsMode;
 use kvs_operator_core::names::{CONTAINER, Names};
 
-use super::{Connection, ConnectionArgs, PluginError};
+use super::{Connection, PluginError};
 
 /// How long the token for the console is valid.
 const TOKEN_TTL: &str = "8h";
@@ -19,30 +19,18 @@ const CONFIG: &str = "/etc/kvs/config/config.yaml";
 
 pub(super) async fn ui(
     connection: &Connection,
-    args: &ConnectionArgs,
     name: &str,
     no_browser: bool,
     out: &mut impl Write,
 ) -> Result<(), PluginError> {
     let has_tls = connection.clusters().get(name).await?.spec.tls.mode != TlsMode::Off;
     let pod = ready_pod(connection, name).await?;
-    let kubectl = || {
-        let mut command = Command::new("kubectl");
-        command.args(["--namespace", &connection.namespace]);
-        if let Some(context) = &args.context {
-            command.args(["--context", context]);
-        }
-        if let Some(path) = &args.kubeconfig {
-            command.arg("--kubeconfig").arg(path);
-        }
-        command
-    };
     let create = [
         "exec", &pod, "-c", CONTAINER, "--", "kvs", "token", "create", "--root", "--ttl",
         TOKEN_TTL, "--local", CONFIG,
     ];
-    let token = text(kubectl().args(create).output())?;
-    let (_forwarding, port) = forward(kubectl().args(["port-forward", &pod, ":8080"]))?;
+    let token = text(connection.kubectl().args(create).output())?;
+    let (_forwarding, port) = forward(connection.kubectl().args(["port-forward", &pod, ":8080"]))?;
 
     let failed = |error: &dyn std::error::Error| PluginError::Failed(error.to_string());
     let scheme = if has_tls { "https" } else { "http" };
