@@ -3,6 +3,7 @@
 pub(crate) mod account;
 mod secret;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use kube::{Api, Error, ResourceExt as _};
 use kvs_operator_core::crd::KvsUser;
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_operator_core::user::{
-    self, FINALIZER, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep, Verification,
+    self, FINALIZER, ISSUED, OWNERSHIP, ObservedUser, Ownership, Record, UserDecision, UserStep,
+    Verification,
 };
 use kvs_types::UnixMillis;
 use serde_json::json;
@@ -34,6 +36,9 @@ const REQUEUE_SETTLED: Duration = Duration::from_mins(1);
 /// While a user waits for something.
 const REQUEUE_WAITING: Duration = Duration::from_secs(5);
 const REQUEUE_STEP: Duration = Duration::from_millis(100);
+/// After a site has given up a user. If another site does so at the same time, one of them must see the record of the other,
+/// or neither would remove the user's permissions.
+const REQUEUE_REPLICATED: Duration = Duration::from_secs(3);
 
 /// Runs the controller for a namespace, or for all.
 pub fn controller(
@@ -76,6 +81,7 @@ struct UserReconciler<'a> {
 
 /// The observed user, and the node that reported it.
 struct UserSnapshot<'a> {
+    cluster_handle: &'a ClusterHandle,
     node: nodes::NodeApi<'a>,
     observed: ObservedUser,
     token_secret: TokenSecret,
@@ -125,9 +131,21 @@ impl UserReconciler<'_> {
         else {
             return Ok(None);
         };
+        let site = cluster_handle.cluster.spec.site.as_ref();
+        let mut all_tokens = BTreeSet::new();
         if let Some(account) = &mut account {
-            let marker = user::marker(self.user, account.id);
-            account.marked = account::has_group(cluster_handle, &marker).await?;
+            let member = cluster_handle.snapshot.observed.best_linked();
+            let others = member.into_iter().flat_map(|member| &member.sites.others);
+            let sites = others.map(|other| other.name.clone());
+            let sites: Vec<String> = sites.chain(site.map(|own| own.name.clone())).collect();
+            for record in Record::all(sites) {
+                if account::has_group(&node, &record.group(self.user, account.id)).await? {
+                    account.records.insert(record);
+                }
+            }
+            if user::is_deleting(self.user) {
+                all_tokens = account::all_tokens(cluster_handle, &name).await?;
+            }
         }
         let url = cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode);
         let endpoint = ClusterEndpoint::of(&self.ctx.client, &cluster_handle.cluster, url).await?;
@@ -137,12 +155,18 @@ impl UserReconciler<'_> {
             None => None,
         };
         let verification_problem = self.verification_problem(cluster_handle, &node).await?;
-        let secret = token_secret.state.clone();
-        let site = cluster_handle.cluster.spec.site.as_ref();
-        let is_owner_site = site.is_none_or(|site| site.owns(self.user.spec.owner_site.as_deref()));
-        let observed =
-            ObservedUser { node_now, account, secret, token, verification_problem, is_owner_site };
-        Ok(Some(UserSnapshot { node, observed, token_secret, endpoint }))
+        let owner_site = self.user.spec.owner_site.as_deref();
+        let observed = ObservedUser {
+            node_now,
+            account,
+            secret: token_secret.state.clone(),
+            token,
+            all_tokens,
+            verification_problem,
+            site: site.map(|site| site.name.clone()),
+            is_owner_site: site.is_none_or(|site| site.owns(owner_site)),
+        };
+        Ok(Some(UserSnapshot { cluster_handle, node, observed, token_secret, endpoint }))
     }
 
     async fn verification_problem(
@@ -175,11 +199,14 @@ impl UserReconciler<'_> {
         match self.execute(&step, snapshot).await {
             Ok(()) => {
                 self.ctx.metrics.count_step("User");
-                if !matches!(step, UserStep::RecordOwnership(_)) {
+                if !matches!(step, UserStep::RecordOwnership(_) | UserStep::RecordTokens(_)) {
                     let note = format!("{}: {step}", user::name(self.user));
                     self.ctx.record_event(self.user, EventType::Normal, "User", note).await;
                 }
-                Ok(Action::requeue(REQUEUE_STEP))
+                let tells_sites = matches!(step, UserStep::Unrecord(_))
+                    && user::is_deleting(self.user)
+                    && snapshot.observed.site.is_some();
+                Ok(Action::requeue(if tells_sites { REQUEUE_REPLICATED } else { REQUEUE_STEP }))
             }
             Err(error) => self.report_error(error).await,
         }
@@ -191,6 +218,7 @@ impl UserReconciler<'_> {
         snapshot: &UserSnapshot<'_>,
     ) -> Result<(), UserStepError> {
         let name = user::name(self.user);
+        let id = snapshot.observed.account.as_ref().map(|account| account.id).unwrap_or_default();
         match step {
             UserStep::RecordOwnership(mark) => self.record_ownership(mark).await?,
             UserStep::CreateUser(scopes) => account::create(&snapshot.node, &name, scopes).await?,
@@ -199,17 +227,17 @@ impl UserReconciler<'_> {
             }
             UserStep::LeaveGroup(group) => account::leave(&snapshot.node, &name, group).await?,
             UserStep::JoinGroup(group) => account::join(&snapshot.node, &name, group).await?,
-            UserStep::MarkUser(id) => {
-                account::create_group(&snapshot.node, user::marker(self.user, *id)).await?;
+            UserStep::Record(record) => {
+                account::create_group(&snapshot.node, record.group(self.user, id)).await?;
             }
-            UserStep::DeleteUser(id) => {
-                account::delete(&snapshot.node, &name).await?;
-                account::delete_group(&snapshot.node, &user::marker(self.user, *id)).await?;
+            UserStep::Unrecord(record) => {
+                account::delete_group(&snapshot.node, &record.group(self.user, id)).await?;
             }
-            UserStep::RevokeToken => {
-                if let Some(token) = snapshot.token_secret.token {
-                    account::revoke(&snapshot.node, token).await?;
-                }
+            UserStep::RecordTokens(issued) => {
+                self.patch(json!({ "annotations": { ISSUED: issued.to_string() } })).await?;
+            }
+            UserStep::RevokeTokens(ids) => {
+                account::revoke_everywhere(snapshot.cluster_handle, ids).await?;
             }
             UserStep::IssueToken => self.issue_token(&name, snapshot).await?,
             UserStep::RemoveFinalizer => {}

@@ -6,7 +6,13 @@
 //! It is not in the status, which a restored object may lack.
 //!
 //! A `KvsUser` that is created again has no annotation, and a restored store may have an earlier user of the same
-//! name. So the store records the owner, too, by a [`marker`].
+//! name. So the store has [`Record`]s of the owner, and of the other sites that use the user.
+
+mod deletion;
+mod issued;
+mod record;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,10 +26,10 @@ use crate::crd::{KvsCluster, KvsUser, KvsUserStatus};
 use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
-#[cfg(test)]
-mod tests;
+pub use self::issued::{ISSUED, IssuedTokens};
+pub use self::record::Record;
 
-/// Finalizer that keeps a `KvsUser` until its user is deleted from the cluster.
+/// Finalizer that keeps a `KvsUser` until the access that it gave has ended.
 pub const FINALIZER: &str = "kvs.kalzu.dev/user";
 /// Annotation of a `KvsUser` that records its user, see [`Ownership`].
 pub const OWNERSHIP: &str = "kvs.kalzu.dev/user-id";
@@ -42,10 +48,26 @@ pub struct ObservedUser {
     pub secret: SecretState,
     /// The token in the Secret, if the cluster accepts it.
     pub token: Option<Token>,
+    /// The ids of all valid tokens of the user. They are listed only while the `KvsUser` is being deleted.
+    pub all_tokens: BTreeSet<Uuid>,
     /// For a ServiceAccount: why the cluster cannot verify its tokens.
     pub verification_problem: Option<String>,
-    /// Whether this site creates, changes and deletes the user. Other sites only have a token of their own.
+    /// The name of this site, if the cluster is one.
+    pub site: Option<String>,
+    /// Whether this site creates and changes the user. Other sites only have a token of their own.
     pub is_owner_site: bool,
+}
+
+impl ObservedUser {
+    fn used_here(&self) -> Option<Record> {
+        self.site.clone().map(Record::UsedAt)
+    }
+
+    /// Whether this site decides about scopes and groups. While the owner site has no `KvsUser`, one of the others does.
+    fn may_change(&self, account: &Account) -> bool {
+        let is_first = account.sites().next() == self.site.as_deref();
+        self.is_owner_site || account.has(&Record::Released) && is_first
+    }
 }
 
 /// How a cluster is configured to verify the tokens of a `KvsUser`.
@@ -85,8 +107,21 @@ pub struct Account {
     /// Its tokens are rejected.
     pub disabled: bool,
     pub created: UnixMillis,
-    /// Whether the store has the [`marker`] of this `KvsUser` for it.
-    pub marked: bool,
+    pub records: BTreeSet<Record>,
+}
+
+impl Account {
+    fn has(&self, record: &Record) -> bool {
+        self.records.contains(record)
+    }
+
+    /// The sites beside the owner that use it, by name.
+    fn sites(&self) -> impl Iterator<Item = &str> {
+        self.records.iter().filter_map(|record| match record {
+            Record::UsedAt(site) => Some(site.as_str()),
+            Record::Owned | Record::Released => None,
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,6 +138,7 @@ pub enum SecretState {
 /// A token as the cluster knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token {
+    pub id: Uuid,
     pub user: Uuid,
     pub issued: UnixMillis,
     pub expires: UnixMillis,
@@ -128,12 +164,6 @@ pub fn name(user: &KvsUser) -> String {
     }
 }
 
-/// Name of a group without members and scopes, which records that a `KvsUser` created the user with this id.
-/// Users have no field for that, and a group is in every backup.
-pub fn marker(user: &KvsUser, id: Uuid) -> String {
-    format!("kvs-operator:user:{}:{id}", user.metadata.name.as_deref().unwrap_or_default())
-}
-
 /// Decides what to do if there is no such cluster.
 pub fn without_cluster(user: &KvsUser) -> UserDecision {
     if is_deleting(user) && has_finalizer(user) {
@@ -151,15 +181,14 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
         Some(if observed.is_owner_site { ownership } else { Ownership::Adopted(account.id) })
     });
     if is_deleting(user) {
-        return match (has_finalizer(user), ours, observed.token) {
-            (false, ..) => {
+        return match (has_finalizer(user), account.zip(ours)) {
+            (false, _) => {
                 UserDecision::Report(ReadyCondition::not_ready("Leaving", "it is being deleted"))
             }
-            (true, Some(Ownership::User(id)), _) => UserDecision::Run(UserStep::DeleteUser(id)),
-            (true, Some(Ownership::Adopted(id)), Some(token)) if token.user == id => {
-                UserDecision::Run(UserStep::RevokeToken)
+            (true, Some((account, ours))) => {
+                UserDecision::Run(deletion::next(user, observed, account, ours))
             }
-            (true, ..) => UserDecision::Run(UserStep::RemoveFinalizer),
+            (true, None) => UserDecision::Run(UserStep::RemoveFinalizer),
         };
     }
     let scopes = match scopes(user) {
@@ -176,7 +205,10 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
             UserDecision::Run(UserStep::CreateUser(scopes))
         }
         (Some(account), _, Some(mark)) if has_finalizer(user) && mark == is => {
-            update_account(user, observed, account, scopes)
+            match update_records(user, observed, account, is) {
+                Some(step) => UserDecision::Run(step),
+                None => update_account(user, observed, account, scopes),
+            }
         }
         _ => UserDecision::Run(UserStep::RecordOwnership(is)),
     }
@@ -188,13 +220,41 @@ fn owner_of(user: &KvsUser, account: &Account) -> Option<Ownership> {
     // Earlier operators recorded an adopted user like a created one.
     let is_older = Some(time(account.created)) < user.metadata.creation_timestamp;
     match ownership(user) {
-        _ if account.marked => Some(created),
+        _ if account.has(&Record::Owned) || account.has(&Record::Released) => Some(created),
         Some(mark) if mark == created && user.spec.adopt && is_older => Some(adopted),
         Some(mark) if mark == created || mark == adopted => Some(mark),
         Some(Ownership::CreatedSince(at)) if account.created >= at => Some(created),
         // A deleted `KvsUser` takes no user over.
         _ => (user.spec.adopt && !is_deleting(user)).then_some(adopted),
     }
+}
+
+/// Records what a deletion needs to know, here and at other sites. That comes before all changes, which may keep failing.
+fn update_records(
+    user: &KvsUser,
+    observed: &ObservedUser,
+    account: &Account,
+    ownership: Ownership,
+) -> Option<UserStep> {
+    let owns = ownership == Ownership::User(account.id);
+    if owns && !account.has(&Record::Owned) {
+        return Some(UserStep::Record(Record::Owned));
+    }
+    if owns && account.has(&Record::Released) {
+        return Some(UserStep::Unrecord(Record::Released));
+    }
+    match observed.used_here() {
+        Some(here) if !observed.is_owner_site && !account.has(&here) => {
+            return Some(UserStep::Record(here));
+        }
+        Some(here) if observed.is_owner_site && account.has(&here) => {
+            return Some(UserStep::Unrecord(here));
+        }
+        _ => {}
+    }
+    let issued = IssuedTokens::of(user);
+    let token = observed.token.filter(|token| !issued.contains(token.id))?;
+    Some(UserStep::RecordTokens(issued.with(token, observed.node_now)))
 }
 
 /// Brings the account in line with the spec. Permissions are removed before others are added.
@@ -210,7 +270,7 @@ fn update_account(
     let needs_token = user.spec.token.is_some()
         && observed.secret != SecretState::Foreign
         && needs_new_token(observed, account);
-    if !observed.is_owner_site && (!has_scopes || has != wanted) {
+    if !observed.may_change(account) && (!has_scopes || has != wanted) {
         // A token is renewed during a partition, but the first one waits for the right permissions.
         return if needs_token && observed.secret != SecretState::Absent {
             UserDecision::Run(UserStep::IssueToken)
@@ -229,9 +289,6 @@ fn update_account(
     }
     if let Some(group) = wanted.difference(&has).next() {
         return UserDecision::Run(UserStep::JoinGroup((*group).clone()));
-    }
-    if !account.marked && ownership(user) == Some(Ownership::User(account.id)) {
-        return UserDecision::Run(UserStep::MarkUser(account.id));
     }
     UserDecision::Report(ready_condition(user, observed, account))
 }
@@ -335,9 +392,9 @@ pub fn status(
 pub enum Ownership {
     /// The one with this name that was created at or after this time.
     CreatedSince(UnixMillis),
-    /// Created for it, and deleted with it.
+    /// Created for it, or for an earlier one. Its permissions end with the `KvsUser`.
     User(Uuid),
-    /// Taken over by `spec.adopt`. It outlives the `KvsUser`.
+    /// Taken over by `spec.adopt`. It keeps its permissions when the `KvsUser` is deleted.
     Adopted(Uuid),
 }
 
@@ -372,12 +429,11 @@ pub enum UserStep {
     LeaveGroup(String),
     IssueToken,
     JoinGroup(String),
-    /// Creates the [`marker`] for the user with this id.
-    MarkUser(Uuid),
-    /// Deletes the user with this id, and its marker.
-    DeleteUser(Uuid),
-    /// Revokes the token in the Secret.
-    RevokeToken,
+    Record(Record),
+    Unrecord(Record),
+    /// Writes the annotation [`ISSUED`].
+    RecordTokens(IssuedTokens),
+    RevokeTokens(BTreeSet<Uuid>),
     RemoveFinalizer,
 }
 
@@ -386,13 +442,15 @@ impl fmt::Display for UserStep {
         match self {
             Self::RecordOwnership(_) => f.write_str("record the owner of the user"),
             Self::CreateUser(_) => f.write_str("create the user"),
+            Self::SetScopes(scopes) if scopes.is_empty() => f.write_str("remove its scopes"),
             Self::SetScopes(scopes) => write!(f, "set its scopes to {}", scopes.join(", ")),
             Self::LeaveGroup(group) => write!(f, "remove it from group {group}"),
             Self::IssueToken => f.write_str("store a new token in the Secret"),
             Self::JoinGroup(group) => write!(f, "add it to group {group}"),
-            Self::MarkUser(_) => f.write_str("record its owner in the cluster"),
-            Self::DeleteUser(_) => f.write_str("delete the user and its tokens"),
-            Self::RevokeToken => f.write_str("revoke the token, and keep the adopted user"),
+            Self::Record(record) => write!(f, "record that {record}"),
+            Self::Unrecord(record) => write!(f, "remove the record that {record}"),
+            Self::RecordTokens(_) => f.write_str("record the token"),
+            Self::RevokeTokens(_) => f.write_str("revoke its tokens"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer"),
         }
     }

@@ -1,8 +1,11 @@
 //! Requests about users and tokens.
 
-use kvs_client::{CreatedToken, Group, NewAccount, NewToken, Token, User, UserPatch};
+use std::collections::BTreeSet;
+
+use kvs_client::{CreatedToken, Group, NewAccount, NewToken, Page, Token, User, UserPatch};
 use kvs_operator_core::user;
 use kvs_types::UnixMillis;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use uuid::Uuid;
 
 use crate::nodes::{ApiError, NodeApi};
@@ -47,10 +50,41 @@ pub(crate) async fn token(
         let found: Option<Token> = node.get(&path("tokens", &id.to_string())).await?;
         if let Some(Token { user_id, issued, expires, .. }) = found {
             let (issued, expires) = (UnixMillis(issued), UnixMillis(expires));
-            return Ok(Some(user::Token { user: user_id, issued, expires }));
+            return Ok(Some(user::Token { id, user: user_id, issued, expires }));
         }
     }
     Ok(None)
+}
+
+/// The ids of the tokens of a user that any node accepts.
+pub(super) async fn all_tokens(
+    cluster_handle: &ClusterHandle,
+    name: &str,
+) -> Result<BTreeSet<Uuid>, ApiError> {
+    let mut ids = BTreeSet::new();
+    let first = format!("/api/tokens?user={}", encoded(name));
+    for (node, _) in serving(cluster_handle) {
+        let mut next = Some(first.clone());
+        while let Some(path) = next.take() {
+            let Some(page) = node.get::<Page<Token>>(&path).await? else { break };
+            ids.extend(page.items.iter().map(|token| token.id));
+            next = page.next.map(|cursor| format!("{first}&after={}", encoded(&cursor)));
+        }
+    }
+    Ok(ids)
+}
+
+/// Tells each node, since one that is cut off from the others would keep accepting the tokens.
+pub(super) async fn revoke_everywhere(
+    cluster_handle: &ClusterHandle,
+    ids: &BTreeSet<Uuid>,
+) -> Result<(), ApiError> {
+    for (node, _) in serving(cluster_handle) {
+        for id in ids {
+            revoke(&node, *id).await?;
+        }
+    }
+    Ok(())
 }
 
 pub(crate) async fn create(
@@ -62,17 +96,8 @@ pub(crate) async fn create(
     node.post::<User>("/api/users", Some(&wanted)).await.map(drop)
 }
 
-/// Whether any node has a group.
-pub(super) async fn has_group(
-    cluster_handle: &ClusterHandle,
-    name: &str,
-) -> Result<bool, ApiError> {
-    for (node, _) in serving(cluster_handle) {
-        if node.get::<Group>(&path("groups", name)).await?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+pub(super) async fn has_group(node: &NodeApi<'_>, name: &str) -> Result<bool, ApiError> {
+    Ok(node.get::<Group>(&path("groups", name)).await?.is_some())
 }
 
 pub(super) async fn create_group(node: &NodeApi<'_>, name: String) -> Result<(), ApiError> {
@@ -94,15 +119,11 @@ pub(crate) async fn set_scopes(
 }
 
 pub(crate) async fn join(node: &NodeApi<'_>, name: &str, group: &str) -> Result<(), ApiError> {
-    node.put(&format!("{}/members/{name}", path("groups", group))).await
+    node.put(&format!("{}/members/{}", path("groups", group), encoded(name))).await
 }
 
 pub(crate) async fn leave(node: &NodeApi<'_>, name: &str, group: &str) -> Result<(), ApiError> {
-    node.delete(&format!("{}/members/{name}", path("groups", group))).await
-}
-
-pub(crate) async fn delete(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
-    node.delete(&path("users", name)).await
+    node.delete(&format!("{}/members/{}", path("groups", group), encoded(name))).await
 }
 
 /// A token with all current and future permissions of its user. Without a lifetime, it has that of the node's
@@ -121,12 +142,19 @@ pub(crate) async fn revoke(node: &NodeApi<'_>, id: Uuid) -> Result<(), ApiError>
     node.delete(&path("tokens", &id.to_string())).await
 }
 
-/// Names contain only characters that are valid in paths.
 fn path(of: &str, name: &str) -> String {
-    format!("/api/{of}/{name}")
+    format!("/api/{of}/{}", encoded(name))
+}
+
+/// Names can have spaces, slashes and question marks.
+fn encoded(text: &str) -> PercentEncode<'_> {
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b':');
+    utf8_percent_encode(text, RESERVED)
 }
 
 fn account(user: User) -> user::Account {
     let User { id, scopes, groups, disabled, created, .. } = user;
-    user::Account { id, scopes, groups, disabled, created: UnixMillis(created), marked: false }
+    let (created, records) = (UnixMillis(created), BTreeSet::new());
+    user::Account { id, scopes, groups, disabled, created, records }
 }

@@ -16,6 +16,10 @@ use uuid::Uuid;
 
 /// Key of the CA certificate, as in cert-manager's Secrets.
 const CA: &str = "ca.crt";
+/// The keys of the Secret. Each is a file for pods that mount it, and a variable for those with `envFrom`. The variables are
+/// not `KVS_TOKEN` and so on: clients prefer these to the files, and only the files follow a change.
+const KEYS: [[&str; 2]; 3] =
+    [["token", "KVS_SECRET_TOKEN"], ["url", "KVS_SECRET_URL"], [CA, "KVS_SECRET_CA"]];
 /// Label with the name of the cluster.
 const INSTANCE: &str = "app.kubernetes.io/instance";
 
@@ -77,13 +81,13 @@ fn token_secret(user: &KvsUser, found: &Secret, endpoint: &ClusterEndpoint) -> T
         return TokenSecret { state: State::Foreign, ..NONE };
     }
     let text = |name: &str| {
-        let bytes = found.data.as_ref().and_then(|data| data.get(name));
-        bytes.map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).unwrap_or_default()
+        let bytes = found.data.as_ref()?.get(name)?;
+        Some(String::from_utf8_lossy(&bytes.0).into_owned())
     };
     let note = |name: &str| found.annotations().get(name);
-    let ca = Some(text(CA)).filter(|ca| !ca.is_empty());
-    let has = ClusterEndpoint { url: text("url"), ca, inherited: endpoint.inherited.clone() };
-    let whole = note(TOKEN_HASH) == Some(&digest(&text("token"), &has)) && has == *endpoint;
+    let token = text("token").unwrap_or_default();
+    let whole = note(TOKEN_HASH) == Some(&digest(&token, endpoint))
+        && entries(&token, endpoint).all(|(name, wanted)| text(name).as_deref() == wanted);
     TokenSecret {
         state: if whole && is_owned { State::Intact } else { State::Modified },
         token: note(TOKEN_ID).and_then(|id| id.parse().ok()),
@@ -98,6 +102,15 @@ fn is_left_behind(user: &KvsUser, found: &Secret) -> bool {
     found.annotations().contains_key(TOKEN_ID)
         && found.labels().get(INSTANCE) == Some(&user.spec.cluster)
         && owners.all(|owner| owner.kind == "KvsUser" && owner.name == user.name_any())
+}
+
+/// All keys with their values. One without a value must be absent.
+fn entries<'a>(
+    token: &'a str,
+    endpoint: &'a ClusterEndpoint,
+) -> impl Iterator<Item = (&'static str, Option<&'a str>)> {
+    let values = [Some(token), Some(endpoint.url.as_str()), endpoint.ca.as_deref()];
+    KEYS.into_iter().zip(values).flat_map(|(names, value)| names.map(|name| (name, value)))
 }
 
 fn digest(token: &str, endpoint: &ClusterEndpoint) -> String {
@@ -127,8 +140,8 @@ pub(super) async fn write(
 /// As a merge patch, which removes an absent CA certificate explicitly.
 fn patch(secret: &Secret, endpoint: &ClusterEndpoint) -> Result<Value, Error> {
     let mut patch = serde_json::to_value(secret).map_err(Error::SerdeError)?;
-    if endpoint.ca.is_none() {
-        patch["data"][CA] = Value::Null;
+    for (name, _) in entries("", endpoint).filter(|(_, value)| value.is_none()) {
+        patch["data"][name] = Value::Null;
     }
     Ok(patch)
 }
@@ -163,10 +176,9 @@ fn object(
     let notes =
         [(TOKEN_ID, made.about.id.to_string()), (TOKEN_HASH, digest(&made.token, endpoint))];
     secret.metadata.annotations = with(&endpoint.inherited.annotations, notes);
-    let data = [Some(("token", made.token.as_str())), Some(("url", endpoint.url.as_str()))];
-    let ca = endpoint.ca.as_deref().map(|ca| (CA, ca));
-    let data = data.into_iter().chain([ca]).flatten();
-    secret.data = Some(data.map(|(name, value)| (name.to_owned(), text(value))).collect());
+    let data = entries(&made.token, endpoint);
+    secret.data =
+        Some(data.filter_map(|(name, value)| Some((name.to_owned(), text(value?)))).collect());
     Ok(secret)
 }
 
@@ -227,7 +239,7 @@ mod tests {
             let secret = object(&user, "cart-token", &made(), &other).unwrap();
             assert_eq!(token_secret(&user, &secret, &other).state, State::Intact);
         }
-        for name in ["token", "url", CA] {
+        for &name in KEYS.as_flattened() {
             let mut changed = secret.clone();
             let data = changed.data.as_mut().unwrap();
             data.insert(name.into(), ByteString(b"x".to_vec()));
@@ -242,7 +254,9 @@ mod tests {
         for (at, goes) in [(here(), false), (endpoint("http://db.shop.svc:8080", None), true)] {
             let secret = object(&user(), "cart-token", &made(), &at).unwrap();
             let patch = patch(&secret, &at).unwrap();
-            assert_eq!(patch["data"].get(CA).is_some_and(Value::is_null), goes);
+            for name in [CA, "KVS_SECRET_CA"] {
+                assert_eq!(patch["data"].get(name).is_some_and(Value::is_null), goes);
+            }
         }
     }
 

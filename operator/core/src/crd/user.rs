@@ -20,7 +20,7 @@ use super::site::SITE_NAME;
     namespaced,
     status = "KvsUserStatus",
     derive = "PartialEq",
-    doc = "A user of a KvsCluster. Deleting a KvsUser deletes the user that it created, and its tokens.",
+    doc = "A user of a KvsCluster. Deleting a KvsUser ends the access that it gave. The user stays, and owns its keys again when the KvsUser returns.",
     printcolumn = r#"{"name":"Cluster","type":"string","jsonPath":".spec.cluster"}"#,
     printcolumn = r#"{"name":"User","type":"string","jsonPath":".status.user"}"#,
     printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].status"}"#,
@@ -114,12 +114,12 @@ pub struct KvsUserSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<UserToken>,
 
-    /// Takes over an existing user with this name. Scopes and groups are replaced. The user stays when the
-    /// `KvsUser` is deleted.
+    /// Takes over an existing user with this name. Scopes and groups are replaced. The user keeps them when
+    /// the `KvsUser` is deleted.
     #[serde(default)]
     pub adopt: bool,
 
-    /// In a store with several sites: the site that creates, changes and deletes the user (default: the site
+    /// In a store with several sites: the site that creates and changes the user (default: the site
     /// without `spec.site.join`). The others only issue their own tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = rules(&[SITE_NAME])))]
@@ -174,8 +174,9 @@ pub struct ServiceAccountName {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UserToken {
-    /// Name of the Secret, which must not exist yet. It gets the keys `token`, and `url` with the address of
-    /// the cluster.
+    /// Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
+    /// cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
+    /// `KVS_SECRET_URL` and `KVS_SECRET_CA`.
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         "self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",
         "spec.token.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots",

@@ -1,3 +1,5 @@
+mod lifecycle;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -5,8 +7,9 @@ use super::*;
 const NOW: UnixMillis = UnixMillis(1_000_000);
 const ID: Uuid = Uuid::from_u128(7);
 const OTHER: Uuid = Uuid::from_u128(8);
+const TOKEN: Uuid = Uuid::from_u128(9);
 
-/// A `KvsUser` with this ownership and, if it is set, the finalizer.
+/// A `KvsUser` with this ownership and, if it is set, the finalizer. It has recorded [`TOKEN`].
 fn user(mark: Option<Ownership>, spec: Value) -> KvsUser {
     let mut object = json!({
         "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsUser",
@@ -18,7 +21,8 @@ fn user(mark: Option<Ownership>, spec: Value) -> KvsUser {
         object["spec"][name] = value;
     }
     if let Some(mark) = mark {
-        object["metadata"]["annotations"] = json!({ OWNERSHIP: mark.to_string() });
+        object["metadata"]["annotations"] =
+            json!({ OWNERSHIP: mark.to_string(), ISSUED: format!("{TOKEN}:0") });
         object["metadata"]["finalizers"] = json!([FINALIZER]);
     }
     serde_json::from_value(object).unwrap()
@@ -32,11 +36,18 @@ fn leaving(mark: Option<Ownership>) -> KvsUser {
 
 fn account(id: Uuid, created: u64) -> Account {
     let created = UnixMillis(created);
-    Account { id, scopes: Vec::new(), groups: Vec::new(), disabled: false, created, marked: false }
+    Account {
+        id,
+        scopes: Vec::new(),
+        groups: Vec::new(),
+        disabled: false,
+        created,
+        records: [].into(),
+    }
 }
 
 fn marked(id: Uuid, created: u64) -> Account {
-    Account { marked: true, ..account(id, created) }
+    Account { records: [Record::Owned].into(), ..account(id, created) }
 }
 
 fn observed(account: Option<Account>) -> ObservedUser {
@@ -45,7 +56,9 @@ fn observed(account: Option<Account>) -> ObservedUser {
         account,
         secret: SecretState::Absent,
         token: None,
+        all_tokens: BTreeSet::new(),
         verification_problem: None,
+        site: None,
         is_owner_site: true,
     }
 }
@@ -72,7 +85,7 @@ fn only_own_users_are_changed() {
         (None, json!({}), None, NOTE),
         (SINCE, json!({}), None, MAKE),
         (SINCE, json!({}), Some(account(ID, 500)), NOTE),
-        (IS, json!({}), Some(account(ID, 500)), "record its owner in the cluster"),
+        (IS, json!({}), Some(account(ID, 500)), "record that this KvsUser owns it"),
         (IS, json!({}), Some(marked(ID, 500)), "AsAsked"),
         // A deleted user is recreated.
         (IS, json!({}), None, NOTE),
@@ -110,6 +123,18 @@ fn ownership_round_trips() {
 }
 
 #[test]
+fn the_list_of_issued_tokens_is_bounded_and_ignores_what_is_malformed() {
+    let mut of = user(IS, json!({}));
+    let text = format!("x {OTHER}: {ID}:{} {TOKEN}:{}", NOW.0, NOW.0 + 1);
+    of.metadata.annotations = Some([(ISSUED.to_owned(), text)].into());
+    let token = |id| Token { id, user: ID, issued: NOW, expires: UnixMillis(NOW.0 + 2) };
+    let issued = IssuedTokens::of(&of).with(token(OTHER), NOW);
+    assert_eq!(issued.to_string(), format!("{TOKEN}:1000001 {OTHER}:1000002"));
+    let many = (100..1_000).fold(issued, |all, id| all.with(token(Uuid::from_u128(id)), NOW));
+    assert!(many.contains(Uuid::from_u128(999)) && many.to_string().len() < 5_000);
+}
+
+#[test]
 fn removed_finalizer_is_restored() {
     let mut of = user(IS, json!({}));
     of.metadata.finalizers = None;
@@ -122,11 +147,12 @@ fn removed_finalizer_is_restored() {
 }
 
 #[test]
-fn only_own_user_is_deleted() {
-    let (delete, release) = ("delete the user and its tokens", "remove the finalizer");
+fn only_own_user_loses_its_permissions() {
+    let (strip, release) = ("remove its scopes", "remove the finalizer");
+    let account = |id, created| Account { scopes: vec!["read".into()], ..account(id, created) };
     for (mark, account, does) in [
-        (IS, Some(account(ID, 1)), delete),
-        (SINCE, Some(account(ID, 500)), delete),
+        (IS, Some(account(ID, 1)), strip),
+        (SINCE, Some(account(ID, 500)), strip),
         (IS, Some(account(OTHER, 900)), release),
         (SINCE, Some(account(ID, 499)), release),
         (IS, None, release),
@@ -155,13 +181,15 @@ fn adopted_user_is_kept_without_its_token() {
     earlier.spec.adopt = true;
     earlier.metadata.creation_timestamp = Some(time(UnixMillis(5_000)));
     for of in [leaving(ADOPTED), earlier.clone()] {
-        let mut is = observed(Some(account(ID, 1)));
+        let mut is = observed(Some(Account { scopes: vec!["read".into()], ..account(ID, 1) }));
+        is.all_tokens.insert(OTHER);
         assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RemoveFinalizer));
-        is.token = Some(Token { user: ID, issued: NOW, expires: NOW });
-        assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RevokeToken));
+        is.all_tokens.insert(TOKEN);
+        is.token = Some(Token { id: TOKEN, user: ID, issued: NOW, expires: NOW });
+        assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RevokeTokens([TOKEN].into())));
     }
     let created = observed(Some(account(ID, 5_000)));
-    assert_eq!(next(&earlier, &created), UserDecision::Run(UserStep::DeleteUser(ID)));
+    assert_eq!(next(&earlier, &created), UserDecision::Run(UserStep::Record(Record::Released)));
 }
 
 #[test]
@@ -195,7 +223,7 @@ fn permissions_are_removed_before_others_are_added() {
             UserStep::IssueToken => {
                 is.secret = SecretState::Intact;
                 let expires = UnixMillis(NOW.0 + 90_000);
-                is.token = Some(Token { user: ID, issued: NOW, expires });
+                is.token = Some(Token { id: TOKEN, user: ID, issued: NOW, expires });
             }
             other => panic!("{other}"),
         }
@@ -226,8 +254,8 @@ fn token_is_renewed_when_a_third_of_its_ttl_is_left() {
     let of = user(IS, json!({ "token": { "secretName": "s", "ttl": "24h" } }));
     let issue = "store a new token in the Secret";
     let (issued, left) = (UnixMillis(NOW.0 - 60_000), |left: u64| UnixMillis(NOW.0 + left));
-    let token = |expires| Some(Token { user: ID, issued, expires });
-    let foreign = Some(Token { user: OTHER, issued, expires: left(90_000) });
+    let token = |expires| Some(Token { id: TOKEN, user: ID, issued, expires });
+    let foreign = Some(Token { id: TOKEN, user: OTHER, issued, expires: left(90_000) });
     for (secret, token, does) in [
         (SecretState::Intact, token(left(30_001)), "AsAsked"),
         (SecretState::Intact, token(left(30_000)), issue),
@@ -318,9 +346,13 @@ fn another_site_than_the_owner_only_manages_its_own_token() {
     ] {
         assert_eq!(step(&user(mark, spec.clone()), &elsewhere(account)), does, "{mark:?} {spec}");
     }
-    let token = Some(Token { user: ID, issued: UnixMillis(0), expires: NOW });
+    let token = Some(Token { id: TOKEN, user: ID, issued: UnixMillis(0), expires: NOW });
     let expiring =
         ObservedUser { secret: SecretState::Intact, token, ..elsewhere(Some(marked(ID, 1))) };
     assert_eq!(step(&user(ADOPTED, wider), &expiring), ISSUE);
-    assert_eq!(next(&leaving(IS), &expiring), UserDecision::Run(UserStep::RevokeToken));
+    let expiring = ObservedUser { all_tokens: [TOKEN, OTHER].into(), ..expiring };
+    assert_eq!(
+        next(&leaving(IS), &expiring),
+        UserDecision::Run(UserStep::RevokeTokens([TOKEN].into()))
+    );
 }
