@@ -264,7 +264,8 @@ pub struct KvsClusterSpec {
     )])))]
     pub ca_config_map: Option<String>,
 
-    /// CPU and memory of each pod. A node needs its `block_cache`, its `write_buffer` and about 100 MiB.
+    /// CPU and memory of each pod. A node can take about 550 MiB. With a memory limit below about 900 MiB, it makes its
+    /// caches and buffers smaller, unless `config` sets them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 

@@ -37,6 +37,8 @@ pub struct DesiredState {
     pub names: Names,
     /// Whether `spec.site` is set.
     pub is_site: bool,
+    /// Whether `spec.config.join_only` forbids an empty store.
+    pub join_only: bool,
     pub replicas: u32,
     pub mode: Mode,
     pub forget: BTreeSet<Uuid>,
@@ -75,6 +77,7 @@ impl DesiredState {
             class: spec.storage.storage_class_name.clone(),
             names,
             is_site: spec.site.is_some(),
+            join_only: spec.config.is_join_only(),
             replicas: count(spec.replicas),
             mode: spec.mode,
             forget: spec.forget.iter().filter_map(|id| id.parse().ok()).collect(),

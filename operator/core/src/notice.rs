@@ -8,7 +8,9 @@ use uuid::Uuid;
 
 use crate::crd::{MAX_SUPPORTED_REPLICAS, MOVED_TO};
 use crate::desired::DesiredState;
-use crate::observed::{Membership, ObservedClaim, ObservedMember, ObservedState, Ordinal};
+use crate::observed::{
+    Membership, ObservedClaim, ObservedMember, ObservedState, Ordinal, StoreState,
+};
 use crate::status::time;
 
 /// Type of the condition for [`Notice::FoundedApart`].
@@ -38,6 +40,8 @@ pub enum Notice {
     MonitoringSkipped,
     /// `spec.replicas` is above [`MAX_SUPPORTED_REPLICAS`].
     UnsupportedSize,
+    /// The store has other sites, and this manifest would start an empty one if it were applied anew.
+    MayStartEmpty,
 }
 
 /// All notices, the most important first.
@@ -53,6 +57,7 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
         override_expired,
         monitoring_skipped,
         unsupported_size,
+        may_start_empty,
     ];
     all.iter().filter_map(|find| find(desired, observed)).collect()
 }
@@ -127,6 +132,12 @@ fn unsupported_size(desired: &DesiredState, _: &ObservedState) -> Option<Notice>
     (desired.replicas > MAX_SUPPORTED_REPLICAS).then_some(Notice::UnsupportedSize)
 }
 
+fn may_start_empty(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let is_safe =
+        desired.join_only || desired.names.joined_site.is_some() || desired.backup.is_some();
+    (observed.store == StoreState::Shared && !is_safe).then_some(Notice::MayStartEmpty)
+}
+
 impl Notice {
     /// The type and the reason of its condition.
     pub const fn name(&self) -> &'static str {
@@ -141,6 +152,7 @@ impl Notice {
             Self::OverrideExpired(_) => "OverrideExpired",
             Self::MonitoringSkipped => "MonitoringSkipped",
             Self::UnsupportedSize => "UnsupportedSize",
+            Self::MayStartEmpty => "MayStartEmpty",
         }
     }
 
@@ -210,6 +222,10 @@ impl fmt::Display for Notice {
             Self::UnsupportedSize => write!(
                 f,
                 "clusters with more than {MAX_SUPPORTED_REPLICAS} nodes are not tested: lower spec.replicas"
+            ),
+            Self::MayStartEmpty => f.write_str(
+                "if this site is lost, its manifest would start an empty store instead of copying the data of another \
+                 site: set spec.config.join_only to true, which restarts no pod",
             ),
         }
     }

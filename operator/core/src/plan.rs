@@ -63,6 +63,11 @@ fn next(desired: &DesiredState, observed: &ObservedState, rejected: &RejectedSte
                 BlockedReason::ClusterFileLost,
             );
         }
+        // With a new one, other sites would refuse this one, and no backup could be restored.
+        ClusterFileState::Absent if desired.join_only => {
+            let reason = BlockedReason::ClusterFileRequired(desired.names.identity_secret());
+            return Plan::blocked(OperationKind::Start, "start the cluster", reason);
+        }
         ClusterFileState::Absent => {
             return Plan::step(OperationKind::Start, Step::CreateClusterFile);
         }

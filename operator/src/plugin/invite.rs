@@ -1,6 +1,6 @@
 //! Prints what another site needs to join the store. It changes nothing.
 
-use std::io::Write;
+use std::io::{self, Write};
 
 use clap::Args;
 use k8s_openapi::ByteString;
@@ -46,6 +46,9 @@ pub(super) struct Invite {
     /// Gives the new site a load balancer, whose address you then add to `spec.site.links` here
     #[arg(long, conflicts_with = "linux")]
     reverse: bool,
+    /// Network that may dial the new site, such as 203.0.113.0/24; repeatable (default: `spec.site.allowedNetworks` here)
+    #[arg(long, value_name = "NETWORK", conflicts_with = "linux")]
+    allow: Vec<String>,
 }
 
 impl Invite {
@@ -72,6 +75,10 @@ impl Invite {
                 links: site.links,
             };
             return Ok(write!(out, "{}", invitation.to_text())?);
+        }
+        if self.reverse {
+            // The output usually goes into a pipe, where nobody reads a comment.
+            writeln!(io::stderr(), "{}", describe_access(&site))?;
         }
         writeln!(out, "# Keep this secret: anyone who has it can read and change all data.")?;
         for object in manifests(&cluster, &site, &file) {
@@ -105,15 +112,38 @@ impl Invite {
                         spec.site.address, or use --reverse"
                 .to_owned());
         }
-        let service = LinkService { kind: ServiceType::LoadBalancer, annotations: [].into() };
+        let networks = if self.allow.is_empty() { &own.allowed_networks } else { &self.allow };
         Ok(Site {
             name,
             join: true,
             links,
-            service: self.reverse.then_some(service),
-            ..Site::default()
+            service: self.reverse.then(|| similar_load_balancer(own)),
+            address: None,
+            allowed_networks: networks.clone(),
         })
     }
+}
+
+/// The class and the annotations of a load balancer may be what keeps it private, so the new site gets them too. It must not
+/// claim the DNS name of this one.
+fn similar_load_balancer(own: &Site) -> LinkService {
+    let mut service = own.service.clone().unwrap_or_default();
+    service.annotations.retain(|name, _| !name.starts_with("external-dns."));
+    LinkService { kind: ServiceType::LoadBalancer, node_port: None, ..service }
+}
+
+fn describe_access(site: &Site) -> String {
+    let name = &site.name;
+    if site.allowed_networks.is_empty() {
+        return format!(
+            "Every network can dial the load balancer of site {name}. To limit that, use --allow with the networks that \
+             other sites dial from."
+        );
+    }
+    let networks = site.allowed_networks.join(", ");
+    format!(
+        "Only {networks} can dial site {name}. If this site dials from another network, name all of them with --allow."
+    )
 }
 
 fn load_balancer(service: &Service) -> Option<String> {
@@ -177,7 +207,27 @@ mod tests {
     }
 
     fn invite(site: &str) -> Invite {
-        Invite { name: "db".into(), site: site.parse().unwrap(), linux: false, reverse: false }
+        let (name, site) = ("db".into(), site.parse().unwrap());
+        Invite { name, site, linux: false, reverse: false, allow: Vec::new() }
+    }
+
+    #[test]
+    fn the_load_balancer_of_the_new_site_is_no_more_open_than_this_one() {
+        let mut cluster = fra();
+        let annotations =
+            json!({ "internal": "true", "external-dns.alpha.kubernetes.io/hostname": "fra" });
+        let service = json!({
+            "type": "LoadBalancer", "loadBalancerClass": "nlb", "nodePort": 30_981, "annotations": annotations,
+        });
+        let site = json!({ "name": "fra", "allowedNetworks": ["10.0.0.0/8"], "service": service });
+        cluster.spec.site = serde_json::from_value(site).unwrap();
+        let reverse = Invite { reverse: true, ..invite("iad") };
+        let site = json!(reverse.new_site(&cluster, None).unwrap());
+        assert_eq!(site["allowedNetworks"], json!(["10.0.0.0/8"]));
+        let expected = json!({ "type": "LoadBalancer", "loadBalancerClass": "nlb", "annotations": { "internal": "true" } });
+        assert_eq!(site["service"], expected);
+        let narrower = Invite { allow: vec!["10.1.0.0/16".into()], ..reverse };
+        assert_eq!(narrower.new_site(&cluster, None).unwrap().allowed_networks, ["10.1.0.0/16"]);
     }
 
     #[test]

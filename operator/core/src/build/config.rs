@@ -180,10 +180,11 @@ impl LiveConfig {
 }
 
 impl ResourceBuilder<'_> {
-    /// The settings in `spec.config` that nodes reload without a restart. They are not validated here.
+    /// The settings in `spec.config` that nodes reload without a restart. They are not validated here. The setting
+    /// `join_only` is left to [`LiveConfig::store`], which follows from it.
     pub fn live_settings(&self) -> Map<String, Value> {
         let mut settings = self.cluster.spec.config.0.clone();
-        settings.retain(|name, _| may_be_live(name));
+        settings.retain(|name, _| may_be_live(name) && name != JOIN_ONLY);
         settings
     }
 

@@ -23,6 +23,12 @@ impl ResourceBuilder<'_> {
         if !asked.annotations.is_empty() {
             fields["metadata"] = json!({ "annotations": asked.annotations });
         }
+        if let Some(class) = &asked.load_balancer_class {
+            fields["spec"]["loadBalancerClass"] = json!(class);
+        }
+        if let Some(port) = asked.node_port {
+            fields["spec"]["ports"][0]["nodePort"] = json!(port);
+        }
         if !site.allowed_networks.is_empty() && asked.kind != ServiceType::ClusterIP {
             // Otherwise the NetworkPolicy sees the address of a machine instead of the caller's.
             fields["spec"]["externalTrafficPolicy"] = json!("Local");

@@ -24,7 +24,6 @@ const MANAGED: &[&str] = &[
     "links",
     "link_port",
     "fenced",
-    "join_only",
     "tls",
     // A node's certificate contains its id, which does not exist before its first start.
     "peer_tls",
@@ -45,6 +44,11 @@ impl NodeConfig {
     /// Whether nodes accept the tokens of ServiceAccounts.
     pub fn accepts_service_accounts(&self) -> bool {
         self.0.get("kubernetes").is_some_and(|kubernetes| !kubernetes["audience"].is_null())
+    }
+
+    /// Whether the cluster never starts with an empty store.
+    pub fn is_join_only(&self) -> bool {
+        self.0.get("join_only") == Some(&Value::Bool(true))
     }
 
     pub fn is_empty(&self) -> bool {

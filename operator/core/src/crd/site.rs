@@ -40,7 +40,8 @@ pub struct Site {
     ])))]
     pub name: String,
 
-    /// Copies the data from another site, and never starts an empty store. All sites but the first one need it.
+    /// Copies the data from another site, and never starts an empty store. All sites but the first one need it,
+    /// and the first one gets `config.join_only` instead.
     #[serde(default)]
     pub join: bool,
 
@@ -67,14 +68,37 @@ pub struct Site {
 }
 
 /// Service for links from other sites.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rules(&[
+    (
+        "!has(self.loadBalancerClass) || self.type == 'LoadBalancer'",
+        "spec.site.service.loadBalancerClass needs type: LoadBalancer",
+    ),
+    (
+        "!has(self.nodePort) || self.type != 'ClusterIP'",
+        "spec.site.service.nodePort needs type: NodePort or LoadBalancer",
+    ),
+])))]
 pub struct LinkService {
     /// `LoadBalancer`, `NodePort`, or `ClusterIP` behind a TCP proxy of your own.
     #[serde(rename = "type")]
     pub kind: ServiceType,
 
-    /// Annotations of the Service, such as options of the cloud provider's load balancer.
+    /// The controller that provides the load balancer, such as `service.k8s.aws/nlb` (default: that of the cloud
+    /// provider). Kubernetes cannot change it for an existing load balancer, so delete the Service after a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+
+    /// The port on every machine, from the range that your Kubernetes allows (default: any free one). With it, the
+    /// address stays the same if the Service is created again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65_535))]
+    pub node_port: Option<i32>,
+
+    /// Annotations of the Service, such as options of the cloud provider's load balancer. AWS's controller creates an
+    /// internal one, unless `service.beta.kubernetes.io/aws-load-balancer-scheme` is `internet-facing`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64, "x-kubernetes-validations" = rules(&[ANNOTATION_NAMES, RESERVED])))]
     pub annotations: BTreeMap<String, String>,

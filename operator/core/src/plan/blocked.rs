@@ -10,11 +10,17 @@ use crate::observed::Ordinal;
 pub enum BlockedReason {
     /// There are disks, but not the Secret that they belong to.
     ClusterFileLost,
+    /// The cluster has `join_only`, but not the Secret with this name.
+    ClusterFileRequired(String),
     ClusterFileUnusable(String),
     /// The cluster had data, and no member has it any more. With the disks of nodes that left before.
     DataLost(Vec<Ordinal>),
     /// No node of this site has data, which has to come from another site.
     AwaitingLink,
+    /// No node has data, and `join_only` forbids an empty store.
+    JoinOnly {
+        is_site: bool,
+    },
     /// A person has made this node of a site leave.
     NodeLeft(Ordinal),
     /// A person has made all nodes of a site leave.
@@ -81,10 +87,11 @@ impl BlockedReason {
     /// The `reason` of conditions and events.
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::ClusterFileLost => "IdentityLost",
+            Self::ClusterFileLost | Self::ClusterFileRequired(_) => "IdentityLost",
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
             Self::DataLost(_) => "DataLost",
             Self::AwaitingLink => "AwaitingLink",
+            Self::JoinOnly { .. } => "JoinOnly",
             Self::NodeLeft(_) => "NodeLeft",
             Self::SiteLeft => "SiteLeft",
             Self::RotationRefused => "RotationRefused",
@@ -127,7 +134,9 @@ impl BlockedReason {
         matches!(
             self,
             Self::ClusterFileLost
+                | Self::ClusterFileRequired(_)
                 | Self::ClusterFileUnusable(_)
+                | Self::JoinOnly { .. }
                 | Self::DataLost(_)
                 | Self::NodeLeft(_)
                 | Self::SiteLeft
@@ -157,6 +166,12 @@ impl fmt::Display for BlockedReason {
                 "the cluster has disks, but the Secret with its cluster file is missing: restore the Secret; \
                  with another one the disks cannot be used",
             ),
+            Self::ClusterFileRequired(secret) => write!(
+                f,
+                "spec.config.join_only forbids a new store, and Secret {secret} with the cluster file of the existing one is \
+                 missing: create it from your copy or from that of another site; to start a new store, remove the setting"
+            ),
+            Self::JoinOnly { is_site } => join_only(f, *is_site),
             Self::ClusterFileUnusable(why) => {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }
@@ -271,6 +286,19 @@ impl fmt::Display for BlockedReason {
             Self::NoNodeReachable => f.write_str("no node answers on its peer port"),
         }
     }
+}
+
+fn join_only(f: &mut fmt::Formatter<'_>, is_site: bool) -> fmt::Result {
+    let remedy = if is_site {
+        "the nodes copy the data once a link to another site works, so check that its spec.site.links has the current \
+         address of this one, or add its address here"
+    } else {
+        "bring a disk back, or delete the KvsCluster and its claims, and create it with spec.bootstrap.fromBackup"
+    };
+    write!(
+        f,
+        "no node has data, and spec.config.join_only forbids an empty store: {remedy}; to start a new store, remove the setting"
+    )
 }
 
 fn data_lost(f: &mut fmt::Formatter<'_>, retired: &[Ordinal]) -> fmt::Result {

@@ -4,6 +4,8 @@
 //! nodes may initialize one only while no disk can have data and none ever had: otherwise the live `ConfigMap`
 //! makes them only join. If all data is lost, the cluster stays down until a user restores it or accepts the
 //! loss. A site that joins a store, or that has seen another site, never initializes one: it waits for a link.
+//!
+//! That memory is lost with the `KvsCluster` and its claims. Only its manifest can then tell, by `join_only`.
 
 use super::step::{OperationKind, Step};
 use super::{BlockedReason, ClusterView, StageResult, replicas};
@@ -26,6 +28,8 @@ pub(super) fn state(view: &ClusterView<'_>) -> StoreState {
     match view.observed.store {
         StoreState::Initialized if is_empty && is_loss_accepted(view) => StoreState::New,
         StoreState::Initialized => StoreState::Initialized,
+        // Not `Initialized`, so that a new cluster starts once the setting is removed.
+        _ if forbids_empty_store(view) && !was_used => StoreState::Unknown,
         // While there are no pods, others may provide disks, such as from a snapshot.
         StoreState::New if view.pods > 0 => StoreState::New,
         _ if was_used => StoreState::Initialized,
@@ -34,6 +38,11 @@ pub(super) fn state(view: &ClusterView<'_>) -> StoreState {
         _ if view.desired.backup.is_none() && is_empty => StoreState::New,
         _ => StoreState::Unknown,
     }
+}
+
+/// A cluster with a backup never starts empty anyway.
+fn forbids_empty_store(view: &ClusterView<'_>) -> bool {
+    view.desired.join_only && view.desired.backup.is_none() && !is_loss_accepted(view)
 }
 
 fn has_members(view: &ClusterView<'_>) -> bool {
@@ -78,6 +87,9 @@ pub(super) fn await_data(view: &ClusterView<'_>) -> StageResult {
         (StoreState::Shared, None) => BlockedReason::AwaitingLink,
         (_, None) if view.desired.names.joined_site.is_some() => BlockedReason::AwaitingLink,
         (StoreState::Initialized, None) => BlockedReason::DataLost(retired_disks(view)),
+        (StoreState::Unknown, None) if forbids_empty_store(view) => {
+            BlockedReason::JoinOnly { is_site: view.desired.is_site }
+        }
         (_, Some(ordinal)) if empty_nodes(view).next().is_some() => {
             BlockedReason::DiskUnexamined(ordinal)
         }

@@ -32,6 +32,7 @@ fn desired(replicas: u32) -> DesiredState {
     DesiredState {
         names: Names::new("db", "apps"),
         is_site: false,
+        join_only: false,
         replicas,
         mode: Mode::Running,
         forget: BTreeSet::new(),

@@ -191,6 +191,40 @@ fn empty_nodes_wait_for_a_disk_from_a_snapshot() {
 }
 
 #[test]
+fn a_lost_cluster_with_join_only_does_not_start_empty_when_it_is_applied_again() {
+    run("join-only", |world| {
+        world.desired.join_only = true;
+        pass_time(world);
+        serves(world, 3)?;
+        for ordinal in 0..3 {
+            losses::delete(world, ordinal);
+        }
+        losses::give_up_writes(world);
+        losses::create_again(world);
+        pass_time(world);
+        serves(world, 0)?;
+        is_degraded(world, "JoinOnly", "to start a new store, remove the setting")?;
+        (world.desired.join_only, world.is_lost) = (false, false);
+        pass_time(world);
+        serves(world, 3)
+    });
+}
+
+#[test]
+fn the_loss_of_all_disks_can_be_accepted_despite_join_only() {
+    run("join-only-lost", |world| {
+        world.desired.join_only = true;
+        for ordinal in 0..3 {
+            losses::delete(world, ordinal);
+        }
+        stays_lost(world)?;
+        follow_advice(world);
+        pass_time(world);
+        serves(world, 3)
+    });
+}
+
+#[test]
 fn a_skipped_restore_is_reported() {
     run("skipped", |world| {
         world.desired.backup = Some("kvs-1".into());

@@ -25,6 +25,7 @@ pub(crate) fn desired() -> DesiredState {
     DesiredState {
         names: Names::new("db", "apps"),
         is_site: false,
+        join_only: false,
         replicas: 3,
         mode: Mode::Running,
         forget: BTreeSet::new(),

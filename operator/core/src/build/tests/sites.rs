@@ -5,7 +5,7 @@ use crate::observed::{ObservedState, SiteNamespace, StoreState};
 pub(super) fn joined() -> Value {
     json!({ "identitySecret": "mine", "site": {
         "name": "iad", "join": true, "links": ["fra:443"], "allowedNetworks": ["203.0.113.0/24"],
-        "service": { "type": "LoadBalancer", "annotations": { "lb": "x" } },
+        "service": { "type": "LoadBalancer", "annotations": { "lb": "x" }, "loadBalancerClass": "nlb", "nodePort": 30_981 },
     } })
 }
 
@@ -37,6 +37,23 @@ fn allowed_networks_reach_only_the_link_port_but_also_on_unready_pods() {
     let from = json!([{ "ipBlock": { "cidr": "203.0.113.0/24" } }]);
     assert_eq!(policy["ingress"][3], json!({ "from": from, "ports": [tcp(9081)] }));
     assert_eq!(policy["egress"][2], json!({ "ports": [tcp(443), tcp(9081)] }));
+}
+
+#[test]
+fn the_link_service_has_the_class_and_the_node_port_of_the_spec() {
+    let service = built(joined(), |builder| builder.link_service().unwrap())["spec"].take();
+    assert_eq!(service["loadBalancerClass"], "nlb");
+    assert_eq!(service["ports"][0]["nodePort"], 30_981);
+}
+
+#[test]
+fn join_only_restarts_no_pod_and_reaches_nodes_only_as_the_state_of_the_store() {
+    let template = |spec| built(spec, |builder| builder.template(builder.config().unwrap()));
+    for value in [true, false] {
+        let spec = json!({ "config": { "join_only": value } });
+        assert_eq!(template(spec.clone()), template(json!({})));
+        assert!(built(spec, |builder| builder.live_settings().is_empty()));
+    }
 }
 
 #[test]

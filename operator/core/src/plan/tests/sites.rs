@@ -48,6 +48,17 @@ fn a_site_that_joins_or_has_seen_another_never_starts_empty() {
 }
 
 #[test]
+fn the_first_site_is_advised_to_set_join_only_and_then_needs_the_old_cluster_file() {
+    let shared = ObservedState { store: StoreState::Shared, ..partitioned() };
+    assert_eq!(notices(&site(), &shared), [Notice::MayStartEmpty]);
+    let (join_only, mut joined) = (DesiredState { join_only: true, ..site() }, site());
+    joined.names.joined_site = Some("iad".into());
+    assert_eq!([notices(&join_only, &shared), notices(&joined, &shared)], [[], []]);
+    let anew = plan(&join_only, &ObservedState::default());
+    assert_eq!((blocked(&anew), anew.step), (vec!["IdentityLost"], None));
+}
+
+#[test]
 fn no_step_interferes_with_a_site_that_leaves() {
     let mut observed = partitioned();
     for ordinal in [2, 0, 1] {
