@@ -22,6 +22,8 @@ mod injected;
 mod invalid_manifests;
 mod ipv6;
 mod lost;
+mod memory;
+mod oidc;
 mod operators;
 mod orphaned;
 mod pages;

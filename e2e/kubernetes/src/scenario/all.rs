@@ -4,8 +4,9 @@ use super::Scenario;
 use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    operators, orphaned, pages, pause, plan, policies, production, quota, rbac, resize, restore,
-    reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users, versions,
+    memory, oidc, operators, orphaned, pages, pause, plan, policies, production, quickstart, quota,
+    rbac, resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade,
+    users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -411,6 +412,44 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "reinstalled-users",
+        criteria: "KvsUsers deleted and applied again: their access ends, and then they own their keys again",
+        gate: false,
+        requires: &[],
+        run: |testbed, namespace| Box::pin(users::reinstall(testbed, namespace)),
+    },
+    Scenario {
+        name: "site-users",
+        criteria: "a KvsUser deleted at the first site: the application at the second one keeps working; applied again at \
+                   either site, it owns its keys",
+        gate: false,
+        requires: &[Requirement::Plugin],
+        run: |testbed, namespace| Box::pin(sites::first::deletes_user(testbed, namespace)),
+    },
+    Scenario {
+        name: "first-site-lost",
+        criteria: "the status advises join_only; the first site lost with disks and Secret, and its manifest applied again: \
+                   it serves nothing until it has copied the data",
+        gate: false,
+        requires: &[Requirement::Plugin],
+        run: |testbed, namespace| Box::pin(sites::first::is_lost(testbed, namespace)),
+    },
+    Scenario {
+        name: "memory-limit",
+        criteria: "a node with default settings and a limit of 256Mi imports and exports 200 MB without a restart; a cache \
+                   above the limit is reported",
+        gate: false,
+        requires: &[],
+        run: |testbed, namespace| Box::pin(memory::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "oidc",
+        criteria: "`kubectl kvs` refreshes an expired token of the kubeconfig, and kubectl still works afterwards",
+        gate: false,
+        requires: &[Requirement::Plugin],
+        run: |testbed, namespace| Box::pin(oidc::run(testbed, namespace)),
     },
     Scenario {
         name: "config-map",

@@ -1,5 +1,6 @@
 //! One store over two sites, `fra` and `iad`. Both of their KvsClusters are named `db`.
 
+pub(super) mod first;
 pub(super) mod lifecycle;
 pub(super) mod partition;
 mod resources;

@@ -154,7 +154,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     })
     .await?;
     users.delete("cart", &DeleteParams::default()).await?;
-    until("user and token are gone", SOON, async || {
+    until("the KvsUser and its token are gone", SOON, async || {
         let gone = users.get_opt("cart").await?.is_none();
         Ok((gone && guarded.asks("GET", "/api/whoami", &second).await? == 401).then_some(()))
     })
@@ -173,6 +173,46 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         "a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
          and {user:.0?} after a user was; users and Secrets of others unchanged; revoked with its KvsUser"
     ))
+}
+
+/// Deletes `KvsUser`s and applies them again, as the reinstallation of a chart does.
+pub(super) async fn reinstall(testbed: &Testbed, namespace: &str) -> Outcome {
+    let cluster = Cluster::new(testbed, namespace, "db");
+    let kubernetes = json!({ "audience": "kvs", "issuer": testbed.issuer().await? });
+    cluster.make(json!({ "config": { "auth_enabled": true, "kubernetes": kubernetes } })).await?;
+    let guarded = Guarded::new(cluster).await?;
+    let scopes = ["read:shop", "write:shop"];
+    let of_pod = token_of(testbed, namespace, "default", "kvs").await?;
+    let mut tokens = vec![of_pod.clone()];
+    for name in ["cart", "cart", "renamed"] {
+        let user = json!({ "userName": "shop/cart 1", "scopes": scopes, "token": { "secretName": SECRET } });
+        beside(&guarded, name, user).await?;
+        beside(
+            &guarded,
+            "pod",
+            json!({ "serviceAccount": { "name": "default" }, "scopes": scopes }),
+        )
+        .await?;
+        guarded.wait_for_condition("pod", "AsAsked").await?;
+        guarded.wait_for_condition(name, "AsAsked").await?;
+        let (token, _) = guarded.token(SECRET, SOON, "").await?;
+        // Only the same users may write these keys again.
+        guarded.is_for_the_shop(&token, "lamp").await?;
+        guarded.is_for_the_shop(&of_pod, "chair").await?;
+        tokens.push(token);
+        testbed.kubectl(&["-n", namespace, "delete", "kvsusers", "--all", "--timeout=1m"]).await?;
+        until("the access has ended", SOON, async || {
+            for token in &tokens {
+                let status = guarded.asks("GET", "/kv/shop/lamp", token).await?;
+                expect([401, 403].contains(&status), || format!("a read gets {status}"))?;
+            }
+            Ok(Some(()))
+        })
+        .await?;
+    }
+    Ok("a token and a ServiceAccount lose their access with their KvsUsers, and own their keys again when these return, \
+        also under another name"
+        .into())
 }
 
 /// Deletes all custom resources as `kubectl delete all --all` does, the cluster first, and creates them again.

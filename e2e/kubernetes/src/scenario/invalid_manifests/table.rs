@@ -43,6 +43,11 @@ pub(super) static SPECS: &[InvalidManifest] = &[
     wrong("imagePullSecrets: pull", "must be of type array"),
     wrong("site: {name: FRA}", "the name of a site has lower-case letters"),
     wrong("site: {name: iad, join: true}", "needs spec.identitySecret"),
+    wrong(
+        "site: {name: fra, service: {type: NodePort, loadBalancerClass: lb}}",
+        "needs type: LoadBalancer",
+    ),
+    wrong("site: {name: fra, service: {type: ClusterIP, nodePort: 30981}}", "needs type: NodePort"),
     wrong("site: {name: fra, links: [iad]}", "write a host and a port"),
     wrong("site: {name: fra, allowedNetworks: [10.0.0.1]}", "such as 10.0.0.0/8"),
     wrong("mode: Stopped", "supported values: \"Running\", \"Paused\", \"Hibernated\""),
