@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use kvs_edge::digest::Fingerprints;
-use kvs_edge::invitation::{Grant, Invitation};
+use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
 use kvs_edge::message::{Range, Report, Request, Response, WAIT_SECONDS};
 use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, Mirror, State};
@@ -15,7 +15,7 @@ use kvs_types::{Timestamp, UnixMillis};
 use rand::RngExt as _;
 
 use crate::store::{Seen, covers, joined};
-use crate::world::{PULLED, World};
+use crate::world::{Edge, World};
 
 struct SimulatedHost {
     world: Rc<RefCell<World>>,
@@ -28,22 +28,12 @@ struct SimulatedHost {
 
 pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
     let (mut state, session) = world.borrow().edges[edge].saved.clone();
-    let grant = Grant {
-        pull: vec![PULLED.into()],
-        push: vec![world.borrow().edges[edge].pushed.into()],
-        shared: false,
-    };
-    state.status.follow(
-        &Invitation {
-            name: String::new(),
-            hub: Vec::new(),
-            ca: None,
-            grant,
-            token: None,
-            token_file: None,
-        },
-        UnixMillis(world.borrow().edges[edge].joined),
-    );
+    {
+        let world = world.borrow();
+        let edge = &world.edges[edge];
+        let now = if state.status.prefixes.is_empty() { edge.joined } else { world.now + 1 };
+        state.status.follow(&invitation(edge), UnixMillis(now));
+    }
     let mut mirror =
         Mirror::new(SimulatedHost { world, edge, node, session, followed: Seen::default() }, state);
     loop {
@@ -52,6 +42,15 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
             pass().await;
         }
     }
+}
+
+fn invitation(edge: &Edge) -> Invitation {
+    let push: Vec<&str> = (!edge.is_shared).then_some(edge.pushed).into_iter().collect();
+    let invitation = serde_json::json!({
+        "name": "edge", "hub": ["hub"], "token": "token",
+        "pull": edge.pulled, "push": push, "shared": edge.is_shared,
+    });
+    Invitation::parse(&invitation.to_string()).unwrap()
 }
 
 /// Lets anything else happen.
@@ -182,10 +181,10 @@ impl Host for SimulatedHost {
 
     async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault> {
         self.followed = self.seen();
-        let store = &self.world.borrow().edges[self.edge].store;
+        let Edge { store, pushed, .. } = &self.world.borrow().edges[self.edge];
         let ((mut keys, cursor), node) =
             (store.changes(self.node, after).ok_or(Fault::Reset)?, &store.nodes[self.node]);
-        keys.retain(|key| !is_within(key, PULLED) || node.versions[key].origin != self.node);
+        keys.retain(|key| is_within(key, pushed) || node.versions[key].origin != self.node);
         let complete_up_to = Timestamp::at(UnixMillis(node.complete_up_to));
         Ok(LocalChanges {
             keys,

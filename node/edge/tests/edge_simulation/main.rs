@@ -1,6 +1,7 @@
 //! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
 
 mod host;
+mod prefixes;
 mod store;
 mod timelines;
 mod world;
@@ -14,9 +15,18 @@ const ONCE_FAILED: [u64; 5] = [503_581, 503_773, 504_174, 504_408, 509_494];
 
 #[test]
 fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {
+    run_seeds(100, &ONCE_FAILED, trial);
+}
+
+#[test]
+fn edges_follow_changed_prefixes_and_keep_the_keys_of_their_clients() {
+    run_seeds(30, &[], prefixes::trial);
+}
+
+fn run_seeds(rounds: u64, once_failed: &[u64], trial: fn(u64)) {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first: u64 = number("KVS_SEED", 0);
-    let seeds = (first..first + number("KVS_ROUNDS", 100)).chain(ONCE_FAILED);
+    let seeds = (first..first + number("KVS_ROUNDS", rounds)).chain(once_failed.iter().copied());
     let failed: Vec<u64> =
         seeds.filter(|seed| std::panic::catch_unwind(|| trial(*seed)).is_err()).collect();
     assert!(

@@ -43,7 +43,10 @@ pub(crate) struct World {
 
 pub(crate) struct Edge {
     pub(crate) store: Store,
+    pub(crate) pulled: &'static [&'static str],
+    /// A shared edge does not push it.
     pub(crate) pushed: &'static str,
+    pub(crate) is_shared: bool,
     pub(crate) is_offline: bool,
     pub(crate) joined: u64,
     pub(crate) saved: (State, Seen),
@@ -55,7 +58,9 @@ impl Edge {
     pub(crate) fn new(nodes: usize, pushed: &'static str) -> Self {
         Self {
             store: Store::new(nodes),
+            pulled: &[PULLED],
             pushed,
+            is_shared: false,
             is_offline: false,
             joined: 0,
             saved: Default::default(),
@@ -168,10 +173,12 @@ impl World {
             }
             for key in keys.iter().filter(|key| is_within(key, prefix)) {
                 let entry = self.hub.nodes[at].entry(key);
-                match prefix.as_str() {
-                    PULLED if changes.entries.len() < self.page => changes.entries.push(entry),
-                    PULLED => changes.keys.push(entry.key),
-                    _ => changes.echoes.push((key.clone(), entry.hash())),
+                if self.edges.iter().any(|edge| edge.pushed == prefix) {
+                    changes.echoes.push((key.clone(), entry.hash()));
+                } else if changes.entries.len() < self.page {
+                    changes.entries.push(entry);
+                } else {
+                    changes.keys.push(entry.key);
                 }
             }
         }
@@ -262,7 +269,7 @@ impl Simulation {
         let hub = &world.hub.nodes[0];
         for edge in &world.edges {
             assert_eq!(edge.saved.0.status.error, None);
-            for prefix in [PULLED, edge.pushed] {
+            for prefix in edge.pulled.iter().chain([&edge.pushed]) {
                 assert_eq!(
                     edge.store.nodes[0].values(prefix),
                     hub.values(prefix),
