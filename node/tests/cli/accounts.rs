@@ -253,7 +253,7 @@ fn forged(token: &str, other: &kvs_client::ClusterFile) -> String {
 const CONFIG: &str = "port: 0\ndigest_leaves: 65536\ndata_dir: data\n\
     tls:\n  cert_file: node.pem\n  key_file: node.key\n  client_ca_file: ca.pem\n";
 
-pub(super) fn pem(kind: &str, der: &[u8]) -> String {
+pub(crate) fn pem(kind: &str, der: &[u8]) -> String {
     let text = STANDARD.encode(der);
     let lines: Vec<&str> =
         text.as_bytes().chunks(64).map(|line| std::str::from_utf8(line).unwrap()).collect();

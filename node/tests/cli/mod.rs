@@ -1,6 +1,6 @@
 //! The commands of `kvs`, as a user types them. Each test has its own home directory.
 
-mod accounts;
+pub(crate) mod accounts;
 mod audit;
 mod backup;
 mod backup_s3;

@@ -1,9 +1,12 @@
 //! Hubs and their edges. `node/edge/tests` simulates the mirror under faults, and `cli/edges.rs` has the commands.
 
+mod authorities;
 mod clocks;
 mod disks;
 mod losses;
+mod prefixes;
 mod rules;
+mod shared;
 mod sites;
 mod standby;
 

@@ -1,0 +1,48 @@
+//! The hub turns TLS on, and then gets a certificate of another authority.
+
+use std::fs;
+
+use rcgen::{CertifiedKey, generate_simple_self_signed};
+
+use super::{Hub, administrator, start_edge, until_error};
+use crate::cli::accounts::pem;
+use crate::support::text;
+
+/// Restarts the hub with a new self-signed certificate, and returns that.
+async fn restart_with_new_authority(mut hub: Hub) -> (Hub, String) {
+    let names = [hub.proxy.address().ip().to_string()];
+    let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
+    let (cert, key) =
+        (pem("CERTIFICATE", cert.der()), pem("PRIVATE KEY", signing_key.serialized_der()));
+    fs::write(hub.home.folder().join("tls.crt"), &cert).unwrap();
+    fs::write(hub.home.folder().join("tls.key"), key).unwrap();
+    hub.process.stop().await;
+    let home = hub.home.with_settings("tls: { cert_file: tls.crt, key_file: tls.key }\n");
+    (hub.process, hub.root) = (home.start_ready().await, administrator(&home));
+    (hub, cert)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_follows_the_authority_and_the_address_in_the_files_that_its_invitation_names() {
+    let hub = Hub::start("").await;
+    let (ca, url) = (hub.site.path("ca.crt"), hub.site.path("url"));
+    let files = format!("--edge-ca-file {} --edge-url-file {}", text(&ca), text(&url));
+    let invitation = hub.invite(&format!("shop --pull catalog {files}"));
+    let edge = start_edge(&hub.site.home(2, &invitation)).await;
+
+    let (hub, authority) = restart_with_new_authority(hub).await;
+    hub.put("catalog/a", "1").await;
+    until_error(&edge, &format!("https:// into {}", text(&url))).await;
+    fs::write(&ca, authority).unwrap();
+    fs::write(&url, format!("https://{}\n", hub.proxy.address())).unwrap();
+    edge.wait_for_value("catalog/a", "1").await;
+
+    let (hub, authority) = restart_with_new_authority(hub).await;
+    hub.put("catalog/a", "2").await;
+    until_error(&edge, &format!("certificate into {}", text(&ca))).await;
+    fs::write(&ca, "no certificate").unwrap();
+    until_error(&edge, "it has no certificate in PEM").await;
+    assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
+    fs::write(&ca, authority).unwrap();
+    edge.wait_for_value("catalog/a", "2").await;
+}
