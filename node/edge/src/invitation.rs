@@ -37,6 +37,12 @@ pub struct Invitation {
     /// The authorities to trust instead of those of the system, in PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
+    /// A file at the edge that something else renews. While it has content, that replaces `ca`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
+    /// The same for `hub`, with addresses that are separated by commas or white space.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url_file: Option<PathBuf>,
     #[serde(flatten)]
     pub grant: Grant,
     #[serde(skip_serializing_if = "Option::is_none")]

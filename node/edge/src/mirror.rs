@@ -6,6 +6,8 @@
 //!    daily. The cursors of both stores are taken before that, so nothing falls between a comparison and the changes.
 //! 4. It waits for changes at the hub, and copies those keys.
 //!
+//! A new invitation starts a new mirror; `prefixes.rs` decides what becomes of the earlier copies.
+//!
 //! It follows both stores for all prefixes, and not only the owner: a push that timed out can still arrive after a later
 //! one, and so can the copy of another node that ran the mirror before.
 //!
@@ -15,6 +17,7 @@
 mod compare;
 mod copy;
 mod host;
+mod prefixes;
 mod report;
 
 use std::collections::BTreeMap;
@@ -57,6 +60,8 @@ pub struct Mirror<H> {
     reported: Option<Reported>,
     /// A fault right after the hub has accepted a report. Unlike an interruption, it belongs into the next one.
     lasting_fault: Option<Fault>,
+    /// The result of deleting the copies that are no longer pulled, once that was tried.
+    eviction: Option<Result<(), Fault>>,
     /// Keys that cannot be copied, with the reason.
     refused: BTreeMap<String, String>,
     refused_retry: Backoff,
@@ -100,6 +105,7 @@ impl<H: Host> Mirror<H> {
             sent_up_to: [Timestamp::MIN; 2],
             reported: None,
             lasting_fault: None,
+            eviction: None,
             refused: BTreeMap::new(),
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
@@ -145,6 +151,10 @@ impl<H: Host> Mirror<H> {
 
     async fn work(&mut self) -> Result<(), Fault> {
         self.begin_due_comparisons().await?;
+        if self.eviction != Some(Ok(())) {
+            // A failure must not stop the prefixes that are still pulled.
+            self.eviction = Some(self.evict().await);
+        }
         self.report_if_due().await?;
         self.stop_pushing_if_replaced();
         if self.hub_cursor.is_none() || self.host.uptime() > self.followed_at + CURSOR_LIFETIME {
@@ -278,8 +288,12 @@ impl<H: Host> Mirror<H> {
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
         let fault = self.lasting_fault.as_ref().map(Fault::to_string);
+        let kept = self.eviction.as_ref().and_then(|result| result.as_ref().err());
+        let kept =
+            kept.map(|fault| format!("cannot delete keys that are no longer pulled: {fault}"));
         fault
             .or(status.problem())
+            .or(kept)
             .or(cut_off)
             .or(behind)
             .or_else(|| self.reported.as_ref()?.problem())

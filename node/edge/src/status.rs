@@ -61,7 +61,7 @@ pub enum Direction {
 }
 
 /// A prefix is `occupied` if it is to be pulled, but has keys of the edge's own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CopyState {
     Occupied,
@@ -125,12 +125,13 @@ impl Edge {
 }
 
 impl EdgeStatus {
-    /// Takes over the prefixes of an invitation. A pulled one counts as occupied until it is found to be empty, unless it
-    /// was pulled before. Prefixes that are no longer mirrored keep their keys.
-    pub fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
+    /// Takes over the prefixes of an invitation. A pulled one counts as occupied until it is found to have no keys of
+    /// the edge's own, unless it was pulled before.
+    pub(crate) fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
         let mirrored = |prefix: &String, direction, state| {
-            let mut earlier = self.prefixes.iter().filter(|old| old.direction == direction);
-            let earlier = earlier.find(|old| is_within(prefix, &old.prefix));
+            let earlier = self.prefixes.iter().filter(|old| old.direction == direction);
+            let earlier = earlier.filter(|old| is_within(prefix, &old.prefix));
+            let earlier = earlier.max_by_key(|old| old.state);
             let (state, since, last_compared) = earlier.map_or((state, now.0, None), |old| {
                 (old.state, old.since.min(now.0), old.last_compared)
             });

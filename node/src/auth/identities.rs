@@ -153,6 +153,11 @@ impl Identities {
         };
         issuer.authenticate(token, unverified, now, self.drift).await
     }
+
+    /// Whether the issuer of this name is configured.
+    pub fn trusts(&self, name: &str) -> bool {
+        self.issuers.iter().any(|issuer| issuer.name == name)
+    }
 }
 
 /// Prefixes of other issuers that begin with the prefix of this one, so that it could authenticate their users. Issuers

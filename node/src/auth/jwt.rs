@@ -2,7 +2,7 @@
 //!
 //! `jsonwebtoken::decode` wants the key first, but header and issuer choose it. It also accepts some
 //! `crit` headers, and its errors do not name an algorithm that it does not know. So a token is parsed
-//! here, and of `jsonwebtoken` comes what verifies it. Only header, issuer and lifetime can be read before that.
+//! here, and of `jsonwebtoken` comes what verifies it. Only header, issuer, audience and lifetime can be read before that.
 //! Header parameters that lead to keys other than by `kid` (`jku`, `jwk`, `x5u` …) are ignored.
 
 use std::fmt;
@@ -52,6 +52,11 @@ struct Issuer {
 }
 
 #[derive(Deserialize)]
+struct Audience {
+    aud: String,
+}
+
+#[derive(Deserialize)]
 struct Lifetime {
     iat: UnixSeconds,
     exp: UnixSeconds,
@@ -88,6 +93,11 @@ impl<'a> Unverified<'a> {
     /// The issuer that the token names.
     pub(crate) fn issuer(&self) -> Result<String, TokenError> {
         read(&self.claims).map(|Issuer { iss }| iss)
+    }
+
+    /// The cluster that a token of KVS names. Only to ignore the tokens of other clusters, and never to accept one.
+    pub(crate) fn cluster(&self) -> Option<String> {
+        read(&self.claims).ok().map(|Audience { aud }| aud)
     }
 
     /// When the token was issued and when it expires. Only for warnings about a token that this node sends itself.

@@ -6,12 +6,13 @@ use kvs_network::peer::Trust;
 use kvs_system::time::{Clock as _, SystemClock};
 
 use crate::http::server::Tls;
-use crate::node::edge::load_invitation;
+use crate::node::edge::{load_invitation, with_named_files};
 use crate::node::expiry;
 use crate::node::problems::credentials::{of_expiry, unloadable};
 
 pub(super) fn problems(settings: &Settings) -> Vec<NodeProblem> {
-    let invitation = settings.edge_file.as_deref().map(load_invitation).transpose();
+    let invitation = settings.edge_file.as_deref().map(load_invitation);
+    let invitation = invitation.map(|loaded| loaded.and_then(with_named_files)).transpose();
     // The token in an invitation is left out, since the store may have a renewed one.
     let of_edge = invitation.iter().flatten().flat_map(|it| expiry::of_edge(it, None)).collect();
     let expiries = [

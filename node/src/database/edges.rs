@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use foldhash::HashMap;
@@ -66,8 +66,10 @@ pub struct Edges {
 #[derive(Debug, Default)]
 pub struct KnownEdges {
     pub own: Option<Box<OwnMirror>>,
-    /// The pulled prefixes in this node's invitation, which `own` may not have yet.
-    pub invited: Vec<String>,
+    /// The state of `own` if it has evicted copies, for reads of the history.
+    evicting: Option<Arc<State>>,
+    /// The grant in this node's last valid invitation, which `own` may not have yet.
+    pub invited: Option<Grant>,
     /// On the node that runs the mirror, a later state than the saved one.
     pub running: Option<State>,
     /// Why this node cannot run the mirror.
@@ -132,6 +134,11 @@ impl Edges {
         self.read()?.own.clone()
     }
 
+    /// `None` unless this is a shared edge that has dropped prefixes.
+    pub(super) fn evicting(&self) -> Option<Arc<State>> {
+        self.read()?.evicting.clone()
+    }
+
     /// Up to where the hub has the deletes of this store. Only a tombstone deletes a key there, so later ones must stay.
     pub fn purge_limit(&self) -> Timestamp {
         let limit = || {
@@ -149,7 +156,12 @@ impl Edges {
         let Some(record) = rules::parse(version) else { return };
         let known = &mut *self.write();
         match record {
-            EdgeRecord::Own(own) => known.own = own,
+            EdgeRecord::Own(own) => {
+                let state = own.as_ref().map(|own| &own.state);
+                let state = state.filter(|state| state.evicted_prefixes().next().is_some());
+                known.evicting = state.cloned().map(Arc::new);
+                known.own = own;
+            }
             EdgeRecord::Grant(user, grant) => {
                 for prefix in known.grants.insert(user, grant.clone()).unwrap_or_default().push {
                     known.pushers.entry(prefix).or_default().retain(|other| *other != user);

@@ -166,7 +166,10 @@ impl Database {
     ) -> Result<(T, Session), StoreError> {
         let (metadata, scan_keys) = (&*self.metadata, self.settings.limits.scan_keys);
         let (now, shown) = (self.now(), RefCell::default());
-        let found = read(&View { read: rows, caller, metadata, now, scan_keys, shown: &shown })?;
+        let evicting = self.edges.evicting();
+        let evicting = evicting.as_deref();
+        let view = View { read: rows, caller, metadata, now, scan_keys, shown: &shown, evicting };
+        let found = read(&view)?;
         Ok((found, shown.into_inner()))
     }
 

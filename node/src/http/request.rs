@@ -78,7 +78,8 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     // Only an authorized caller learns the state of the node, or makes it keep a body in memory.
     check_node_serves(&app.node, request.route)?;
     if head.method.is_safe() {
-        app.node.check_copied(|prefix| target.reads_within(request.route, prefix))?;
+        app.node
+            .check_copied(target.path(), |prefix| target.reads_within(request.route, prefix))?;
     }
     let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;

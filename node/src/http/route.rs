@@ -315,6 +315,16 @@ impl Target {
         }
     }
 
+    /// The key or prefix. It is empty for the root, and for routes without either.
+    pub(crate) fn path(&self) -> &str {
+        match self {
+            Self::Key(_, key) => key.as_str(),
+            Self::Prefix(_, prefix) => prefix.as_str(),
+            Self::ConsulKey(_, path) => path.as_str(),
+            Self::Plain(_) | Self::Name(..) | Self::TwoNames(..) => "",
+        }
+    }
+
     /// Whether a read of this may return values at or below a prefix.
     pub(crate) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
         match self {

@@ -49,7 +49,9 @@ pub enum StartError {
     )]
     NoRoom { data_dir: PathBuf, room: DiskSpace },
     /// Only for a new node, which has nothing to serve, and whose pulled prefixes would look empty.
-    #[error("{0}; run `kvs edge join` again, or remove the setting `edge_file`")]
+    #[error(
+        "{0}; store the output of `kvs edge invite` in that file or its Secret, or remove the setting `edge_file`"
+    )]
     Invitation(String),
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),

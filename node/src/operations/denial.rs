@@ -31,6 +31,11 @@ pub enum Denial {
     UnmappedCertificate,
     #[error("{0}")]
     Token(TokenError),
+    /// It omits the hub's address, since the token is not verified.
+    #[error(
+        "this is a shared edge, which only serves reads to a token of another store or issuer; send writes to its hub"
+    )]
+    ForeignToken,
     #[error("the scope {0} is missing")]
     Scope(Right),
     #[error("the scope {0} on {1} is missing")]
@@ -54,6 +59,7 @@ impl Denial {
             Self::MalformedCredentials => C::CredentialsMalformed,
             Self::UnmappedCertificate => C::CertificateUnmapped,
             Self::Token(error) => token_code(error),
+            Self::ForeignToken => C::Mirrored,
             Self::Scope(_) | Self::ScopeOn(..) => C::ScopeMissing,
             Self::ScopeNotHeld(_) => C::ScopeNotHeld,
             Self::HiddenKey => C::ModeDenies,
@@ -81,6 +87,7 @@ impl Denial {
             | Self::MalformedCredentials
             | Self::UnmappedCertificate
             | Self::Token(_)
+            | Self::ForeignToken
             | Self::ScopeNotHeld(_) => None,
         }
     }

@@ -67,6 +67,9 @@ pub(crate) async fn check_put(
 
 /// Refuses keys that an edge or a hub owns. Only callers with the scope learn which one.
 fn check_owned(context: &Context, key: &Key, right: Right) -> Result<(), Error> {
+    if context.caller.has_foreign_token() {
+        return Err(Denial::ForeignToken.into());
+    }
     let Err(owner) = context.node.check_owns(key) else { return Ok(()) };
     scopes::check_rights_on(&context.caller, &[right], key)?;
     Err(owner.into())

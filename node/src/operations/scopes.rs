@@ -50,6 +50,9 @@ pub(crate) fn check_reads_within(caller: &Caller, prefix: &Prefix) -> Result<(),
 
 /// Checks whether the caller has all of these rights on any key.
 pub(crate) fn check_rights(caller: &Caller, rights: &[Right]) -> Result<(), Denial> {
+    if caller.has_foreign_token() && rights.iter().any(|right| *right != Right::Read) {
+        return Err(Denial::ForeignToken);
+    }
     let denied = rights.iter().find_map(|right| caller.denied_everywhere(*right));
     denied.map_or(Ok(()), |reason| Err(Denial::Rule(reason)))
 }

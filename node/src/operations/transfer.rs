@@ -73,7 +73,9 @@ impl<'a> Transfer<'a> {
         scopes::check_rights_on(&context.caller, rights, &from)?;
         scopes::check_rights_on(&context.caller, &[Right::Write], &to)?;
         check_writable(&context.node)?;
-        context.node.check_copied(|prefix| kvs_edge::overlap(from.as_str(), prefix))?;
+        context
+            .node
+            .check_copied(from.as_str(), |prefix| kvs_edge::overlap(from.as_str(), prefix))?;
         Ok(Self {
             context,
             from,

@@ -86,8 +86,10 @@ enum Principal {
     WithoutAuth,
     /// The owner of the data on disk, by the admin socket, or the node itself.
     LocalAdmin,
-    /// A caller without credentials.
-    Anonymous,
+    /// A caller without credentials. At a shared edge, it may have sent a token that is meant for the hub.
+    Anonymous {
+        has_foreign_token: bool,
+    },
     User(Arc<AuthenticatedUser>),
 }
 
@@ -107,7 +109,19 @@ impl Caller {
 
     /// A caller without credentials.
     pub const fn anonymous(settings: AccessSettings) -> Self {
-        Self { principal: Principal::Anonymous, settings }
+        Self { principal: Principal::Anonymous { has_foreign_token: false }, settings }
+    }
+
+    /// A caller whose token is for another store. It reads like one without credentials, and cannot write.
+    pub const fn with_foreign_token(settings: AccessSettings) -> Self {
+        Self {
+            principal: Principal::Anonymous { has_foreign_token: true },
+            settings: AccessSettings { anonymous_write: false, ..settings },
+        }
+    }
+
+    pub const fn has_foreign_token(&self) -> bool {
+        matches!(self.principal, Principal::Anonymous { has_foreign_token: true })
     }
 
     /// An authenticated user.
@@ -123,7 +137,7 @@ impl Caller {
     /// The caller as the audit log names them.
     pub fn subject(&self) -> Subject {
         match &self.principal {
-            Principal::WithoutAuth | Principal::Anonymous => Subject::Anonymous,
+            Principal::WithoutAuth | Principal::Anonymous { .. } => Subject::Anonymous,
             Principal::LocalAdmin => Subject::Socket,
             Principal::User(user) => Subject::User(user.rights.user),
         }
@@ -133,7 +147,7 @@ impl Caller {
     pub fn authenticated(&self) -> Option<&Arc<AuthenticatedUser>> {
         match &self.principal {
             Principal::User(user) => Some(user),
-            Principal::WithoutAuth | Principal::LocalAdmin | Principal::Anonymous => None,
+            Principal::WithoutAuth | Principal::LocalAdmin | Principal::Anonymous { .. } => None,
         }
     }
 
@@ -154,7 +168,7 @@ impl Caller {
 
     /// Whether the caller has no credentials, on a node with authentication.
     pub const fn is_anonymous(&self) -> bool {
-        matches!(self.principal, Principal::Anonymous)
+        matches!(self.principal, Principal::Anonymous { .. })
     }
 
     /// Whether the caller has an administrative right.
@@ -162,7 +176,7 @@ impl Caller {
         match &self.principal {
             Principal::LocalAdmin => true,
             Principal::User(user) => user.rights.scopes.permits(right),
-            Principal::WithoutAuth | Principal::Anonymous => false,
+            Principal::WithoutAuth | Principal::Anonymous { .. } => false,
         }
     }
 
@@ -170,7 +184,7 @@ impl Caller {
         match &self.principal {
             Principal::LocalAdmin => ScopeSet::everything(),
             Principal::User(user) => user.rights.scopes.clone(),
-            Principal::WithoutAuth | Principal::Anonymous => ScopeSet::EMPTY,
+            Principal::WithoutAuth | Principal::Anonymous { .. } => ScopeSet::EMPTY,
         }
     }
 
@@ -188,7 +202,7 @@ impl Caller {
             Principal::User(user) => {
                 (!user.rights.scopes.permits_somewhere(right)).then_some(Reason::LacksScope(right))
             }
-            Principal::Anonymous => self.denied_to_anonymous(right),
+            Principal::Anonymous { .. } => self.denied_to_anonymous(right),
         }
     }
 
@@ -220,7 +234,7 @@ impl Caller {
         now: UnixMillis,
     ) -> AccessDecision {
         let caller = match &self.principal {
-            Principal::WithoutAuth | Principal::LocalAdmin | Principal::Anonymous => {
+            Principal::WithoutAuth | Principal::LocalAdmin | Principal::Anonymous { .. } => {
                 access::Principal::Anonymous
             }
             Principal::User(user) => access::Principal::User {

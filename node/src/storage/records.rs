@@ -65,6 +65,8 @@ pub struct View<'a> {
     pub scan_keys: usize,
     /// What the caller was shown, deleted keys included: another node must not answer with something older.
     pub shown: &'a RefCell<Session>,
+    /// The state of a shared edge that has dropped prefixes, whose copies must not be read from the history.
+    pub evicting: Option<&'a kvs_edge::mirror::State>,
 }
 
 impl fmt::Debug for View<'_> {

@@ -53,10 +53,10 @@ impl Phase {
 }
 
 impl<H: Host> Mirror<H> {
-    /// The index of the prefix of a key, unless that is suspended. Nothing else is touched, whatever the hub sends.
+    /// The index of the widest prefix of a key that is not suspended. Nothing else is touched, whatever the hub sends.
     pub(super) fn followed(&self, key: &str) -> Option<usize> {
-        let at = self.state.status.prefixes.iter().position(|at| is_within(key, &at.prefix))?;
-        self.phases[at].is_followed().then_some(at)
+        let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
+        prefixes.position(|(at, phase)| is_within(key, &at.prefix) && phase.is_followed())
     }
 
     pub(super) fn suspend(&mut self, at: usize, reason: String) {
@@ -67,10 +67,15 @@ impl<H: Host> Mirror<H> {
         self.state.status.prefixes[at].error = Some(reason);
     }
 
-    /// Turns a refusal into the problem of one prefix.
+    /// Turns a refusal into the problem of one prefix, and of the narrower ones whose keys it was copying.
     pub(super) fn confine(&mut self, at: usize, result: Result<(), Fault>) -> Result<(), Fault> {
         let Err(Fault::Refused(reason)) = result else { return result };
-        self.suspend(at, reason);
+        for other in at..self.phases.len() {
+            let prefixes = &self.state.status.prefixes;
+            if is_within(&prefixes[other].prefix, &prefixes[at].prefix) {
+                self.suspend(other, reason.clone());
+            }
+        }
         Ok(())
     }
 
@@ -91,34 +96,6 @@ impl<H: Host> Mirror<H> {
         Ok(())
     }
 
-    /// Closes a prefix to the clients of the edge if it is empty.
-    async fn claim(&mut self, at: usize) -> Result<bool, Fault> {
-        if !self.is_empty(at).await? {
-            return Ok(false);
-        }
-        let mut claimed = self.state.clone();
-        claimed.status.prefixes[at].state = CopyState::Copying;
-        claimed.status.prefixes[at].error = None;
-        self.host.write(&claimed, Vec::new()).await?;
-        // A client may have written in between.
-        if !self.is_empty(at).await? {
-            return self.save().await.map(|()| false);
-        }
-        self.state = claimed;
-        Ok(true)
-    }
-
-    async fn is_empty(&mut self, at: usize) -> Result<bool, Fault> {
-        let mut range = Range::whole(&self.state.status.prefixes[at].prefix);
-        loop {
-            let found = self.host.scan(&range).await?;
-            if !found.hashes.is_empty() || found.cut_at.is_none() {
-                return Ok(found.hashes.is_empty());
-            }
-            range.after = found.cut_at;
-        }
-    }
-
     /// Compares the next page of each prefix that is being compared. Returns whether there was one.
     pub(super) async fn compare_page(&mut self) -> Result<bool, Fault> {
         let mut has_compared = false;
@@ -132,6 +109,7 @@ impl<H: Host> Mirror<H> {
             self.confine(at, compared)?;
             has_compared = true;
         }
+        self.merge_widened().await?;
         Ok(has_compared)
     }
 

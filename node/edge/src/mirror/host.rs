@@ -6,6 +6,7 @@ use kvs_types::{Timestamp, UnixMillis, VersionId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::prefixes::FormerPrefix;
 use crate::digest::Fingerprints;
 use crate::message::{Contact, Entry, Range, Report, Request, Response};
 use crate::status::EdgeStatus;
@@ -63,13 +64,29 @@ pub trait Host {
 /// little, and is right whatever happened to either store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Its `pending_writes` counts only the refused keys.
+    /// Its `pending_writes` counts only the refused keys. Its prefixes are those of the invitation, and then the narrower
+    /// ones that they have not replaced yet, the wider ones first.
     pub status: EdgeStatus,
     pub contact: Option<Contact>,
     /// Later writes count as pending.
     pub pushed_up_to: Timestamp,
     /// The hub has the deletes of all nodes up to here. The edge's purge stays `tombstone_retention` behind this.
     pub confirmed_up_to: Timestamp,
+    /// Whether the last invitation is shared.
+    #[serde(default)]
+    pub is_shared: bool,
+    /// Whether all prefixes of an earlier invitation were copied.
+    #[serde(default)]
+    pub(super) had_copy: bool,
+    /// The oldest first.
+    #[serde(default)]
+    pub(super) former: Vec<FormerPrefix>,
+    /// False in the state of an earlier release, until [`Self::recover`].
+    #[serde(default)]
+    pub knows_former: bool,
+    /// The prefixes that the earlier release served although it had stopped pulling them.
+    #[serde(skip)]
+    pub(super) recovered: Vec<String>,
 }
 
 impl State {
@@ -127,10 +144,12 @@ pub struct Local {
     pub is_restored: bool,
 }
 
-/// What the hub has, to be written at the edge.
+/// A write of the mirror at the edge.
 #[derive(Clone, Debug)]
 pub enum Incoming {
     Pulled(Entry),
     /// A key of a pushed prefix. It is written unless the key has another version than this by then.
     Returned(Entry, Option<VersionId>),
+    /// A copy that is no longer pulled. It is deleted under the same condition.
+    Evicted(String, Option<VersionId>),
 }

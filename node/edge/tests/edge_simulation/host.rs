@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_edge::digest::Fingerprints;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
-use kvs_edge::message::{Range, Report, Request, Response, WAIT_SECONDS};
+use kvs_edge::message::{Entry, Range, Report, Request, Response, WAIT_SECONDS};
 use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, Mirror, State};
 use kvs_types::{Timestamp, UnixMillis};
 use rand::RngExt as _;
@@ -32,7 +32,7 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
         let world = world.borrow();
         let edge = &world.edges[edge];
         let now = if state.status.prefixes.is_empty() { edge.joined } else { world.now + 1 };
-        state.status.follow(&invitation(edge), UnixMillis(now));
+        state.follow(&invitation(edge), UnixMillis(now));
     }
     let mut mirror =
         Mirror::new(SimulatedHost { world, edge, node, session, followed: Seen::default() }, state);
@@ -102,12 +102,13 @@ impl SimulatedHost {
     fn apply(&self, copy: Incoming) {
         let world = &mut *self.world.borrow_mut();
         let entry = match copy {
-            Incoming::Returned(entry, version)
-                if ![version, None].contains(&self.local(world, &entry.key).version) =>
+            Incoming::Returned(Entry { key, .. }, version) | Incoming::Evicted(key, version)
+                if ![version, None].contains(&self.local(world, &key).version) =>
             {
                 return;
             }
             Incoming::Returned(entry, _) => entry,
+            Incoming::Evicted(key, _) => Entry { key, content: None, written: None },
             Incoming::Pulled(entry) => {
                 let edge = &mut world.edges[self.edge];
                 if let Some(time) = entry

@@ -52,6 +52,14 @@ pub(super) struct Invite {
     #[arg(long, value_name = "PATH", requires = "shared")]
     edge_token_file: Option<PathBuf>,
 
+    /// File at the edge whose CA certificates replace those of --hub-ca while it exists; the edge follows its changes
+    #[arg(long, value_name = "PATH")]
+    edge_ca_file: Option<PathBuf>,
+
+    /// File at the edge whose addresses replace those of --hub while it exists; the edge follows its changes
+    #[arg(long, value_name = "PATH")]
+    edge_url_file: Option<PathBuf>,
+
     #[command(flatten)]
     remote: Remote,
 }
@@ -92,10 +100,10 @@ impl Invite {
         );
         let (token, token_file) =
             (self.edge_token_file.is_none().then_some(token), self.edge_token_file);
+        let (name, ca_file, url_file) = (self.name, self.edge_ca_file, self.edge_url_file);
+        let invitation = Invitation { name, hub, ca, ca_file, url_file, grant, token, token_file };
         protect_redirected_output()?;
-        output::bytes(
-            Invitation { name: self.name, hub, ca, grant, token, token_file }.to_text().as_bytes(),
-        )?;
+        output::bytes(invitation.to_text().as_bytes())?;
         output::notice(advice);
         Ok(())
     }

@@ -12,6 +12,7 @@ use kvs_client::{Client, Convergence};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
+use kvs_edge::is_within;
 use kvs_edge::message::{Request, Response};
 use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
 use kvs_system::config::Environment;
@@ -24,7 +25,7 @@ use super::status;
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
 use crate::database::edges::OwnMirror;
-use crate::node::edge::{HubConnection, load_invitation, read_invitation};
+use crate::node::edge::{HubConnection, load_invitation, read_invitation, with_named_files};
 
 /// In the data directory.
 const FILE: &str = "edge.json";
@@ -121,6 +122,7 @@ async fn check_stores(invitation: &Invitation, own: &Client) -> Result<(), Strin
             "this store has invited an edge of this name, and cannot be its own edge".to_owned()
         );
     }
+    let invitation = &with_named_files(invitation.clone())?;
     let mut hub =
         HubConnection::new(invitation, &OwnMirror::default()).map_err(|fault| fault.to_string())?;
     let request = Request::Changes {
@@ -148,8 +150,12 @@ async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> C
     while changed.elapsed() < PATIENCE {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Ok(status) = status::of(client).await else { continue };
+        // Behind those of the invitation, the status has narrower prefixes until the wider ones are copied.
+        let invited: Vec<&String> = invitation.grant.prefixes().collect();
+        let shown: Vec<&String> = status.prefixes.iter().map(|at| &at.prefix).collect();
         let is_mirrored = status.name == invitation.name
-            && status.prefixes.iter().map(|at| &at.prefix).eq(invitation.grant.prefixes());
+            && shown.starts_with(&invited)
+            && shown.iter().all(|at| invited.iter().any(|wider| is_within(at, wider)));
         let is_settled =
             status.prefixes.iter().all(|at| at.state == CopyState::Copied || at.error.is_some());
         let has_cause =

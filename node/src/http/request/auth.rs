@@ -12,6 +12,7 @@ use kvs_core::{Key, Right};
 use super::client_address::Transport;
 use super::{csrf, rate_limit};
 use crate::auth::identities::Authenticated;
+use crate::auth::jwt::Unverified;
 use crate::auth::{self, AuthError};
 use crate::http::{Access, Endpoint, Problem, Route};
 use crate::node::Node;
@@ -81,6 +82,9 @@ async fn check_credentials(
     if !node.can_authenticate() {
         return without_accounts(route, settings);
     }
+    if token.is_some_and(|token| is_ignored(node, route, token)) {
+        return Ok(Caller::with_foreign_token(settings));
+    }
     let result = match (token, credentials.certificate) {
         (Some(token), _) => check_token(node, client, token, credentials.headers).await?,
         (None, Some(certificate)) => check_certificate(node, certificate, credentials)?,
@@ -92,6 +96,29 @@ async fn check_credentials(
         Err(AuthError::NotReady | AuthError::Stale) => without_accounts(route, settings),
         Err(AuthError::IssuerUnreachable { issuer }) => Err(Problem::IssuerUnreachable(issuer)),
     }
+}
+
+/// Whether a token counts as no credentials. Applications send the token for their hub to the shared edge on their machine
+/// too, which cannot verify it, and would answer the same read without it.
+fn is_ignored(node: &Node, route: &Route, token: &str) -> bool {
+    // An edge of this edge must learn that its token is refused.
+    let is_for_clients =
+        route.is_of_keys() && route.operation != "mirror" || route.access == Access::PublicInPart;
+    node.database().settings().allow_anonymous_read
+        && is_for_clients
+        && node.is_shared_edge()
+        && is_foreign(node, token) == Some(true)
+}
+
+/// Whether a token names another store, or an issuer that this node does not trust. `None` if it is malformed.
+fn is_foreign(node: &Node, token: &str) -> Option<bool> {
+    let token = Unverified::parse(token).ok()?;
+    let issuer = token.issuer().ok()?;
+    if issuer != auth::ISSUER {
+        return Some(!node.identities().trusts(&issuer));
+    }
+    let own = node.database().authenticator().cluster_keys()?.cluster;
+    Some(token.cluster()? != own.to_string())
 }
 
 type AuthResult = Result<Arc<AuthenticatedUser>, AuthError>;

@@ -1,5 +1,6 @@
 //! The requests of an edge to its hub: addresses, the token, the session, and what each failure means.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
@@ -120,7 +121,12 @@ impl HubConnection {
         self.finish(answer.unwrap_or_else(|error| Err(Fault::Unavailable(error.to_string()))))
     }
 
-    fn finish(&mut self, answer: Answer) -> Answer {
+    fn finish(&mut self, mut answer: Answer) -> Answer {
+        if let Err(Fault::Unavailable(cause)) = &mut answer
+            && let Some(advice) = advice(cause, &self.invitation)
+        {
+            *cause = format!("{cause}; {advice}");
+        }
         self.is_disconnected = matches!(answer, Err(Fault::Unavailable(_)));
         match &answer {
             Ok(Response::Report(welcome)) if welcome.token.is_some() => {
@@ -219,7 +225,7 @@ fn fault(error: &ClientError) -> Fault {
     let Some(problem) = error.problem() else {
         return match error.status() {
             Some(413) => Fault::TooLarge,
-            _ => Fault::Unavailable(with_advice(with_root_cause(error))),
+            _ => Fault::Unavailable(with_root_cause(error)),
         };
     };
     let text = format!("the hub answers: {}", problem.detail);
@@ -242,12 +248,30 @@ fn fault(error: &ClientError) -> Fault {
     }
 }
 
-fn with_advice(cause: String) -> String {
-    if cause.contains("UnknownIssuer") {
-        cause + "; give the authority of the hub with `kvs edge invite --hub-ca`"
-    } else if cause.contains("invalid HTTP version") {
-        cause + "; if the hub uses TLS, its address must begin with https://"
+/// What a person can do about a failed connection. The causes are texts of rustls and hyper.
+fn advice(cause: &str, invitation: &Invitation) -> Option<String> {
+    let change = |what: &str, file: Option<&Path>, option: &str| match file {
+        Some(file) => format!("put {what} into {} at the edge", file.display()),
+        None => {
+            format!("give the edge a new invitation, with {what} in `kvs edge invite {option}`")
+        }
+    };
+    let address = |what| change(what, invitation.url_file.as_deref(), "--hub");
+    let has = |texts: &[&str]| texts.iter().any(|text| cause.contains(text));
+    // A renewed authority often has the name of the old one, and then only the signature is wrong.
+    if has(&["UnknownIssuer", "BadSignature"]) {
+        let what = "the authority of the hub's present certificate";
+        Some(change(what, invitation.ca_file.as_deref(), "--hub-ca"))
+    } else if has(&["certificate not valid for name", "NotValidForName"]) {
+        let other = address("an address that it has");
+        Some(format!("add this name to the hub's certificate, or {other}"))
+    } else if has(&["certificate expired", "certificate not valid yet"]) {
+        Some("check the clock of the edge, and renew the hub's certificate".to_owned())
+    } else if has(&["invalid HTTP version"]) {
+        Some(format!("if the hub uses TLS, {}", address("its address with https://")))
+    } else if has(&["InvalidContentType"]) {
+        Some(format!("if the hub does not use TLS, {}", address("its address with http://")))
     } else {
-        cause
+        None
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvs_core::{Command, ContentType, Key, Prefix, RecordId, UnixMillis, Value};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{MAX_KEYS, Range, Report, Request, Response};
+use kvs_edge::message::{Entry, MAX_KEYS, Range, Report, Request, Response};
 use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, State};
 use kvs_edge::status::Direction;
 use tokio::sync::watch;
@@ -93,6 +93,9 @@ impl MirrorHost {
         let (entry, expected) = match copy {
             Incoming::Pulled(entry) => (entry, None),
             Incoming::Returned(entry, version) => (entry, Some(version)),
+            Incoming::Evicted(key, version) => {
+                (Entry { key, content: None, written: None }, Some(version))
+            }
         };
         let (key, settings) =
             (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());

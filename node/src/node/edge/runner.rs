@@ -8,16 +8,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::{Format, Timestamp};
+use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_edge::invitation::Invitation;
 use kvs_edge::mirror::{Fault, Mirror};
 use tokio::time::sleep;
 
 use super::host::MirrorHost;
-use super::load_invitation;
 use super::standby::Standby;
+use super::{load_invitation, recovery, with_named_files};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
+use crate::storage::writer::SubmitError;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(in crate::node) const STARTING: &str = "the mirror is starting";
@@ -26,7 +27,7 @@ pub(in crate::node) fn start(node: &Arc<Node>) {
     let path = node.database.settings().edge_file.clone();
     if let Some(loaded) = path.as_deref().map(load_invitation) {
         let mut known = node.database.edges().write();
-        let unusable = loaded.map(|invitation| known.invited = invitation.grant.pull).err();
+        let unusable = loaded.map(|invitation| known.invited = Some(invitation.grant)).err();
         known.obstacle = unusable
             .or_else(|| Some("this node has not caught up with its cluster yet".to_owned()));
     } else if node.database.edges().own().is_none() {
@@ -55,7 +56,8 @@ async fn first_invitation(node: &Node, path: &Path) -> Invitation {
 }
 
 async fn load(path: PathBuf) -> Result<Invitation, String> {
-    let loading = tokio::task::spawn_blocking(move || load_invitation(&path));
+    let loading =
+        tokio::task::spawn_blocking(move || load_invitation(&path).and_then(with_named_files));
     loading.await.map_err(|error| error.to_string())?
 }
 
@@ -119,7 +121,7 @@ impl Runner {
         let unreadable = load(self.path.clone()).await.map(|new| self.use_invitation(new)).err();
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
-        known.invited.clone_from(&self.invitation.grant.pull);
+        known.invited = Some(self.invitation.grant.clone());
         if let Some(own) = &known.own {
             self.saved.clone_from(own);
         }
@@ -196,12 +198,13 @@ async fn take_over(
     invitation: &Invitation,
     mut own: Box<OwnMirror>,
 ) -> Result<Mirror<MirrorHost>, Fault> {
+    let since =
+        separate_writes(node).await.map_err(|error| Fault::Unavailable(error.to_string()))?;
+    match recovery::copied_prefixes(node, &own.state, invitation.grant.shared).await {
+        Some(copied) => own.state.recover(copied, invitation, since),
+        None => own.state.follow(invitation, since),
+    }
     let status = &mut own.state.status;
-    // All later deletes must be dated after this, even if the clock is set back.
-    let since = node.database.times().timestamp;
-    let advanced = node.database.writer().advance_clock(Timestamp::at(since)).await;
-    advanced.map_err(|error| Fault::Unavailable(error.to_string()))?;
-    status.follow(invitation, since);
     status.error = Some(STARTING.to_owned());
     if own.runner.is_some_and(|runner| !node.knows_member(runner)) {
         let text =
@@ -213,4 +216,14 @@ async fn take_over(
     mirror.save().await?;
     node.database.edges().write().obstacle = None;
     Ok(mirror)
+}
+
+/// Returns a time that is after all writes so far and not after any later one, even if the clock is set back.
+async fn separate_writes(node: &Node) -> Result<UnixMillis, SubmitError> {
+    let (writer, now) = (node.database.writer(), node.database.times().timestamp);
+    // This waits for the writes in the queue.
+    writer.advance_clock(Timestamp::at(now)).await?;
+    let time = now.max(writer.last_timestamp().millis()).after(Duration::from_millis(1));
+    writer.advance_clock(Timestamp::at(time)).await?;
+    Ok(time)
 }

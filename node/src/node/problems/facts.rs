@@ -79,7 +79,8 @@ async fn read_disk(node: &Node) -> DiskFacts {
 }
 
 fn expiries_of_edge(settings: &Settings, mirror: &OwnMirror) -> Option<Vec<Expiry>> {
-    let invitation = edge::load_invitation(settings.edge_file.as_ref()?).ok()?;
+    let invitation = edge::load_invitation(settings.edge_file.as_ref()?);
+    let invitation = invitation.and_then(edge::with_named_files).ok()?;
     let token = edge::renewed_token(&invitation, mirror).or_else(|| invitation.token.clone());
     Some(expiry::of_edge(&invitation, token))
 }

@@ -46,7 +46,7 @@ impl<'a> InvitedCaller<'a> {
                 "the last invitation of this edge does not have {key}"
             )));
         };
-        node.check_copied(|pulled| overlap(prefix, pulled))?;
+        node.check_copied(prefix, |pulled| overlap(prefix, pulled))?;
         let prefix = Key::client(prefix)?;
         scopes::check_rights_on(caller, &[Right::Read], &prefix)?;
         if self.pushes(&prefix) {

@@ -5,15 +5,15 @@
 
 use kvs_core::flags::{flags, has_double_slash, with_double_slash, with_flags};
 use kvs_core::{
-    Body, Command, Condition, Expiry, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, Value,
-    Version, VersionId,
+    Body, Command, Condition, Expiry, Head, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis,
+    Value, Version, VersionId,
 };
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::message::{Content, Entry, Range};
 use uuid::Uuid;
 
 use super::acl::ListAccess;
-use super::{KeyFilter as _, View, decode, record_of};
+use super::{KeyFilter as _, View, decode, head_of, record_of};
 use crate::storage::store::{Column, StoreError, rows};
 
 /// A [`Range`] of valid keys, as rows.
@@ -64,6 +64,28 @@ impl View<'_> {
             }
         }
         Ok(found)
+    }
+
+    /// Whether a version is a copy that this shared edge no longer pulls. No caller may read it.
+    pub(super) fn is_evicted(&self, key: &Key, version: &Version) -> bool {
+        self.evicting.is_some_and(|edge| edge.is_evicted(key.as_str(), version.timestamp.millis()))
+    }
+
+    /// Visits the values of clients at and below a prefix, whatever the caller may read.
+    pub fn visit_heads(
+        &self,
+        prefix: &Prefix,
+        mut visit: impl FnMut(&Key, &Head),
+    ) -> Result<(), StoreError> {
+        let (start, end) = prefix.range_with_own(Kind::Value);
+        let mut rows = self.read.scan(Column::Data, &start, &end);
+        while let Some((row_key, value)) = rows.next()? {
+            let (key, head) = (record_of(row_key)?.key, head_of(row_key, value)?);
+            if !key.is_system() && head.absence(self.now).is_none() {
+                visit(&key, &head);
+            }
+        }
+        Ok(())
     }
 
     /// The number of keys in these prefixes that were written or deleted after a time.

@@ -154,6 +154,7 @@ impl View<'_> {
     ) -> Result<bool, StoreError> {
         let key = &record.key;
         match record.kind {
+            Kind::Value if self.is_evicted(key, version) => Ok(false),
             _ if key.is_system() || self.caller.is_unrestricted() => Ok(!key.is_system()),
             Kind::Meta => self.may_read_metadata(key),
             Kind::Value => Ok(self.may_read_revision(
@@ -208,7 +209,7 @@ impl<'a> PastReader<'a> {
         };
         let past = match past {
             Ok(Some(past))
-                if past.owner != newest.owner
+                if (past.owner != newest.owner || self.view.is_evicted(&record.key, &past))
                     && !self.view.may_read_version(&record, &newest, &past)? =>
             {
                 Err(Unknown)

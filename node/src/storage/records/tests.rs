@@ -67,6 +67,7 @@ impl Fixture {
             now: UnixMillis(self.now),
             scan_keys: self.scan_keys,
             shown: &self.shown,
+            evicting: None,
         }
     }
 

@@ -70,7 +70,7 @@ fn split(
         }
         Err(problem) => Some(Finished::Refused(problem)),
         Ok(Operation::Get(key)) => {
-            match call.node.check_copied(|prefix| is_within(key.as_str(), prefix)) {
+            match call.node.check_copied(key.as_str(), |prefix| is_within(key.as_str(), prefix)) {
                 Ok(()) => Some(Finished::Get(key)),
                 Err(missing) => Some(Finished::Refused(missing.into())),
             }

@@ -78,6 +78,11 @@ pub(crate) fn check_ready(node: &Node) -> Result<(), Error> {
     if node.cluster().is_some_and(Cluster::should_yield_to_others) {
         return Err(Error::Unwritable(Unwritable::DuplicateNode));
     }
+    if node.awaits_first_copy() {
+        return Err(Error::NotReady(
+            "it is a shared edge without its first copy of the hub's keys; `kvs edge status` says why",
+        ));
+    }
     Ok(())
 }
 

@@ -1,0 +1,69 @@
+//! Reads the invitation of an edge, and the files that it names for the hub's authority and addresses.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use kvs_edge::invitation::{Invitation, MAX_BYTES};
+use kvs_system::text;
+use reqwest::Url;
+
+/// Reads an invitation in any encoding that editors and shells write.
+pub fn read_invitation(from: impl Read) -> io::Result<Invitation> {
+    let mut bytes = Vec::new();
+    from.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    Invitation::parse(&text::decode(&bytes)?).map_err(io::Error::other)
+}
+
+/// The error names the file.
+pub fn load_invitation(path: &Path) -> Result<Invitation, String> {
+    let failed = |error| format!("cannot use the invitation {}: {error}", path.display());
+    File::open(path).and_then(read_invitation).map_err(failed)
+}
+
+/// Replaces `ca` and `hub` by the present content of `ca_file` and `url_file`. A change of these files is then a new
+/// invitation, which the edge follows like any other.
+pub fn with_named_files(mut invitation: Invitation) -> Result<Invitation, String> {
+    if let Some(pem) = read_named(invitation.ca_file.as_deref(), authorities)? {
+        invitation.ca = Some(pem);
+    }
+    if let Some(urls) = read_named(invitation.url_file.as_deref(), addresses)? {
+        invitation.hub = urls;
+    }
+    Ok(invitation)
+}
+
+/// A missing or empty file is no error: the Secret of a hub has no authority until TLS is turned on.
+fn read_named<T>(
+    path: Option<&Path>,
+    parse: fn(&str) -> Result<T, &'static str>,
+) -> Result<Option<T>, String> {
+    let Some(path) = path else { return Ok(None) };
+    let failed = |reason: &str| {
+        format!("cannot use {}, which the invitation names: {reason}", path.display())
+    };
+    match text::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(failed(&error.to_string())),
+        Ok(text) if text.trim().is_empty() => Ok(None),
+        Ok(text) => parse(&text).map(Some).map_err(failed),
+    }
+}
+
+fn authorities(pem: &str) -> Result<String, &'static str> {
+    // It is read every second, so a bundle is only decoded for a connection.
+    let is_complete = pem.contains("-----END CERTIFICATE-----");
+    is_complete.then(|| pem.to_owned()).ok_or("it has no certificate in PEM")
+}
+
+/// The error does not quote the text, which may be that of a token.
+fn addresses(text: &str) -> Result<Vec<String>, &'static str> {
+    let urls = text.split(|letter: char| letter == ',' || letter.is_whitespace());
+    let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
+    let is_valid =
+        |url: &&str| Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
+    if urls.is_empty() || !urls.iter().all(is_valid) {
+        return Err("it must have only addresses that begin with http:// or https://");
+    }
+    Ok(urls.into_iter().map(str::to_owned).collect())
+}

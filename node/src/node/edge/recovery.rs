@@ -1,0 +1,106 @@
+//! Finds the copies in a store whose mirror was run by a release that kept no former prefixes.
+//!
+//! Such a release took its own copies for the keys of clients when a prefix was widened, and stopped pulling it. Only the
+//! audit log shows who wrote a version. A value that it does not have counts as a client's, and so is never deleted.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use kvs_core::audit::{Event, Subject};
+use kvs_core::{Head, Key, Prefix, VersionId};
+use kvs_edge::mirror::State;
+use kvs_edge::status::CopyState;
+
+use crate::node::Node;
+use crate::storage::audit_log::LogReader;
+use crate::storage::caller::Caller;
+use crate::storage::records::View;
+use crate::storage::store::StoreError;
+
+/// The prefixes in which all values are copies, apart from those that are pulled now. `None` if the state has them
+/// already, or if the store cannot be read.
+pub(super) async fn copied_prefixes(
+    node: &Arc<Node>,
+    state: &State,
+    is_shared: bool,
+) -> Option<Vec<String>> {
+    if state.knows_former {
+        return None;
+    }
+    let areas: Vec<Prefix> = if is_shared && !state.status.prefixes.is_empty() {
+        vec![Prefix::Root]
+    } else {
+        // Other edges keep the keys of dropped prefixes, and may have much data of their own.
+        let occupied = state.status.prefixes.iter().filter(|at| at.state == CopyState::Occupied);
+        occupied.filter_map(|at| Key::client(&at.prefix).ok()).map(Prefix::Under).collect()
+    };
+    let (state, data_dir) = (state.clone(), node.database.settings().data_dir.clone());
+    let find = move |view: &View<'_>| -> Result<Vec<String>, StoreError> {
+        let log = LogReader::open(view.read, &data_dir)?;
+        let found = areas.iter().map(|area| find_in(view, &log, &state, area));
+        Ok(found.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
+    };
+    let found = node.database.view(&Caller::local_admin(), find).await;
+    found.inspect_err(|error| tracing::warn!(%error, "cannot look for earlier copies")).ok()
+}
+
+fn find_in(
+    view: &View<'_>,
+    log: &LogReader<'_>,
+    state: &State,
+    area: &Prefix,
+) -> Result<BTreeSet<String>, StoreError> {
+    let mut own = HashSet::new();
+    visit_unclaimed(view, state, area, |_, head| {
+        own.insert(head.uuid);
+    })?;
+    remove_writes_of_mirror(&mut own, log);
+
+    let mut mixed = HashSet::new();
+    visit_unclaimed(view, state, area, |key, head| {
+        // The mirror also writes the pushed keys that return from the hub, but without a lineage.
+        if own.contains(&head.uuid) || head.lineage.is_none() {
+            mixed.extend(key.lineage().map(str::to_owned));
+        }
+    })?;
+
+    let mut copied = BTreeSet::new();
+    visit_unclaimed(view, state, area, |key, _| {
+        let is_pure = |path: &&str| path.len() >= area.as_str().len() && !mixed.contains(*path);
+        copied.extend(key.lineage().take_while(is_pure).last().map(str::to_owned));
+    })?;
+    Ok(copied)
+}
+
+fn visit_unclaimed(
+    view: &View<'_>,
+    state: &State,
+    area: &Prefix,
+    mut visit: impl FnMut(&Key, &Head),
+) -> Result<(), StoreError> {
+    view.visit_heads(area, |key, head| {
+        if !state.is_claimed(key.as_str()) {
+            visit(key, head);
+        }
+    })
+}
+
+/// The mirror is the only part of a node that writes the values of clients in the node's name.
+fn remove_writes_of_mirror(versions: &mut HashSet<VersionId>, log: &LogReader<'_>) {
+    let mut unexplained = versions.len();
+    for sequence in (log.deleted()..log.sizes().size).rev() {
+        if unexplained == 0 {
+            return;
+        }
+        // A missing or damaged entry proves nothing.
+        if let Ok(Some(entry)) = log.entry(sequence)
+            && let Event::Write(version) = entry.event
+            && versions.contains(&version)
+        {
+            unexplained -= 1;
+            if entry.subject == Subject::Node {
+                versions.remove(&version);
+            }
+        }
+    }
+}
