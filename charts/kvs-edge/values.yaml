@@ -5,6 +5,13 @@ hub:
   key: invitation
   # The audience of the ServiceAccount token in /var/run/secrets/kvs/token. It must equal `kubernetes.audience` at the hub.
   audience: kvs
+  # A Secret with the keys `ca.crt` or `url`, such as that of a KvsUser. Only these are mounted, in /etc/kvs/connection,
+  # for an invitation with `--edge-ca-file` or `--edge-url-file`.
+  connectionSecret: ""
+  # The same as a ConfigMap, such as a bundle of trust-manager.
+  connectionConfigMap: ""
+  # The key of the authority in that Secret or ConfigMap. Its file is always ca.crt.
+  caKey: ca.crt
 
 # Required. The pods that may read all pulled keys without a token, as the peers of a NetworkPolicy.
 anonymousReaders: []
@@ -13,8 +20,8 @@ anonymousReaders: []
 # volume, and a new pod serves nothing until it reaches the hub.
 hostPath: /var/lib/kvs-edge
 
-# The security context of the pods. By default, they run as root without capabilities if `hostPath` is set, because the
-# kubelet creates that folder for root, and otherwise as the image's user.
+# The security context of the pods. With `hostPath`, the default is root without capabilities and with the SELinux type
+# `spc_t`, because the kubelet creates that folder for root and does not relabel it. Otherwise it is the image's user.
 podSecurityContext: {}
 
 # Settings of the nodes, with the names of the node's configuration file. They replace the chart's settings for small nodes.
@@ -29,8 +36,16 @@ imagePullSecrets: []
 # The CPU and memory of each pod.
 resources: {requests: {cpu: 10m, memory: 64Mi}, limits: {memory: 256Mi}}
 
-# Labels that machines must have to run an edge. Pods on other machines cannot reach the Service.
+# Labels that machines must have to run an edge, in addition to `kubernetes.io/os: linux`. Pods on other machines cannot
+# reach the Service.
 nodeSelector: {}
+
+# The affinity of the pods. The default excludes Fargate and virtual kubelets, which run no DaemonSets.
+affinity: {}
+
+# The update strategy of the DaemonSet. The default updates two machines at a time, so that one dead machine does not stop
+# the others. Without `hostPath`, each old pod serves until its successor is ready.
+updateStrategy: {}
 
 # The taints that edges tolerate. The default is all of them.
 tolerations: [{operator: Exists}]

@@ -15,10 +15,7 @@ metadata: {{- include "edge.metadata" . | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "edge.selector" . | nindent 6 }}
-  # Two pods cannot open the same data directory, so the old one stops first.
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
+  updateStrategy: {{ .Values.updateStrategy | default (include "edge.updateStrategy" . | fromYaml) | toJson }}
   template:
     metadata:
       labels: {{- merge (include "edge.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
@@ -30,13 +27,14 @@ spec:
     spec:
       serviceAccountName: {{ .Release.Name | quote }}
       enableServiceLinks: false
-      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- range $field := list "imagePullSecrets" "tolerations" "priorityClassName" }}
       {{- with get $.Values $field }}
       {{ $field }}: {{ toJson . }}
       {{- end }}
       {{- end }}
-      {{- $user := ternary (dict "runAsNonRoot" true) (dict "runAsUser" 0) (empty .Values.hostPath) }}
-      securityContext: {{ .Values.podSecurityContext | default $user | toJson }}
+      nodeSelector: {{ merge (dict) (.Values.nodeSelector | default dict) (dict "kubernetes.io/os" "linux") | toJson }}
+      affinity: {{ .Values.affinity | default (include "edge.affinity" . | fromYaml) | toJson }}
+      securityContext: {{ .Values.podSecurityContext | default (include "edge.securityContext" . | fromYaml) | toJson }}
       containers:
       - name: kvs
         image: {{ .Values.image | default (printf "kvs:%s" .Chart.AppVersion) | quote }}
@@ -78,6 +76,10 @@ spec:
         - { name: config, mountPath: /etc/kvs/config, readOnly: true }
         - { name: hub, mountPath: /etc/kvs/hub, readOnly: true }
         - { name: token, mountPath: /var/run/secrets/kvs, readOnly: true }
+        {{- $connection := include "edge.connection" . }}
+        {{- if $connection }}
+        - { name: connection, mountPath: /etc/kvs/connection, readOnly: true }
+        {{- end }}
       volumes:
       - name: data
         {{- if .Values.hostPath }}
@@ -94,6 +96,10 @@ spec:
           secretName: {{ required "set hub.secretName to the Secret with the output of `kvs edge invite --shared`" .Values.hub.secretName | quote }}
           items:
           - { key: {{ .Values.hub.key | quote }}, path: invitation }
+      {{- with $connection }}
+      - name: connection
+        {{- . | nindent 8 }}
+      {{- end }}
       - name: token
         projected:
           sources:
