@@ -390,6 +390,22 @@ pub(super) static ALL: &[Scenario] = &[
         run: |testbed, namespace| Box::pin(edges::run(testbed, namespace)),
     },
     Scenario {
+        name: "edge-changes",
+        criteria: "the edges of the chart read with a token for the hub, follow wider, narrower and dropped prefixes, \
+                   start with an empty invitation, and follow TLS and a new authority at the hub",
+        gate: false,
+        requires: &[Requirement::Helm],
+        run: |testbed, namespace| Box::pin(edges::changes::run(testbed, namespace)),
+    },
+    Scenario {
+        name: "edge-updates",
+        criteria: "a dead machine and one with Windows stop no update of the edges; an update whose pods get no copy \
+                   stops early; new prefixes make no edge unready while the hub is away",
+        gate: false,
+        requires: &[Requirement::Helm],
+        run: |testbed, namespace| Box::pin(edges::updates::run(testbed, namespace)),
+    },
+    Scenario {
         name: "site-lifecycle",
         criteria: "two sites rotate their secret; a copy has no links; a site that lost all disks copies the data \
                    again; a site that has left stays out; a forgotten site is refused, keeps its data, and \

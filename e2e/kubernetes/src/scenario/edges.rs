@@ -1,15 +1,16 @@
 //! A hub with two kinds of edges: the chart `kvs-edge` on every machine, and a `KvsCluster` that pushes.
 
+pub(super) mod changes;
+mod chart;
+pub(super) mod updates;
+
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt as _;
-use kube::api::ListParams;
 use kvs_operator_core::names::HOME;
 use serde_json::json;
 
+use self::chart::{EDGES, edge_pods, expect_value};
 use super::Outcome;
-use super::helm::helm;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::testbed::{Agent, Authority, Cluster, Testbed};
@@ -20,8 +21,7 @@ const WITHIN: Duration = Duration::from_mins(3);
 const LOCAL: &str = "http://config:8080/kv/catalog/tea?raw";
 /// The same key at the `KvsCluster` that is an edge.
 const AT_SHOP: &str = "http://shop:8080/kv/catalog/tea?raw";
-/// The label of the chart's pods.
-const EDGES: &str = "app.kubernetes.io/name=kvs-edge";
+const PULL: &str = "--pull catalog --hub https://hub:8080 --hub-ca /etc/kvs/authorities/ca.crt";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
@@ -74,50 +74,11 @@ async fn start_hub(testbed: &Testbed, namespace: &str) -> Result<Cluster, Failur
     Ok(hub)
 }
 
-/// Stores an invitation in a Secret.
-async fn invite(hub: &Cluster, secret: &str, arguments: &[&str]) -> Result<(), Failure> {
-    let address = ["--hub", "https://hub:8080", "--hub-ca", "/etc/kvs/authorities/ca.crt"];
-    let invitation =
-        hub.kvs(&[&["edge", "invite", "--pull", "catalog"], arguments, &address].concat()).await?;
-    let secret = json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": secret },
-        "stringData": { "invitation": invitation },
-    });
-    Ok(kubernetes::apply_object(&hub.testbed.client, &hub.namespace, &secret).await?)
-}
-
 /// Returns the number of edges.
 async fn install_chart(hub: &Cluster) -> Result<usize, Failure> {
     let Cluster { testbed, namespace, .. } = hub;
-    let user = format!("system:serviceaccount:{namespace}:config");
-    invite(
-        hub,
-        "config-hub",
-        &[&user, "--shared", "--edge-token-file", "/var/run/secrets/kvs/token"],
-    )
-    .await?;
-    let label = "pod-security.kubernetes.io/enforce=privileged";
-    testbed.kubectl(&["label", "--overwrite", "namespace", namespace, label]).await?;
-    // The folder is new in each run, and `e2e/cluster` deletes it when it stops.
-    let folder =
-        format!("/var/lib/kubelet/kvs-edge-{}", hub.get().await?.uid().unwrap_or_default());
-    let values = json!({
-        "image": testbed.image("kvs"), "hub": { "secretName": "config-hub" }, "hostPath": folder,
-        "anonymousReaders": [{ "podSelector": {} }], "monitoring": { "serviceMonitor": true },
-    });
-    helm(&[
-        "install",
-        "config",
-        "charts/kvs-edge",
-        "-n",
-        namespace,
-        "--set-json",
-        &values.to_string(),
-    ])
-    .await?;
-    testbed
-        .kubectl(&["-n", namespace, "rollout", "status", "daemonset/config", "--timeout=3m"])
-        .await?;
+    chart::invite(hub, PULL).await?;
+    chart::install(hub, &["--set", "monitoring.serviceMonitor=true"]).await?;
     testbed
         .kubectl(&["-n", namespace, "exec", "daemonset/config", "--", "kvs", "edge", "status"])
         .await?;
@@ -135,7 +96,7 @@ async fn start_shop(hub: &Cluster) -> Result<Cluster, Failure> {
     shop.change_spec(json!({ "hub": { "secretName": "shop-hub" } })).await?;
     shop.wait_for_condition("Degraded", "True", "there is no Secret shop-hub", WITHIN).await?;
     expect(shop.uids().await? == pods, || "a pod was restarted without an invitation".into())?;
-    invite(hub, "shop-hub", &["shop", "--push", "sales"]).await?;
+    chart::store_invitation(hub, "shop-hub", &format!("shop --push sales {PULL}")).await?;
     shop.wait_for_condition("Degraded", "False", "", WITHIN).await?;
     shop.wait_until_settled(2, WITHIN).await?;
     Ok(shop)
@@ -151,10 +112,6 @@ async fn become_copy(shop: &Cluster) -> Result<(), Failure> {
     shop.wait_until_settled(2, WITHIN).await?;
     let pods = serde_json::to_string(&shop.pods().await?)?;
     expect(!pods.contains("shop-hub"), || "a copy still mounts the invitation".into())
-}
-
-async fn edge_pods(hub: &Cluster) -> Result<Vec<Pod>, Failure> {
-    Ok(hub.of().list(&ListParams::default().labels(EDGES)).await?.items)
 }
 
 /// Waits until both Services and the edge of each machine return this value.
@@ -175,11 +132,4 @@ async fn read_everywhere(
     })
     .await?;
     Ok(took)
-}
-
-async fn expect_value(agent: &Agent, url: &str, value: &str) -> Result<(), Failure> {
-    let answer = agent.ask("GET", url, None, None).await?;
-    expect(answer.body.trim() == value, || {
-        format!("{url} returns {}: {}", answer.status, answer.body)
-    })
 }

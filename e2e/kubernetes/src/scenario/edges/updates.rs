@@ -1,0 +1,159 @@
+//! Updates of the chart: a bad one stops early, and a good one passes machines that cannot run an edge.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::WITHIN;
+use super::chart::{self, SOON, edge_pods, kubectl, until_all_answer};
+use crate::failure::{Failure, expect};
+use crate::kubernetes::{self, is_ready};
+use crate::scenario::Outcome;
+use crate::testbed::{Agent, Cluster, Testbed};
+use crate::wait::until;
+
+const PULL: &str = "--hub http://hub:8080 --pull config";
+const KEY: &str = "/kv/config/a?raw";
+/// Node objects without a kubelet, and their systems.
+const ABSENT: [(&str, &str); 2] = [("kvs-e2e-dead", "linux"), ("kvs-e2e-windows", "windows")];
+/// The machines that the chart updates at a time.
+const AT_A_TIME: usize = 2;
+/// Several periods of the readiness probe.
+const PROBED: Duration = Duration::from_secs(8);
+
+pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let agent = Agent::start(testbed, namespace).await?;
+    let hub = chart::start_plain_hub(testbed, namespace).await?;
+    hub.kvs(&["put", "config/a", "1"]).await?;
+    chart::invite(&hub, PULL).await?;
+    chart::install(&hub, &[]).await?;
+    until_all_answer(&hub, &agent, KEY, (200, "1")).await?;
+    let machines = edge_pods(&hub).await?.len();
+
+    let past_absent = update_past_absent_machines(&hub, machines).await;
+    remove_absent_machines(&hub).await?;
+    let folder = chart::host_path(&hub).await?;
+    let on_disk = machines.saturating_sub(AT_A_TIME);
+    let (new_folder, empty_dir) = (format!("{folder}-new"), String::new());
+    chart::check_steps([
+        ("a dead machine and one with Windows", past_absent),
+        (
+            "a wrong audience with a new hostPath",
+            break_update(&hub, &agent, &new_folder, on_disk).await,
+        ),
+        (
+            "a wrong audience without hostPath",
+            break_update(&hub, &agent, &empty_dir, machines).await,
+        ),
+        ("new prefixes while the hub is away", replace_prefixes_offline(&hub, &agent).await),
+    ])?;
+    Ok(format!(
+        "{machines} edges were updated past two absent machines, and bad updates stopped early"
+    ))
+}
+
+fn machine(pod: &Pod) -> Option<&str> {
+    pod.spec.as_ref()?.node_name.as_deref()
+}
+
+async fn update_past_absent_machines(hub: &Cluster, machines: usize) -> Result<(), Failure> {
+    let file = hub.testbed.folder(&hub.namespace)?.join("node.json");
+    for (name, system) in ABSENT {
+        let node = json!({
+            "apiVersion": "v1", "kind": "Node",
+            "metadata": { "name": name, "labels": { "kubernetes.io/os": system } },
+            "spec": { "taints": [{ "key": "kvs-e2e/absent", "effect": "NoSchedule" }] },
+        });
+        std::fs::write(&file, node.to_string())?;
+        kubectl(hub, &["apply", "-f", &file.display().to_string()]).await?;
+    }
+    let has_pod = async || Ok((edge_pods(hub).await?.len() > machines).then_some(()));
+    until("the dead machine has a pod", SOON, has_pod).await?;
+    chart::upgrade(hub, "podLabels.updated=yes").await?;
+    let are_updated = async || {
+        let pods = edge_pods(hub).await?;
+        let updated =
+            pods.iter().filter(|pod| is_ready(pod) && pod.labels().contains_key("updated"));
+        let updated = updated.count();
+        expect(updated == machines, || format!("{updated} of {machines} are updated")).map(Some)
+    };
+    until("all real machines are updated", WITHIN, are_updated).await?;
+    let wanted = ["get", "daemonset/config", "-o", "jsonpath={.status.desiredNumberScheduled}"];
+    let wanted = kubectl(hub, &wanted).await?;
+    expect(wanted == (machines + 1).to_string(), || {
+        format!("{wanted} machines are to run an edge, and only {} have Linux", machines + 1)
+    })
+}
+
+async fn remove_absent_machines(hub: &Cluster) -> Result<(), Failure> {
+    for (name, _) in ABSENT {
+        kubectl(hub, &["delete", "node", name, "--ignore-not-found"]).await?;
+    }
+    // No kubelet confirms the end of their pods.
+    for pod in edge_pods(hub).await? {
+        if machine(&pod).is_none_or(|at| ABSENT.iter().any(|(name, _)| at == *name)) {
+            kubectl(hub, &["delete", "pod", &pod.name_any(), "--force", "--ignore-not-found"])
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Rolls out pods that have no data and that the hub refuses, and takes that back. `serving` edges must remain.
+async fn break_update(
+    hub: &Cluster,
+    agent: &Agent,
+    host_path: &str,
+    serving: usize,
+) -> Result<(), Failure> {
+    chart::wait_for_rollout(hub).await?;
+    chart::upgrade(hub, &format!("hostPath={host_path},hub.audience=wrong,podLabels.bad=yes"))
+        .await?;
+    let stopped = check_stopped(hub, agent, serving).await;
+    let folder = chart::host_path(hub).await?;
+    chart::upgrade(hub, &format!("hostPath={folder},hub.audience=kvs,podLabels.bad=no")).await?;
+    stopped.and(chart::wait_for_rollout(hub).await)
+}
+
+async fn check_stopped(hub: &Cluster, agent: &Agent, serving: usize) -> Result<(), Failure> {
+    let is_bad = |pod: &Pod| pod.labels().get("bad").is_some_and(|value| value == "yes");
+    let refuses = async || {
+        let mut pods = edge_pods(hub).await?;
+        pods.retain(is_bad);
+        let Some(edge) = kubernetes::addresses(&pods).pop() else { return Ok(None) };
+        let answer = agent.ask("GET", &format!("{edge}/readyz"), None, None).await?;
+        expect(answer.status == 503 && answer.body.contains("first copy"), || format!("{answer:?}"))
+            .map(Some)
+    };
+    until("a pod without a copy says that it is not ready", SOON, refuses).await?;
+    stays(hub, |pods| {
+        let (bad, old): (Vec<Pod>, Vec<Pod>) = pods.into_iter().partition(is_bad);
+        expect(!bad.iter().any(is_ready), || "a pod without a copy is ready".into())?;
+        expect(bad.len() <= AT_A_TIME, || format!("the update reached {} machines", bad.len()))?;
+        let left = old.iter().filter(|pod| is_ready(pod)).count();
+        expect(left >= serving, || format!("only {left} edges still serve, and not {serving}"))
+    })
+    .await
+}
+
+/// Checks the pods again and again, for as long as a change of their readiness would take.
+async fn stays(
+    hub: &Cluster,
+    check: impl Fn(Vec<Pod>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let end = tokio::time::Instant::now() + PROBED;
+    let look = async || {
+        let checked = check(edge_pods(hub).await?);
+        Ok((checked.is_err() || tokio::time::Instant::now() >= end).then_some(checked))
+    };
+    until("the pods can be listed", SOON, look).await?.0
+}
+
+async fn replace_prefixes_offline(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
+    // Nothing listens on this port, so the hub is away for the edges.
+    chart::invite(hub, "--hub http://hub:8079 --pull other").await?;
+    until_all_answer(hub, agent, "/kv/other/a", (503, "")).await?;
+    stays(hub, |pods| expect(pods.iter().all(is_ready), || "an edge became unready".into())).await
+}
