@@ -4,11 +4,11 @@ use std::fs;
 
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 
-use super::{Hub, administrator, start_edge, until_error};
+use super::{Hub, start_edge, until_error};
 use crate::cli::accounts::pem;
 use crate::support::text;
 
-/// Restarts the hub with a new self-signed certificate, and returns that.
+/// Restarts the hub with a new self-signed certificate, and returns that. The hub may not serve yet.
 async fn restart_with_new_authority(mut hub: Hub) -> (Hub, String) {
     let names = [hub.proxy.address().ip().to_string()];
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
@@ -18,7 +18,7 @@ async fn restart_with_new_authority(mut hub: Hub) -> (Hub, String) {
     fs::write(hub.home.folder().join("tls.key"), key).unwrap();
     hub.process.stop().await;
     let home = hub.home.with_settings("tls: { cert_file: tls.crt, key_file: tls.key }\n");
-    (hub.process, hub.root) = (home.start_ready().await, administrator(&home));
+    hub.process = home.start();
     (hub, cert)
 }
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use kvs_client::{BatchItem, Client};
 
 use super::{AUTH, Hub, start_edge, until_error, until_status};
-use crate::support::{Home, Process, Site, http, json};
+use crate::support::{Home, Process, Site, all_ready, http, json};
 
 const CACHE: &str = "cache --pull config --shared";
 
@@ -22,8 +22,9 @@ async fn a_shared_edge_is_ready_from_its_first_copy_on() {
     assert!(answer.text().await.unwrap().contains("first copy"));
 
     let site = Site::new();
-    let [member] = site.cluster(&invitation);
-    member.start_ready().await.wait_until_ready().await;
+    let members = site.cluster::<2>(&invitation).map(|member| member.start());
+    all_ready(&members.each_ref()).await;
+    drop(members);
 
     hub.proxy.repair();
     edge.wait_until_ready().await;
