@@ -24,7 +24,7 @@ const MAX_FORMER_PREFIXES: usize = 100;
 
 /// A prefix that was pulled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FormerPrefix {
+pub(super) struct FormerPrefix {
     prefix: String,
     /// Earlier versions are copies.
     until: UnixMillis,
