@@ -138,8 +138,7 @@ async fn issue_by_new_authority(hub: &Cluster) -> Result<String, Failure> {
     let Cluster { testbed, namespace, .. } = hub;
     let authority = Authority::new(testbed, namespace, "authority").await?;
     authority.issue(testbed, namespace, "hub-tls", &[format!("hub.{namespace}.svc")]).await?;
-    let pem = kubectl(hub, &["get", "configmap", "authority", "-o", r"jsonpath={.data.ca\.crt}"]);
-    let pem = pem.await?;
+    let pem = authority.certificate()?;
     let patch = json!({ "stringData": { "ca.crt": pem } }).to_string();
     kubectl(hub, &["patch", "secret", "hub-tls", "--type", "merge", "-p", &patch]).await?;
     Ok(pem)
