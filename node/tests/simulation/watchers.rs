@@ -132,6 +132,7 @@ impl World {
             now,
             scan_keys: 7,
             shown: &shown,
+            evicting: None,
         };
         let mut stream = watcher.stream.take().filter(|stream| stream.log == log_of(&present));
         let shared = stream.as_mut().zip(watcher.position.as_mut()).and_then(|(stream, cursor)| {
