@@ -4,9 +4,9 @@ use super::Scenario;
 use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    memory, oidc, operators, orphaned, pages, pause, plan, policies, production, quickstart, quota,
-    rbac, resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade,
-    users, versions,
+    memory, oidc, operators, orphaned, pages, pause, plan, policies, production, quota, rbac,
+    resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users,
+    versions,
 };
 use crate::requirement::Requirement;
 
