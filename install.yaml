@@ -1402,7 +1402,7 @@ spec:
                     description: "Location of backups: a folder, or `s3://bucket/prefix` (see `backup_s3`). Default: backups in `data_dir`, which are lost with the disk."
                     type: string
                   block_cache:
-                    description: "Memory for data that was read from disk. Larger: fewer reads from disk. With `write_buffer`, `queue_size` and the digest tree, this is most of the memory of a node. Allowed: 8MiB to 1TiB."
+                    description: "Memory for data that was read from disk. Larger: fewer reads from disk. With `write_buffer`, `queue_size` and the digest tree, this is most of the memory of a node. The defaults of all three are smaller if the node has less than about 900 MiB, such as in a container with a memory limit. Allowed: 8MiB to 1TiB."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -1515,6 +1515,9 @@ spec:
                     x-kubernetes-validations:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
+                  join_only:
+                    description: "Prevents a new node from founding a cluster: it waits for a member to join. Otherwise, new nodes that reach only each other found a second cluster while all members of the first are unreachable. Reloaded without a restart."
+                    type: boolean
                   kubernetes:
                     description: |-
                       ServiceAccounts of a Kubernetes cluster as users. Their names are
@@ -2226,9 +2229,9 @@ spec:
                 - message: "spec.replicas cannot grow beyond 50: larger clusters are not tested"
                   rule: self <= 50 || self <= oldSelf
               resources:
-                description: >-
-                  CPU and memory of each pod. A node needs its `block_cache`, its `write_buffer`
-                  and about 100 MiB.
+                description: |-
+                  CPU and memory of each pod. A node can take about 550 MiB. With a memory limit below about 900 MiB, it makes its
+                  caches and buffers smaller, unless `config` sets them.
                 nullable: true
                 properties:
                   limits:
@@ -2418,9 +2421,9 @@ spec:
                     x-kubernetes-list-type: set
                   join:
                     default: false
-                    description: >-
-                      Copies the data from another site, and never starts an empty store. All sites
-                      but the first one need it.
+                    description: |-
+                      Copies the data from another site, and never starts an empty store. All sites but the first one need it,
+                      and the first one gets `config.join_only` instead.
                     type: boolean
                   links:
                     description: |-
@@ -2455,9 +2458,9 @@ spec:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: >-
-                          Annotations of the Service, such as options of the cloud provider's load
-                          balancer.
+                        description: |-
+                          Annotations of the Service, such as options of the cloud provider's load balancer. AWS's controller creates an
+                          internal one, unless `service.beta.kubernetes.io/aws-load-balancer-scheme` is `internet-facing`.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
@@ -2474,6 +2477,23 @@ spec:
                           rule: >-
                             self.all(k, !k.startsWith('kvs.kalzu.dev/') &&
                             !k.matches('^app[.]kubernetes[.]io/(name|instance|component|managed-by)$'))
+                      loadBalancerClass:
+                        description: |-
+                          The controller that provides the load balancer, such as `service.k8s.aws/nlb` (default: that of the cloud
+                          provider). Kubernetes cannot change it for an existing load balancer, so delete the Service after a change.
+                        maxLength: 317
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      nodePort:
+                        description: |-
+                          The port on every machine, from the range that your Kubernetes allows (default: any free one). With it, the
+                          address stays the same if the Service is created again.
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
                       type:
                         description: "`LoadBalancer`, `NodePort`, or `ClusterIP` behind a TCP proxy of your own."
                         enum:
@@ -2484,6 +2504,11 @@ spec:
                     required:
                     - type
                     type: object
+                    x-kubernetes-validations:
+                    - message: "spec.site.service.loadBalancerClass needs type: LoadBalancer"
+                      rule: "!has(self.loadBalancerClass) || self.type == 'LoadBalancer'"
+                    - message: "spec.site.service.nodePort needs type: NodePort or LoadBalancer"
+                      rule: "!has(self.nodePort) || self.type != 'ClusterIP'"
                 required:
                 - name
                 type: object
@@ -3445,8 +3470,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          A user of a KvsCluster. Deleting a KvsUser deletes the user that it created,
-          and its tokens.
+          A user of a KvsCluster. Deleting a KvsUser ends the access that it gave. The
+          user stays, and owns its keys again when the KvsUser returns.
         properties:
           spec:
             description: >-
@@ -3456,8 +3481,8 @@ spec:
               adopt:
                 default: false
                 description: |-
-                  Takes over an existing user with this name. Scopes and groups are replaced. The user stays when the
-                  `KvsUser` is deleted.
+                  Takes over an existing user with this name. Scopes and groups are replaced. The user keeps them when
+                  the `KvsUser` is deleted.
                 type: boolean
               cluster:
                 description: Name of the `KvsCluster` in this namespace.
@@ -3478,7 +3503,7 @@ spec:
                   rule: self.all(g, g.matches('^[!-~]+( [!-~]+)*(:\\S+( \\S+)*)?$'))
               ownerSite:
                 description: |-
-                  In a store with several sites: the site that creates, changes and deletes the user (default: the site
+                  In a store with several sites: the site that creates and changes the user (default: the site
                   without `spec.site.join`). The others only issue their own tokens.
                 maxLength: 32
                 minLength: 1
@@ -3534,8 +3559,9 @@ spec:
                 properties:
                   secretName:
                     description: |-
-                      Name of the Secret, which must not exist yet. It gets the keys `token`, and `url` with the address of
-                      the cluster.
+                      Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
+                      cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
+                      `KVS_SECRET_URL` and `KVS_SECRET_CA`.
                     maxLength: 253
                     minLength: 1
                     type: string
