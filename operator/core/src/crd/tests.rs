@@ -241,7 +241,7 @@ fn every_rule_has_a_test() {
     // patterns.
     let mut schema = schema();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 111);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 113);
 }
 
 #[test]
@@ -291,6 +291,8 @@ fn the_name_addresses_and_networks_of_a_site_are_validated() {
     for (name, says) in [("a b", "name of an annotation"), ("kvs.kalzu.dev/a", "operator")] {
         check(site("service", json!({ "type": "NodePort", "annotations": { name: "x" } })), says);
     }
+    check(site("service", json!({ "type": "NodePort", "loadBalancerClass": "lb" })), "needs type");
+    check(site("service", json!({ "type": "ClusterIP", "nodePort": 30_981 })), "needs type");
     for wrong in ["iad", "iad:0", "iad:65536", "https://iad:9081", "fd00::1:9081"] {
         check(site("links", json!([wrong])), "a host and a port");
         check(site("address", json!(wrong)), "a host and a port");
