@@ -30,3 +30,14 @@ impl<E: std::error::Error> From<E> for Failure {
 pub(crate) fn expect(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Failure> {
     if holds { Ok(()) } else { Err(Failure::new(otherwise())) }
 }
+
+/// Names every step that has failed, so that one run shows them all.
+pub(crate) fn check_steps<const N: usize>(
+    steps: [(&str, Result<(), Failure>); N],
+) -> Result<(), Failure> {
+    let failed = |(step, result): (&str, Result<(), Failure>)| {
+        result.err().map(|failure| format!("{step}: {failure}"))
+    };
+    let failures: Vec<String> = steps.into_iter().filter_map(failed).collect();
+    expect(failures.is_empty(), || failures.join("\n"))
+}

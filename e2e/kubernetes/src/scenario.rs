@@ -24,6 +24,7 @@ mod ipv6;
 mod lost;
 mod memory;
 mod oidc;
+mod one_secret;
 mod operators;
 mod orphaned;
 mod pages;

@@ -4,9 +4,9 @@ use super::Scenario;
 use super::{
     accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
     expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    memory, oidc, operators, orphaned, pages, pause, plan, policies, production, quota, rbac,
-    resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade, users,
-    versions,
+    memory, oidc, one_secret, operators, orphaned, pages, pause, plan, policies, production, quota,
+    rbac, resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade,
+    users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -435,6 +435,14 @@ pub(super) static ALL: &[Scenario] = &[
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::reinstall(testbed, namespace)),
+    },
+    Scenario {
+        name: "one-secret",
+        criteria: "`kvs` needs only the Secret of a KvsUser, mounted or with envFrom; a running command follows when TLS is \
+                   turned on and when the authority is renewed",
+        gate: false,
+        requires: &[],
+        run: |testbed, namespace| Box::pin(one_secret::run(testbed, namespace)),
     },
     Scenario {
         name: "site-users",

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::Testbed;
+use super::{Cluster, Testbed};
 use crate::failure::Failure;
 use crate::{kubernetes, machine};
 
@@ -68,6 +68,20 @@ impl Authority {
             },
         });
         Ok(kubernetes::apply_object(&testbed.client, namespace, &object).await?)
+    }
+
+    /// Gives a cluster the Secret `NAME-tls` from a new CA, with `ca.crt` as cert-manager adds it. Returns that certificate.
+    pub(crate) async fn replace_for(cluster: &Cluster) -> Result<String, Failure> {
+        let Cluster { testbed, namespace, name } = cluster;
+        let (authority, secret) =
+            (Self::new(testbed, namespace, "authority").await?, format!("{name}-tls"));
+        authority.issue(testbed, namespace, &secret, &[format!("{name}.{namespace}.svc")]).await?;
+        let pem = authority.certificate()?;
+        let patch = json!({ "stringData": { "ca.crt": pem } }).to_string();
+        testbed
+            .kubectl(&["-n", namespace, "patch", "secret", &secret, "--type=merge", "-p", &patch])
+            .await?;
+        Ok(pem)
     }
 
     /// The CA's own certificate.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::WITHIN;
 use super::chart::{self, EDGES, INVITATION, SOON, kubectl, until_all_answer};
-use crate::failure::{Failure, expect};
+use crate::failure::{Failure, check_steps, expect};
 use crate::kubernetes;
 use crate::scenario::Outcome;
 use crate::testbed::{Agent, Authority, Cluster, Testbed};
@@ -33,7 +33,7 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
     chart::invite(&hub, NARROW).await?;
     chart::install(&hub, &["--set", &format!("hub.connectionSecret={USER_SECRET}")]).await?;
     until_all_answer(&hub, &agent, "/kv/flags/a?raw", (200, "first")).await?;
-    chart::check_steps([
+    check_steps([
         ("a token for the hub", read_with_tokens(&hub, &agent).await),
         ("an empty invitation", start_with_empty_invitation(&hub, &agent).await),
         ("changed prefixes", change_prefixes(&hub, &agent).await),
@@ -118,28 +118,17 @@ async fn change_prefixes(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
 
 async fn change_authority(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
     chart::invite(hub, &format!("{NARROW} {FILES}")).await?;
-    issue_by_new_authority(hub).await?;
+    Authority::replace_for(hub).await?;
     hub.change_spec(json!({ "tls": { "mode": "Secret", "secretName": "hub-tls" } })).await?;
     hub.wait_until_settled(1, WITHIN).await?;
     user_secret(hub, "url", |url| url.starts_with("https:")).await?;
     put(hub, "config/web/a", "encrypted").await?;
     until_all_answer(hub, agent, WEB, (200, "encrypted")).await?;
 
-    let authority = issue_by_new_authority(hub).await?;
+    let authority = Authority::replace_for(hub).await?;
     // Open connections would hide the change.
     kubectl(hub, &["delete", "pod", "hub-0"]).await?;
     user_secret(hub, "ca.crt", |pem| pem.trim() == authority.trim()).await?;
     put(hub, "config/web/a", "renewed").await?;
     until_all_answer(hub, agent, WEB, (200, "renewed")).await
-}
-
-/// Gives the hub a Secret like those of cert-manager, and returns the certificate of its authority.
-async fn issue_by_new_authority(hub: &Cluster) -> Result<String, Failure> {
-    let Cluster { testbed, namespace, .. } = hub;
-    let authority = Authority::new(testbed, namespace, "authority").await?;
-    authority.issue(testbed, namespace, "hub-tls", &[format!("hub.{namespace}.svc")]).await?;
-    let pem = authority.certificate()?;
-    let patch = json!({ "stringData": { "ca.crt": pem } }).to_string();
-    kubectl(hub, &["patch", "secret", "hub-tls", "--type", "merge", "-p", &patch]).await?;
-    Ok(pem)
 }

@@ -132,14 +132,3 @@ pub(super) async fn expect_value(agent: &Agent, url: &str, value: &str) -> Resul
         format!("{url} returns {}: {}", answer.status, answer.body)
     })
 }
-
-/// Names every step that has failed, so that one run shows them all.
-pub(super) fn check_steps<const N: usize>(
-    steps: [(&str, Result<(), Failure>); N],
-) -> Result<(), Failure> {
-    let failed = |(step, result): (&str, Result<(), Failure>)| {
-        result.err().map(|failure| format!("{step}: {failure}"))
-    };
-    let failures: Vec<String> = steps.into_iter().filter_map(failed).collect();
-    expect(failures.is_empty(), || failures.join("\n"))
-}

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::WITHIN;
 use super::chart::{self, SOON, edge_pods, kubectl, until_all_answer};
-use crate::failure::{Failure, expect};
+use crate::failure::{Failure, check_steps, expect};
 use crate::kubernetes::{self, is_ready};
 use crate::scenario::Outcome;
 use crate::testbed::{Agent, Cluster, Testbed};
@@ -37,7 +37,7 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
     let folder = chart::host_path(&hub).await?;
     let on_disk = machines.saturating_sub(AT_A_TIME);
     let (new_folder, empty_dir) = (format!("{folder}-new"), String::new());
-    chart::check_steps([
+    check_steps([
         ("a dead machine and one with Windows", past_absent),
         (
             "a wrong audience with a new hostPath",
