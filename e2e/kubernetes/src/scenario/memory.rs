@@ -60,7 +60,8 @@ fn write_values(path: &Path, prefix: &str, count: usize, bytes: usize) -> Result
 
 /// Runs a script in which `$kvs` is the command in the pod, and `$1` the file.
 async fn shell(cluster: &Cluster, script: &str, file: &Path) -> Outcome {
-    let kvs = format!("kubectl -n {} exec -i db-0 -- kvs", cluster.namespace);
+    // If the container is killed, kubectl may keep waiting to send its input.
+    let kvs = format!("timeout 5m kubectl -n {} exec -i db-0 -- kvs", cluster.namespace);
     let script = format!("set -o pipefail; kvs='{kvs}'; {script}");
     machine::run(Path::new("bash"), &["-c", &script, "bash", &file.to_string_lossy()]).await
 }
