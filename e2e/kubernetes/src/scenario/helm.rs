@@ -48,7 +48,8 @@ const CLUSTERS: &[&str] = &[
     "identitySecret=mine,caConfigMap=authority,bootstrap.fromBackup.target=s3://backups/db,\
      bootstrap.fromBackup.name=kvs-0190b6f24c1e-20261123T030000000Z,bootstrap.fromBackup.secretName=key",
     "identitySecret=mine,site.name=iad,site.join=true,site.links[0]=fra:9081,site.address=iad:9081,\
-     site.allowedNetworks[0]=10.0.0.0/8,site.service.type=LoadBalancer,site.service.annotations.note=b",
+     site.allowedNetworks[0]=10.0.0.0/8,site.service.type=LoadBalancer,site.service.annotations.note=b,\
+     site.service.loadBalancerClass=example.org/lb,site.service.nodePort=30981",
     "rollout.canary=1,rollout.timeoutMinutes=30,rotation=2",
     "resources.requests.memory=1Gi,resources.limits.cpu=2,nodeSelector.disk=fast,podLabels.team=a,podAnnotations.note=b",
     "labels.team=a,annotations.note=b,global.region=here",
