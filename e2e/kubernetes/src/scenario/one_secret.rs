@@ -23,9 +23,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let user = kubernetes::resource("KvsUser", "cart", &user);
     kubernetes::apply_object(&testbed.client, namespace, &user).await?;
     kubectl(&cluster, &["wait", "--for=condition=Ready", "kvsuser/cart"]).await?;
-    cluster.kvs(&["put", "shop/theme", "--text", "first"]).await?;
+    cluster.kvs(&["put", "shop/theme", r#""first""#]).await?;
     let mount = json!([{ "name": "kvs", "mountPath": "/var/run/kvs" }]);
-    start(&cluster, "watch", &["watch", "shop"], ("volumeMounts", &mount)).await?;
+    start(&cluster, "watch", &["watch", "shop", "--json"], ("volumeMounts", &mount)).await?;
     let env_from = json!([{ "secretRef": { "name": SECRET } }]);
     let (mounted, variables) = (("volumeMounts", &mount), ("envFrom", &env_from));
     check_steps([
@@ -92,7 +92,8 @@ async fn read_once(
 async fn watch_sees(cluster: &Cluster, value: &str) -> Result<Duration, Failure> {
     let began = Instant::now();
     cluster.wait_until_settled(1, WITHIN).await?;
-    let put = async || cluster.kvs(&["put", "shop/theme", "--text", value]).await.map(Some);
+    let text = json!(value).to_string();
+    let put = async || cluster.kvs(&["put", "shop/theme", &text]).await.map(Some);
     until("the node accepts a write", WITHIN, put).await?;
     until(&format!("`kvs watch` prints {value}"), WITHIN, async || {
         // A change of a pod makes its kubelet update the files at once.
