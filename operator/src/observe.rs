@@ -245,13 +245,19 @@ fn observe_keyring(secret: &Secret, file: &ClusterFile) -> ObservedKeyring {
 
 /// The Secret in `spec.identitySecret` is never created by the operator.
 fn missing_cluster_file(builder: &ResourceBuilder<'_>) -> ClusterFileState {
-    match &builder.cluster.spec.identity_secret {
-        None => ClusterFileState::Absent,
-        Some(name) => ClusterFileState::Unusable(format!(
-            "there is no Secret {name}, which spec.identitySecret names; `kvs cluster new` creates a \
-             cluster file, to store under the key {CLUSTER_FILE}"
-        )),
-    }
+    let spec = &builder.cluster.spec;
+    let Some(name) = &spec.identity_secret else { return ClusterFileState::Absent };
+    let is_new_store = !spec.config.is_join_only()
+        && builder.names.joined_site.is_none()
+        && spec.bootstrap.is_none();
+    let source = if is_new_store {
+        "`kvs cluster new` creates a cluster file"
+    } else {
+        "it needs the cluster file of the existing store, from your copy or from another site"
+    };
+    ClusterFileState::Unusable(format!(
+        "there is no Secret {name}, which spec.identitySecret names; {source}, to store under the key {CLUSTER_FILE}"
+    ))
 }
 
 fn observe_set(set: &StatefulSet) -> ObservedStatefulSet {

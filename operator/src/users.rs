@@ -144,7 +144,7 @@ impl UserReconciler<'_> {
                 }
             }
             if user::is_deleting(self.user) {
-                all_tokens = account::all_tokens(cluster_handle, &name).await?;
+                all_tokens = account::all_tokens(&node, &name).await?;
             }
         }
         let url = cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode);
@@ -218,7 +218,8 @@ impl UserReconciler<'_> {
         snapshot: &UserSnapshot<'_>,
     ) -> Result<(), UserStepError> {
         let name = user::name(self.user);
-        let id = snapshot.observed.account.as_ref().map(|account| account.id).unwrap_or_default();
+        let account = snapshot.observed.account.as_ref();
+        let id = account.map(|account| account.id).unwrap_or_default();
         match step {
             UserStep::RecordOwnership(mark) => self.record_ownership(mark).await?,
             UserStep::CreateUser(scopes) => account::create(&snapshot.node, &name, scopes).await?,
@@ -227,6 +228,15 @@ impl UserReconciler<'_> {
             }
             UserStep::LeaveGroup(group) => account::leave(&snapshot.node, &name, group).await?,
             UserStep::JoinGroup(group) => account::join(&snapshot.node, &name, group).await?,
+            UserStep::SetPermissions(scopes, groups) => {
+                account::set_scopes(&snapshot.node, &name, scopes).await?;
+                for group in account.map_or(&[][..], |account| &account.groups) {
+                    account::leave(&snapshot.node, &name, group).await?;
+                }
+                for group in groups {
+                    account::join(&snapshot.node, &name, group).await?;
+                }
+            }
             UserStep::Record(record) => {
                 account::create_group(&snapshot.node, record.group(self.user, id)).await?;
             }
@@ -237,7 +247,7 @@ impl UserReconciler<'_> {
                 self.patch(json!({ "annotations": { ISSUED: issued.to_string() } })).await?;
             }
             UserStep::RevokeTokens(ids) => {
-                account::revoke_everywhere(snapshot.cluster_handle, ids).await?;
+                account::revoke_everywhere(snapshot.cluster_handle, &snapshot.node, ids).await?;
             }
             UserStep::IssueToken => self.issue_token(&name, snapshot).await?,
             UserStep::RemoveFinalizer => {}

@@ -62,12 +62,6 @@ impl ObservedUser {
     fn used_here(&self) -> Option<Record> {
         self.site.clone().map(Record::UsedAt)
     }
-
-    /// Whether this site decides about scopes and groups. While the owner site has no `KvsUser`, one of the others does.
-    fn may_change(&self, account: &Account) -> bool {
-        let is_first = account.sites().next() == self.site.as_deref();
-        self.is_owner_site || account.has(&Record::Released) && is_first
-    }
 }
 
 /// How a cluster is configured to verify the tokens of a `KvsUser`.
@@ -115,12 +109,18 @@ impl Account {
         self.records.contains(record)
     }
 
-    /// The sites beside the owner that use it, by name.
-    fn sites(&self) -> impl Iterator<Item = &str> {
-        self.records.iter().filter_map(|record| match record {
-            Record::UsedAt(site) => Some(site.as_str()),
-            Record::Owned | Record::Released => None,
-        })
+    /// Whether a site beside the owner has a `KvsUser` for it.
+    fn is_used_elsewhere(&self) -> bool {
+        self.records.iter().any(|record| matches!(record, Record::UsedAt(_)))
+    }
+
+    const fn has_permissions(&self) -> bool {
+        !self.scopes.is_empty() || !self.groups.is_empty()
+    }
+
+    /// Whether the next `KvsUser` takes it over. If it has permissions that no site needs, a person has done so.
+    fn is_vacant(&self) -> bool {
+        self.has(&Record::Released) && (!self.has_permissions() || self.is_used_elsewhere())
     }
 }
 
@@ -220,7 +220,7 @@ fn owner_of(user: &KvsUser, account: &Account) -> Option<Ownership> {
     // Earlier operators recorded an adopted user like a created one.
     let is_older = Some(time(account.created)) < user.metadata.creation_timestamp;
     match ownership(user) {
-        _ if account.has(&Record::Owned) || account.has(&Record::Released) => Some(created),
+        _ if account.has(&Record::Owned) || account.is_vacant() => Some(created),
         Some(mark) if mark == created && user.spec.adopt && is_older => Some(adopted),
         Some(mark) if mark == created || mark == adopted => Some(mark),
         Some(Ownership::CreatedSince(at)) if account.created >= at => Some(created),
@@ -240,7 +240,7 @@ fn update_records(
     if owns && !account.has(&Record::Owned) {
         return Some(UserStep::Record(Record::Owned));
     }
-    if owns && account.has(&Record::Released) {
+    if observed.is_owner_site && account.has(&Record::Released) {
         return Some(UserStep::Unrecord(Record::Released));
     }
     match observed.used_here() {
@@ -270,7 +270,17 @@ fn update_account(
     let needs_token = user.spec.token.is_some()
         && observed.secret != SecretState::Foreign
         && needs_new_token(observed, account);
-    if !observed.may_change(account) && (!has_scopes || has != wanted) {
+    let differs = !has_scopes || has != wanted;
+    // Another site never changes permissions that exist: the owner may have narrowed them before its `KvsUser` was deleted.
+    let may_restore = if observed.is_owner_site {
+        !has_scopes
+    } else {
+        differs && account.has(&Record::Released)
+    };
+    if may_restore && !account.has_permissions() {
+        return UserDecision::Run(UserStep::SetPermissions(scopes, user.spec.groups.clone()));
+    }
+    if !observed.is_owner_site && differs {
         // A token is renewed during a partition, but the first one waits for the right permissions.
         return if needs_token && observed.secret != SecretState::Absent {
             UserDecision::Run(UserStep::IssueToken)
@@ -431,6 +441,8 @@ pub enum UserStep {
     JoinGroup(String),
     Record(Record),
     Unrecord(Record),
+    /// Replaces scopes and groups in one step, so that no other site finds only one of them changed.
+    SetPermissions(Vec<String>, Vec<String>),
     /// Writes the annotation [`ISSUED`].
     RecordTokens(IssuedTokens),
     RevokeTokens(BTreeSet<Uuid>),
@@ -449,6 +461,10 @@ impl fmt::Display for UserStep {
             Self::JoinGroup(group) => write!(f, "add it to group {group}"),
             Self::Record(record) => write!(f, "record that {record}"),
             Self::Unrecord(record) => write!(f, "remove the record that {record}"),
+            Self::SetPermissions(scopes, groups) if scopes.is_empty() && groups.is_empty() => {
+                f.write_str("remove its scopes and groups")
+            }
+            Self::SetPermissions(..) => f.write_str("set its scopes and groups"),
             Self::RecordTokens(_) => f.write_str("record the token"),
             Self::RevokeTokens(_) => f.write_str("revoke its tokens"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer"),

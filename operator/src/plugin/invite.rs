@@ -79,6 +79,15 @@ impl Invite {
         if self.reverse {
             // The output usually goes into a pipe, where nobody reads a comment.
             writeln!(io::stderr(), "{}", describe_access(&site))?;
+            if site
+                .service
+                .as_ref()
+                .is_some_and(|it| it.load_balancer_class.is_some() || !it.annotations.is_empty())
+            {
+                let advice = "It has the class and the annotations of this site's load balancer. Edit those that do not \
+                              apply there, such as a fixed address or subnets.";
+                writeln!(io::stderr(), "{advice}")?;
+            }
         }
         writeln!(out, "# Keep this secret: anyone who has it can read and change all data.")?;
         for object in manifests(&cluster, &site, &file) {
@@ -169,8 +178,9 @@ fn manifests(cluster: &KvsCluster, site: &Site, file: &ClusterFile) -> [Value; 2
     // If the manifests are applied in the wrong place, they must not replace the Secret of a cluster there.
     let secret = format!("{}.{}", Names::of(cluster).identity_secret(), site.name);
     let mut own = cluster.spec.clone();
-    // Backups need credentials of their own, and each Kubernetes has its own issuer.
-    own.config.0.retain(|name, _| !name.starts_with("backup_"));
+    // Backups need credentials of their own, and each Kubernetes has its own issuer. `site.join` includes `join_only`,
+    // which earlier operators refuse.
+    own.config.0.retain(|name, _| !name.starts_with("backup_") && name != "join_only");
     if let Some(Value::Object(kubernetes)) = own.config.0.get_mut("kubernetes") {
         kubernetes.remove("issuer");
     }
@@ -201,7 +211,7 @@ mod tests {
             "site": { "name": "fra" }, "replicas": 5, "rotation": 2, "fenced": [1],
             "storage": { "size": "1Gi", "storageClassName": "gp3" },
             "tls": { "mode": "Secret", "secretName": "web" },
-            "config": { "backup_target": "s3://b", "kubernetes": { "audience": "kvs", "issuer": "https://fra" } },
+            "config": { "backup_target": "s3://b", "join_only": true, "kubernetes": { "audience": "kvs", "issuer": "https://fra" } },
         });
         KvsCluster::new("db", serde_json::from_value(spec).unwrap())
     }

@@ -56,33 +56,38 @@ pub(crate) async fn token(
     Ok(None)
 }
 
-/// The ids of the tokens of a user that any node accepts.
-pub(super) async fn all_tokens(
-    cluster_handle: &ClusterHandle,
-    name: &str,
-) -> Result<BTreeSet<Uuid>, ApiError> {
-    let mut ids = BTreeSet::new();
+/// The ids of the valid tokens of a user.
+pub(super) async fn all_tokens(node: &NodeApi<'_>, name: &str) -> Result<BTreeSet<Uuid>, ApiError> {
     let first = format!("/api/tokens?user={}", encoded(name));
-    for (node, _) in serving(cluster_handle) {
-        let mut next = Some(first.clone());
-        while let Some(path) = next.take() {
-            let Some(page) = node.get::<Page<Token>>(&path).await? else { break };
-            ids.extend(page.items.iter().map(|token| token.id));
-            next = page.next.map(|cursor| format!("{first}&after={}", encoded(&cursor)));
-        }
+    let (mut ids, mut next) = (BTreeSet::new(), Some(first.clone()));
+    while let Some(path) = next.take() {
+        let Some(page) = node.get::<Page<Token>>(&path).await? else { break };
+        ids.extend(page.items.iter().map(|token| token.id));
+        next = page.next.map(|cursor| format!("{first}&after={}", encoded(&cursor)));
     }
     Ok(ids)
 }
 
-/// Tells each node, since one that is cut off from the others would keep accepting the tokens.
+/// Revokes tokens at one node. The others are told too, in case they are cut off from it, but a fault of theirs stops nothing.
 pub(super) async fn revoke_everywhere(
     cluster_handle: &ClusterHandle,
+    first: &NodeApi<'_>,
     ids: &BTreeSet<Uuid>,
 ) -> Result<(), ApiError> {
+    revoke_all(first, ids).await?;
     for (node, _) in serving(cluster_handle) {
-        for id in ids {
-            revoke(&node, *id).await?;
+        if node.id() != first.id()
+            && let Err(error) = revoke_all(&node, ids).await
+        {
+            tracing::debug!(node = %node.id(), %error, "a node learns of a revocation only from its peers");
         }
+    }
+    Ok(())
+}
+
+async fn revoke_all(node: &NodeApi<'_>, ids: &BTreeSet<Uuid>) -> Result<(), ApiError> {
+    for id in ids {
+        revoke(node, *id).await?;
     }
     Ok(())
 }

@@ -31,13 +31,18 @@ pub(super) fn next(
     let is_released = account.has(&Record::Released);
     // This comes before the release, after which another `KvsUser` may take the user over.
     if (owns || is_released)
-        && account.sites().next().is_none()
+        && !account.is_used_elsewhere()
         && let Some(step) = remove_access(observed, account)
     {
         return step;
     }
     if owns && !is_released {
         return UserStep::Record(Record::Released);
+    }
+    // Otherwise this `KvsUser` would release the user again after another one has taken it over.
+    let adopted = Ownership::Adopted(account.id);
+    if owns && super::ownership(user) != Some(adopted) {
+        return UserStep::RecordOwnership(adopted);
     }
     if owns && account.has(&Record::Owned) {
         return UserStep::Unrecord(Record::Owned);
@@ -47,11 +52,8 @@ pub(super) fn next(
 
 /// Tokens without rights are revoked too, because the next `KvsUser` would give them rights again.
 fn remove_access(observed: &ObservedUser, account: &Account) -> Option<UserStep> {
-    if !account.scopes.is_empty() {
-        return Some(UserStep::SetScopes(Vec::new()));
-    }
-    if let Some(group) = account.groups.first() {
-        return Some(UserStep::LeaveGroup(group.clone()));
+    if account.has_permissions() {
+        return Some(UserStep::SetPermissions(Vec::new(), Vec::new()));
     }
     (!observed.all_tokens.is_empty()).then(|| UserStep::RevokeTokens(observed.all_tokens.clone()))
 }

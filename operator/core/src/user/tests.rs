@@ -148,7 +148,7 @@ fn removed_finalizer_is_restored() {
 
 #[test]
 fn only_own_user_loses_its_permissions() {
-    let (strip, release) = ("remove its scopes", "remove the finalizer");
+    let (strip, release) = ("remove its scopes and groups", "remove the finalizer");
     let account = |id, created| Account { scopes: vec!["read".into()], ..account(id, created) };
     for (mark, account, does) in [
         (IS, Some(account(ID, 1)), strip),

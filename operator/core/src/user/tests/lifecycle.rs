@@ -100,8 +100,10 @@ impl World {
                 *none = Some(Account { scopes, ..account(id, now.0) });
             }
             (UserStep::SetScopes(scopes), Some(account)) => account.scopes = scopes,
+            (UserStep::SetPermissions(scopes, groups), Some(account)) => {
+                (account.scopes, account.groups) = (scopes, groups);
+            }
             (UserStep::JoinGroup(group), Some(account)) => account.groups.push(group),
-            (UserStep::LeaveGroup(_), Some(account)) => account.groups.clear(),
             (UserStep::Record(record), Some(account)) => {
                 assert!(self.groups.insert(record.group(user, account.id)));
             }
@@ -175,6 +177,53 @@ fn a_deletion_revokes_the_replaced_tokens_of_its_site_and_none_of_another() {
         let issuers: Vec<&str> = world.tokens.values().map(|(_, site)| *site).collect();
         assert_eq!(issuers, [other; 2]);
     }
+}
+
+#[test]
+fn a_deletion_at_the_owner_does_not_let_another_site_widen_the_permissions() {
+    let mut world = World::default();
+    for site in [OWNER, "iad"] {
+        world.apply(site, "cart");
+    }
+    world.settle();
+    world.manifests.get_mut("iad").unwrap().user.spec.scopes = vec!["*".into()];
+    world.delete(OWNER);
+    world.settle();
+    assert!(world.serves("iad"));
+}
+
+#[test]
+fn a_deleted_kvs_user_leaves_its_successor_alone() {
+    let mut world = World::default();
+    world.apply(OWNER, "cart");
+    world.settle();
+    world.delete(OWNER);
+    while world.decide(OWNER) != Some(UserDecision::Run(UserStep::RemoveFinalizer)) {
+        world.step(OWNER);
+    }
+    let deleted = world.manifests.remove(OWNER).unwrap();
+    world.apply(OWNER, "cart-v2");
+    world.settle();
+    world.manifests.insert(OWNER, deleted);
+    assert_eq!(world.decide(OWNER), Some(UserDecision::Run(UserStep::RemoveFinalizer)));
+}
+
+#[test]
+fn a_released_user_that_a_person_has_given_scopes_is_only_adopted() {
+    let mut world = World::default();
+    world.apply(OWNER, "cart");
+    world.settle();
+    world.delete(OWNER);
+    world.settle();
+    world.account.as_mut().unwrap().scopes = vec!["write".into()];
+    world.apply(OWNER, "cart");
+    let Some(UserDecision::Report(ready)) = world.decide(OWNER) else { panic!("it is taken over") };
+    assert_eq!(ready.reason, "UserTaken");
+    world.manifests.get_mut(OWNER).unwrap().user.spec.adopt = true;
+    world.settle();
+    world.delete(OWNER);
+    world.settle();
+    assert!(world.has_permissions());
 }
 
 #[test]
