@@ -25,7 +25,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     kubectl(&cluster, &["wait", "--for=condition=Ready", "kvsuser/cart"]).await?;
     cluster.kvs(&["put", "shop/theme", r#""first""#]).await?;
     let mount = json!([{ "name": "kvs", "mountPath": "/var/run/kvs" }]);
-    start(&cluster, "watch", &["watch", "shop", "--json"], ("volumeMounts", &mount)).await?;
+    start(&cluster, "watch", &["watch", "shop", "--values"], ("volumeMounts", &mount)).await?;
     let env_from = json!([{ "secretRef": { "name": SECRET } }]);
     let (mounted, variables) = (("volumeMounts", &mount), ("envFrom", &env_from));
     check_steps([
