@@ -34,18 +34,20 @@ impl Effective {
         let settings = &mut self.settings;
         let share = limit.saturating_sub(RESERVED_BYTES) / 5 * 3;
         let mut room = share.saturating_sub(settings.digest_bytes());
-        // The least that the settings allow.
+        let usual = Settings::default();
+        // Each with its default, and the least that the settings allow.
         let sizes = [
-            (&mut settings.block_cache, Size::mib(8)),
-            (&mut settings.write_buffer, Size::mib(4)),
-            (&mut settings.queue_size, settings.limits.batch_size),
+            (&mut settings.block_cache, usual.block_cache, Size::mib(8)),
+            (&mut settings.write_buffer, usual.write_buffer, Size::mib(4)),
+            (&mut settings.queue_size, usual.queue_size, settings.limits.batch_size),
         ];
         let mut defaults = Vec::new();
-        for ((size, least), is_default) in sizes.into_iter().zip(is_default) {
+        for ((size, usual, least), is_default) in sizes.into_iter().zip(is_default) {
             if is_default {
                 defaults.push((size, least));
             } else {
-                room = room.saturating_sub(size.as_bytes());
+                // Whoever gives most of a large limit to the cache does not want the smallest buffers for it.
+                room = room.saturating_sub(size.as_bytes().min(usual.as_bytes()));
             }
         }
         let wanted: u64 = defaults.iter().map(|(size, _)| size.as_bytes()).sum();

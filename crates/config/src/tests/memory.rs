@@ -22,6 +22,7 @@ fn defaults_shrink_with_the_limit_and_never_grow() {
 #[test]
 fn a_setting_keeps_its_value_and_leaves_less_for_the_others() {
     assert_eq!(fitted("block_cache: 256MiB", 256), [256, 4, 16]);
+    assert_eq!(fitted("block_cache: 1GiB", 1_536), [1_024, 128, 64]);
     assert_eq!(fitted("block_cache: 10MiB", 256), [10, 29, 16]);
     assert_eq!(fitted("limits: {batch_size: 48MiB}", 256), [31, 15, 48]);
     assert_eq!(fitted("block_cache: 1GiB\nwrite_buffer: 1GiB\nqueue_size: 1GiB", 256), [1_024; 3]);
