@@ -28,6 +28,8 @@ use kvs_cli::{
 };
 use kvs_system::config::Environment;
 
+pub use self::arguments::with_run;
+
 /// Kalzu KVS, a replicated key-value store.
 #[derive(Debug, Parser)]
 #[command(

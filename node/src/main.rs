@@ -4,6 +4,8 @@ use std::env;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
+use tokio::signal::unix::{SignalKind, signal};
+
 /// Requests allocate small pieces all the time and free them on other threads: in the system's
 /// allocator they spent a tenth of a read.
 #[global_allocator]
@@ -28,16 +30,25 @@ fn main() -> ExitCode {
 /// The allocator reads its variables before `main`, and changing its options later requires unsafe code. So the process replaces
 /// itself by one with the variable. Other commands need little memory, and some would pass the variable on to a user's program.
 fn return_memory_at_once_if_scarce() {
-    let mut arguments = env::args_os();
-    let (Some(name), Some(command)) = (arguments.next(), arguments.next()) else { return };
-    let moves_values = matches!(command.to_str(), Some("run" | "import" | "export"));
+    let arguments = kvs_node::commands::with_run(env::args_os().collect());
+    let [name, rest @ ..] = arguments.as_slice() else { return };
+    let command = rest.first().and_then(|command| command.to_str());
+    let moves_values = matches!(command, Some("run" | "import" | "export"));
     if moves_values
         && env::var_os(PURGE_DELAY).is_none()
         && kvs_system::memory::limit().is_some_and(|limit| limit < SCARCE_BYTES)
         && let Ok(program) = env::current_exe()
     {
-        let mut again = Command::new(program);
-        // If that fails, this process goes on, and only needs more memory.
-        let _ = again.arg0(name).arg(command).args(arguments).env(PURGE_DELAY, "0").exec();
+        // If that fails, this process goes on, and needs more memory.
+        let _ = Command::new(program).arg0(name).args(rest).env(PURGE_DELAY, "0").exec();
+        survive_closed_connections();
+    }
+}
+
+/// The attempt to execute a program has made `SIGPIPE` fatal. Tokio's handler of a signal outlasts its runtime.
+fn survive_closed_connections() {
+    if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() {
+        let _entered = runtime.enter();
+        let _ = signal(SignalKind::pipe());
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn program() -> Command {
 }
 
 /// Inserts `run` before a configuration file, `run config.yaml` if there are no arguments, and replaces `version`.
-fn with_run(mut arguments: Vec<OsString>) -> Vec<OsString> {
+pub fn with_run(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if let [_program, word] = arguments.as_mut_slice()
         && word == "version"
     {

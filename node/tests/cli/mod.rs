@@ -12,6 +12,7 @@ mod edges;
 mod growth;
 mod hidden_keys;
 mod import;
+mod memory;
 mod merge;
 mod nearby;
 mod offline;
