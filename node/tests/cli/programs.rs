@@ -221,6 +221,23 @@ fn a_new_token_is_read_from_its_file_once_the_old_one_is_refused() {
 }
 
 #[test]
+fn a_new_cause_of_an_outage_is_reported_too() {
+    let machine = Machine::new();
+    let address = machine.config_with_seeds("node1", &[]);
+    let arguments = ["env", "app", "--server", &address, "--", "sh", "-c", SHOW];
+    let url = machine.start_configured("node1");
+    machine.put(&url, "app/value", "1");
+    let mut run = Following::new(&machine, arguments);
+    assert_eq!(run.line(), "1");
+    machine.run(["stop", "node1"]);
+    run.wait_for_message("keeping the last values");
+    let open = std::fs::read_to_string(machine.path("node1.yaml")).unwrap();
+    machine.file("node1.yaml", &open.replace("auth_enabled: false", "auth_enabled: true"));
+    machine.run(["start", "node1"]);
+    run.wait_for_message("Credentials required");
+}
+
+#[test]
 fn a_file_follows_its_keys_and_a_command_runs_after_each_change() {
     let node = OneNode::new();
     node.run(["put", "app/host", "a; echo $0", "--text"]);

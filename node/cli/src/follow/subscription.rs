@@ -1,6 +1,7 @@
 //! What `watch`, `env` and `render` add to the library's [`Follow`]: the nodes of the options, the messages about them, and
 //! the failures that end a command at its start.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,6 +15,10 @@ use crate::{CommandResult, output, session};
 
 /// Attempts after which a command that reads once stops waiting for what earlier commands have seen.
 const ATTEMPTS_ONCE: usize = 3;
+/// A cause has lasted once it has occurred so often in one outage.
+const LASTING_FAILURES: u32 = 2;
+/// The different causes of one outage that are counted.
+const MAX_CAUSES: usize = 100;
 
 /// What a command does with its node. This decides which failures end its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +41,8 @@ pub(crate) struct Subscription {
     /// Until the command has what it needs, errors that will not pass end it.
     is_starting: bool,
     is_cut_off: bool,
-    is_outage_reported: bool,
+    /// How often each cause of the present outage has occurred. It is empty until the outage is reported.
+    outage: HashMap<String, u32>,
     /// The last failure, with the exit code that it would cause.
     pub(super) last_failure: Option<(String, u8)>,
 }
@@ -89,7 +95,7 @@ impl Subscription {
             address_count: addresses.len(),
             is_starting: true,
             is_cut_off: false,
-            is_outage_reported: false,
+            outage: HashMap::new(),
             last_failure: None,
         })
     }
@@ -130,7 +136,7 @@ impl Subscription {
             output::notice(session::lost_writes(&members));
         }
         self.last_failure = None;
-        if std::mem::take(&mut self.is_outage_reported) {
+        if !std::mem::take(&mut self.outage).is_empty() {
             output::notice("the node answers again");
         }
     }
@@ -151,10 +157,13 @@ impl Subscription {
                 is_refused || (error.class() == ErrorClass::Behind && failures >= ATTEMPTS_ONCE)
             }
         };
+        // The text of a problem has the id of its request, and so differs each time.
+        let mut cause = error.problem().map(|problem| problem.kind.clone());
         let mut failure = Failure::from(error);
         let file = self.source.empty_token_file.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(file) = file.as_ref().filter(|_| is_refused) {
             failure = Failure::new(format!("the token file {} is empty", file.display()));
+            cause = None;
             // Another program may have created the file, and is about to write the token.
             ends_start = self.purpose != Purpose::Values;
         }
@@ -162,23 +171,36 @@ impl Subscription {
         if self.is_starting && ends_start {
             return Err(failure);
         }
-        self.report(failure);
+        self.report(failure, cause);
         Ok(())
     }
 
-    /// Reports an outage once. Later on, only if the first attempt to connect again fails too.
-    fn report(&mut self, failure: Failure) {
+    /// Reports an outage: after the start, only if the first attempt to connect again fails too. Another cause of the same
+    /// outage is reported once it has lasted, since a node that restarts passes through several.
+    fn report(&mut self, failure: Failure, cause: Option<String>) {
         let Failure::Reason { text, code } = failure else { return };
-        if !self.is_outage_reported && (self.is_starting || self.follow.failures() > 1) {
+        let cause = cause.unwrap_or_else(|| text.clone());
+        let is_due = if self.outage.is_empty() {
+            self.is_starting || self.follow.failures() > 1
+        } else {
+            self.outage.len() < MAX_CAUSES && self.count(&cause) == LASTING_FAILURES
+        };
+        if is_due {
             let state = match self.purpose {
                 Purpose::Changes => "reconnecting",
                 _ if self.is_starting => "waiting for the node",
                 _ => "keeping the last values",
             };
             output::notice(format_args!("{text}; {state}"));
-            self.is_outage_reported = true;
+            self.outage.insert(cause, LASTING_FAILURES);
         }
         self.last_failure = Some((text, code));
+    }
+
+    fn count(&mut self, cause: &str) -> u32 {
+        let count = self.outage.entry(cause.to_owned()).or_default();
+        *count = count.saturating_add(1);
+        *count
     }
 
     fn report_contact(&mut self) {
