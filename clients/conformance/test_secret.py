@@ -121,6 +121,15 @@ def test_damaged_files_keep_the_last_settings(capfd, connect, secure, authority,
         client.put(key, value=2)
 
 
+def test_joined_files_keep_all_their_parts(connect, secure, authority, other_authority, key, tmp_path):
+    url = f"\ufeffhttps://{HOST}:{next(PORTS)},\r\n\r\n\ufeffhttps://{HOST}:{next(PORTS)}\r\n{secure.nodes[0].url}\r\n"
+    ca = f"\ufeff{other_authority.pem}\ufeff{authority.pem}"
+    connect(token="", secret_dir=mount(tmp_path, url=url, token=secure.token, ca=ca)).put(key, value=1)
+    connect(token="", secret_url=url, secret_token=f"\ufeff{secure.token}", secret_ca=ca).put(key, value=1)
+    with fails("ca.crt has no certificate in PEM, or a damaged one"):
+        connect(token="", secret_dir=mount(tmp_path, url=url, ca=authority.pem + other_authority.pem[:200]))
+
+
 def test_named_certificates_are_read_again(capfd, connect, secure, authority, other_authority, key, tmp_path):
     ca, cert, renewed = tmp_path / "ca.pem", tmp_path / "app.pem", authority.issue("app")
     ca.write_text(other_authority.pem)

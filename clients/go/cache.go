@@ -1,6 +1,7 @@
 package kvs
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,13 +21,13 @@ type cache struct {
 }
 
 func (f *follower) loadCache() error {
-	text, err := readText(f.cacheFile)
+	text, err := os.ReadFile(f.cacheFile)
 	if f.cacheFile == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	var saved cache
 	if err == nil {
-		err = json.Unmarshal(text, &saved)
+		err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &saved)
 	}
 	if err == nil && (saved.Prefix != f.prefix || saved.Items == nil) {
 		err = fmt.Errorf("it is not a copy of %q", f.prefix)

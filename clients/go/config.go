@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -61,7 +62,11 @@ func baseURL(server string) (string, error) {
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
+// lineBreaks separate addresses as a comma does.
+var lineBreaks = regexp.MustCompile(`,?\s*\n\s*`)
+
 func parseServers(text string) ([]string, error) {
+	text = lineBreaks.ReplaceAllString(text, ",")
 	for _, server := range strings.Split(text, ",") {
 		// The beginning of a half-written `https://db` would pass for the name of a host without TLS.
 		if server = strings.TrimSpace(server); strings.HasPrefix("http://", server) || strings.HasPrefix("https://", server) {
@@ -78,7 +83,7 @@ func parseServers(text string) ([]string, error) {
 func parseAuthorities(text string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if isCutShort(text) || !pool.AppendCertsFromPEM([]byte(text)) {
-		return nil, errors.New("has no certificate in PEM")
+		return nil, errors.New("has no certificate in PEM, or a damaged one")
 	}
 	return pool, nil
 }

@@ -1,7 +1,6 @@
 package kvs
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"log/slog"
@@ -55,7 +54,7 @@ func (s *setting[T]) open(file string, from *secret, entry string) (err error) {
 		return nil
 	}
 	if text := os.Getenv(secretVariables[entry]); text != "" && !from.isMounted {
-		if s.value, err = s.parse(strings.TrimSpace(text)); err != nil {
+		if s.value, err = s.parse(trimmed(text)); err != nil {
 			return fmt.Errorf("%s %w", secretVariables[entry], err)
 		}
 		s.isFromVariable = true
@@ -85,11 +84,11 @@ func (s *setting[T]) load() (bool, error) {
 }
 
 func (s *setting[T]) read(file string) (bool, error) {
-	content, err := readText(file)
+	content, err := os.ReadFile(file)
 	if err != nil {
 		return false, fmt.Errorf("cannot read the %s: %w", s.name, err)
 	}
-	text := string(content)
+	text := trimmed(string(content))
 	if text != "" && text == s.text {
 		return false, nil
 	}
@@ -101,10 +100,9 @@ func (s *setting[T]) read(file string) (bool, error) {
 	return true, nil
 }
 
-// readText omits the byte order mark and the white space that editors add.
-func readText(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
-	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))), err
+// trimmed omits the white space and the byte order marks that editors add. Joined files have a mark before each part.
+func trimmed(text string) string {
+	return strings.TrimSpace(strings.ReplaceAll(text, "\ufeff", ""))
 }
 
 func exists(path string) bool {

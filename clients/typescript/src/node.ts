@@ -48,7 +48,9 @@ export function platform(settings: Settings): Platform {
   };
 }
 
-function parseServers(text: string, source: string): string[] {
+function parseServers(lines: string, source: string): string[] {
+  const filled = lines.split("\n").filter((line) => line.trim());
+  const text = filled.map((line) => line.trim().replace(/,$/, "")).join(",");
   // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
   const isCut = (server: string) => ["http://", "https://"].some((scheme) => scheme.startsWith(server.trim()));
   if (text.split(",").some(isCut)) throw new KvsError(`${source} has no complete address`);
@@ -60,12 +62,12 @@ function parseServers(text: string, source: string): string[] {
 }
 
 function parseAuthorities(text: string, source: string): string {
-  return checkedPem(text, `${source} has no certificate`, (pem) => new X509Certificate(pem));
+  return checkedPem(text, `${source} has no certificate in PEM, or a damaged one`, (pem) => new X509Certificate(pem));
 }
 
 function parseCertificate(text: string, source: string): string {
   const check = (pem: string) => createSecureContext({ cert: pem, key: pem });
-  return checkedPem(text, `${source} needs a certificate and its key`, check);
+  return checkedPem(text, `${source} needs a certificate and its key in PEM`, check);
 }
 
 function checkedPem(text: string, fault: string, check: (pem: string) => void): string {
@@ -76,7 +78,7 @@ function checkedPem(text: string, fault: string, check: (pem: string) => void): 
     if (pem.lastIndexOf("-----BEGIN") > pem.lastIndexOf("-----END")) throw new Error("the last block has no end");
     return pem;
   } catch (cause) {
-    throw new KvsError(`${fault} in PEM`, { cause });
+    throw new KvsError(fault, { cause });
   }
 }
 

@@ -42,7 +42,7 @@ export class Setting<T> {
     } else if (origin) {
       const { file, variable = "" } = origin;
       const text = env[variable];
-      if (text) [this.value, this.isFromVariable] = [parse(text.trim(), variable), true];
+      if (text) [this.value, this.isFromVariable] = [parse(trimmed(text), variable), true];
       this.#file = file;
       this.#load();
     }
@@ -76,9 +76,13 @@ export class Setting<T> {
 
 function read(file: string): string {
   try {
-    // This also removes a byte order mark.
-    return readFileSync(file, "utf8").trim();
+    return trimmed(readFileSync(file, "utf8"));
   } catch (cause) {
     throw new KvsError(`cannot read ${file}: ${cause}`, { cause });
   }
+}
+
+/** Omits the white space and the byte order marks that editors add. Joined files have a mark before each part. */
+function trimmed(text: string): string {
+  return text.replaceAll("\ufeff", "").trim();
 }

@@ -111,7 +111,8 @@ fn without_renewed(mut all: Vec<Expiry>) -> Vec<Expiry> {
 }
 
 fn read(file: Option<&Path>) -> Vec<u8> {
-    file.and_then(|file| std::fs::read(file).ok()).unwrap_or_default()
+    let bytes = file.and_then(|file| std::fs::read(file).ok());
+    kvs_system::text::pem(&bytes.unwrap_or_default()).into_bytes()
 }
 
 fn millis(time: ASN1Time) -> UnixMillis {

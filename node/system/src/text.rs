@@ -45,6 +45,12 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     read_all(TextReader::new(bytes)?, MAX_LENGTH)
 }
 
+/// Decodes a PEM file without its byte-order marks. Joined files have one before each part, which a parser would then skip.
+pub fn pem(bytes: &[u8]) -> String {
+    // The comments between the parts may have any encoding.
+    decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into()).replace('\u{feff}', "")
+}
+
 fn read_all(mut reader: TextReader<'_>, max_length: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     reader.by_ref().take(max_length + 1).read_to_end(&mut bytes)?;

@@ -43,7 +43,7 @@ class Setting(Generic[T]):
             self._read(file)
         elif secret:
             if secret.uses_variables and (text := os.getenv(_VARIABLES[entry])):
-                self.value, self.is_from_variable = self._parsed(text.strip(), _VARIABLES[entry]), True
+                self.value, self.is_from_variable = self._parsed(_trimmed(text), _VARIABLES[entry]), True
             self.file = secret.folder / entry
             self._load()
 
@@ -65,7 +65,7 @@ class Setting(Generic[T]):
     def _read(self, file: File) -> None:
         try:
             with open(file, "rb", buffering=0) as opened:
-                text = opened.read().decode("utf-8-sig", "replace").strip()
+                text = _trimmed(opened.read().decode("utf-8", "replace"))
         except OSError as error:
             raise KvsError(f"cannot read {file}: {error.strerror}") from error
         if text != self._text:
@@ -77,3 +77,8 @@ class Setting(Generic[T]):
             return self._parse(text, self.file)
         except ValueError as fault:
             raise KvsError(f"{source} {fault}") from fault
+
+
+def _trimmed(text: str) -> str:
+    """Omits the white space and the byte order marks that editors add. Joined files have a mark before each part."""
+    return text.replace("\ufeff", "").strip()

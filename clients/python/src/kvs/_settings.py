@@ -105,6 +105,7 @@ def _base_url(server: str) -> str:
 
 
 def _parse_servers(text: str, _: File | None) -> list[str]:
+    text = ",".join(line.strip().removesuffix(",") for line in text.splitlines() if line.strip())
     # The beginning of a half-written `https://db` would pass for the name of a host without TLS.
     if any(scheme.startswith(server.strip()) for server in text.split(",") for scheme in ("http://", "https://")):
         raise ValueError("has no complete address")
@@ -125,7 +126,7 @@ def _parse_authorities(text: str, file: File | None) -> ssl.SSLContext:
         # Without any text, the context would trust the authorities of the system.
         return ssl.create_default_context(cafile=file, cadata=None if file else text or "none")
     except (OSError, TypeError) as error:
-        raise ValueError(f"has no certificate in PEM: {error}") from error
+        raise ValueError(f"has no certificate in PEM, or a damaged one: {error}") from error
 
 
 def _parse_certificate(text: str, file: File | None) -> str:

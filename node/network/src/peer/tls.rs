@@ -93,7 +93,8 @@ impl Trust {
     pub fn load(ca: &Path, cert: &Path, key: &Path) -> Result<Self, CredentialsError> {
         let authorities = read_certificates(ca)?;
         let chain = read_certificates(cert)?;
-        let key = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable(key, &error))?;
+        let key = PrivateKeyDer::from_pem_slice(read_pem(key)?.as_bytes())
+            .map_err(|error| unreadable(key, &error))?;
         Ok(Self::Authority { authorities, chain, key, path: cert.to_owned() })
     }
 
@@ -132,12 +133,17 @@ impl Trust {
 }
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
-    let read = CertificateDer::pem_file_iter(path).map_err(|error| unreadable(path, &error))?;
+    let pem = read_pem(path)?;
+    let read = CertificateDer::pem_slice_iter(pem.as_bytes());
     let all = read.collect::<Result<Vec<_>, _>>().map_err(|error| unreadable(path, &error))?;
     if all.is_empty() {
         return Err(unreadable(path, &"there is no certificate in it"));
     }
     Ok(all)
+}
+
+fn read_pem(path: &Path) -> Result<String, CredentialsError> {
+    Ok(kvs_system::text::pem(&std::fs::read(path).map_err(|error| unreadable(path, &error))?))
 }
 
 fn unreadable(path: &Path, reason: &impl ToString) -> CredentialsError {

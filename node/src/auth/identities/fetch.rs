@@ -150,7 +150,8 @@ impl Fetcher {
         let mut authorities = None;
         if let Some(path) = &self.ca_file {
             let refused = |reason: String| FetchError::File { path: path.clone(), reason };
-            let found = reqwest::Certificate::from_pem_bundle(&read(path).await?);
+            let pem = kvs_system::text::pem(&read(path).await?);
+            let found = reqwest::Certificate::from_pem_bundle(pem.as_bytes());
             authorities = Some(found.map_err(|error| refused(error.to_string()))?);
         }
         let builder = || {

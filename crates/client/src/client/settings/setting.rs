@@ -105,7 +105,7 @@ impl<T> Setting<T> {
         let Some(secret) = secret.filter(|_| file.is_none()) else { return self.with_file(file) };
         if let Some(text) = secret.text(entry) {
             let invalid = |fault| SettingsError::Variable { name: entry.variable, fault };
-            self.value = Some((self.parse)(text.trim()).map_err(invalid)?);
+            self.value = Some((self.parse)(&trimmed(&text)).map_err(invalid)?);
             self.is_from_variable = true;
         }
         self.file = Some(secret.file(entry));
@@ -132,14 +132,12 @@ impl<T> Setting<T> {
         let invalid = |fault| SettingsError::File { path: path.to_owned(), fault };
         let bytes =
             std::fs::read(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
-        let text = String::from_utf8_lossy(&bytes);
-        // Editors add a byte order mark and white space.
-        let text = text.trim_start_matches('\u{feff}').trim();
-        if self.text.as_deref() == Some(text) {
+        let text = trimmed(&String::from_utf8_lossy(&bytes));
+        if self.text.as_ref() == Some(&text) {
             return Ok(false);
         }
-        self.value = Some((self.parse)(text).map_err(invalid)?);
-        (self.text, self.is_from_variable) = (Some(text.to_owned()), false);
+        self.value = Some((self.parse)(&text).map_err(invalid)?);
+        (self.text, self.is_from_variable) = (Some(text), false);
         Ok(true)
     }
 }
@@ -151,13 +149,20 @@ impl<T> fmt::Debug for Setting<T> {
     }
 }
 
+/// Omits the white space and the byte order marks that editors add. Joined files have a mark before each part.
+fn trimmed(text: &str) -> String {
+    text.replace('\u{feff}', "").trim().to_owned()
+}
+
 fn parse_servers(text: &str) -> Result<Vec<Url>, String> {
+    let lines = text.lines().map(|line| line.trim().trim_end_matches(','));
+    let text = lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(",");
     // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
     let is_cut = |server: &str| ["http://", "https://"].iter().any(|to| to.starts_with(server));
     if text.split(',').map(str::trim).any(is_cut) {
         return Err("has no complete address".to_owned());
     }
-    parse_urls(text).map_err(|error| format!("is invalid: {error}"))
+    parse_urls(&text).map_err(|error| format!("is invalid: {error}"))
 }
 
 fn parse_token(text: &str) -> Result<String, String> {
@@ -173,7 +178,9 @@ fn parse_authorities(text: &str) -> Result<Vec<Certificate>, String> {
     // Only building an HTTP client decodes the certificates.
     let is_valid = !found.is_empty()
         && reqwest::Client::builder().tls_certs_only(found.clone()).build().is_ok();
-    is_valid.then_some(found).ok_or_else(|| "has no certificate in PEM".to_owned())
+    is_valid
+        .then_some(found)
+        .ok_or_else(|| "has no certificate in PEM, or a damaged one".to_owned())
 }
 
 fn parse_identity(text: &str) -> Result<Identity, String> {

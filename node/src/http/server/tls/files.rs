@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kvs_system::text;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -44,8 +45,7 @@ pub(super) fn read(files: &kvs_config::Tls) -> Result<Option<ServerConfig>, TlsE
         return Ok(None);
     };
     let chain = certificates(certificate)?;
-    let secret = PrivateKeyDer::from_pem_file(key)
-        .map_err(|error| failed("a private key in PEM", key, &error))?;
+    let secret = all::<PrivateKeyDer<'_>>("a private key in PEM", key)?.swap_remove(0);
     let builder = ServerConfig::builder();
     let builder = match &files.client_ca_file {
         None => builder.with_no_client_auth(),
@@ -85,7 +85,8 @@ fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>
 }
 
 fn all<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, TlsError> {
-    let read = T::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<T>, _>>);
+    let pem = text::pem(&fs::read(path).map_err(|error| failed(what, path, &error))?);
+    let read = T::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<T>, _>>();
     let found = read.map_err(|error| failed(what, path, &error))?;
     if found.is_empty() { Err(failed(what, path, &"there is none in it")) } else { Ok(found) }
 }
