@@ -15,6 +15,7 @@ use kvs_client::{Client, http_client, with_scheme};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
 
+pub use self::sources::Authorities;
 pub(crate) use self::sources::Certificates;
 use self::sources::Sources;
 use crate::failure::Failure;

@@ -121,6 +121,11 @@ fn the_secret_comes_after_options_and_local_nodes_and_before_its_variables() {
     let rejected = with_variables("outdated").env(FOLDER, "none").assert().code(1);
     one_line(&rejected, ["KVS_SECRET_TOKEN", "mount the Secret"]);
 
+    let mut invite = setup.kvs(pod, ["edge", "invite", "shop", "--pull", "app"]);
+    invite.env(FOLDER, "none").env("KVS_SECRET_URL", &url).env("KVS_SECRET_CA", &authority);
+    invite.env("KVS_SECRET_TOKEN", server.run(["token", "create", "--root"]));
+    assert!(stdout(&invite.assert().success()).contains("BEGIN CERTIFICATE"));
+
     // Commands for a node of this machine do not even read the Secret.
     pod.file("secret/token", "no token");
     one_line(&setup.kvs(pod, whoami).assert().code(1), ["secret/token"]);

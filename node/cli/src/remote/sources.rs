@@ -35,11 +35,20 @@ pub(crate) struct Certificates {
     pub(super) identity: Option<Identity>,
 }
 
+/// Where CA certificates in PEM are.
+#[derive(Debug)]
+pub enum Authorities<'a> {
+    File(&'a Path),
+    /// The text of `KVS_SECRET_CA`.
+    Variable(String),
+}
+
 impl Remote {
-    /// The file with the CA certificates for the nodes of [`Self::urls`].
-    pub fn authorities<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
+    /// The CA certificates for the nodes of [`Self::urls`].
+    pub fn authorities<'a>(&'a self, environment: &'a Environment) -> Option<Authorities<'a>> {
         let secret = || self.secret(environment).filter(|_| self.server(environment).is_none());
-        self.ca_file(environment).or_else(|| secret()?.ca_file())
+        let file = self.ca_file(environment).or_else(|| secret()?.ca_file());
+        file.map(Authorities::File).or_else(|| secret()?.ca_text().map(Authorities::Variable))
     }
 
     pub(super) fn server<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {

@@ -1,10 +1,10 @@
 //! `kvs edge invite`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::cluster::file::protect_redirected_output;
-use kvs_cli::remote::Remote;
+use kvs_cli::remote::{Authorities, Remote};
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::{Client, with_scheme};
 use kvs_edge::invitation::{Grant, Invitation};
@@ -52,11 +52,11 @@ pub(super) struct Invite {
     #[arg(long, value_name = "PATH", requires = "shared")]
     edge_token_file: Option<PathBuf>,
 
-    /// File at the edge whose CA certificates replace those of --hub-ca while it exists; the edge follows its changes
+    /// File at the edge whose CA certificates replace those of --hub-ca while it has any; the edge follows its changes
     #[arg(long, value_name = "PATH")]
     edge_ca_file: Option<PathBuf>,
 
-    /// File at the edge whose addresses replace those of --hub while it exists; the edge follows its changes
+    /// File at the edge whose addresses replace those of --hub; the edge follows its changes
     #[arg(long, value_name = "PATH")]
     edge_url_file: Option<PathBuf>,
 
@@ -72,12 +72,8 @@ impl Invite {
         let grant =
             Grant { pull: trimmed(&self.pull), push: trimmed(&self.push), shared: self.shared };
         grant.check().map_err(|error| Failure::usage(error.to_string()))?;
-        let ca = self
-            .hub_ca
-            .as_deref()
-            .or(self.remote.authorities(environment))
-            .map(read_ca)
-            .transpose()?;
+        let given = self.hub_ca.as_deref().map(Authorities::File);
+        let ca = given.or_else(|| self.remote.authorities(environment)).map(read_ca).transpose()?;
         let mut hub = if self.hub.is_empty() { self.remote.urls(environment)? } else { self.hub };
         for url in &mut hub {
             *url = with_scheme(url).into_owned();
@@ -123,11 +119,15 @@ async fn member_addresses(client: &Client) -> Result<Vec<String>, Failure> {
     Ok(addresses)
 }
 
-fn read_ca(path: &Path) -> Result<String, Failure> {
-    let failed = |reason: &str| {
-        Failure::new(format!("cannot use {} as the authority of the hub: {reason}", path.display()))
+fn read_ca(authorities: Authorities<'_>) -> Result<String, Failure> {
+    let (source, read) = match authorities {
+        Authorities::File(path) => (path.display().to_string(), text::read(path)),
+        Authorities::Variable(pem) => ("KVS_SECRET_CA".to_owned(), Ok(pem)),
     };
-    let pem = text::read(path).map_err(|error| failed(&error.to_string()))?;
+    let failed = |reason: &str| {
+        Failure::new(format!("cannot use {source} as the authority of the hub: {reason}"))
+    };
+    let pem = text::pem(read.map_err(|error| failed(&error.to_string()))?.as_bytes());
     if pem.contains("PRIVATE KEY") {
         return Err(failed("it has a private key, which edges must not get"));
     }

@@ -27,21 +27,21 @@ pub fn with_named_files(mut invitation: Invitation) -> Result<Invitation, String
     if let Some(pem) = read_named(invitation.ca_file.as_deref(), authorities)? {
         invitation.ca = Some(pem);
     }
-    if let Some(urls) = read_named(invitation.url_file.as_deref(), addresses)? {
-        invitation.hub = urls;
+    if let Some(path) = &invitation.url_file {
+        // The addresses of the invitation are no substitute: they may be from before the hub had TLS, and would get the token.
+        let urls = read_named(Some(path), addresses)?;
+        invitation.hub = urls.ok_or_else(|| unusable(path, "it is missing or empty"))?;
     }
     Ok(invitation)
 }
 
-/// A missing or empty file is no error: the Secret of a hub has no authority until TLS is turned on.
+/// `None` for a missing or empty file: the Secret of a hub has no authority until TLS is turned on.
 fn read_named<T>(
     path: Option<&Path>,
     parse: fn(&str) -> Result<T, &'static str>,
 ) -> Result<Option<T>, String> {
     let Some(path) = path else { return Ok(None) };
-    let failed = |reason: &str| {
-        format!("cannot use {}, which the invitation names: {reason}", path.display())
-    };
+    let failed = |reason: &str| unusable(path, reason);
     match text::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed(&error.to_string())),
@@ -50,10 +50,14 @@ fn read_named<T>(
     }
 }
 
+fn unusable(path: &Path, reason: &str) -> String {
+    format!("cannot use {}, which the invitation names: {reason}", path.display())
+}
+
 fn authorities(pem: &str) -> Result<String, &'static str> {
     // It is read every second, so a bundle is only decoded for a connection.
     let is_complete = pem.contains("-----END CERTIFICATE-----");
-    is_complete.then(|| pem.to_owned()).ok_or("it has no certificate in PEM")
+    is_complete.then(|| text::pem(pem.as_bytes())).ok_or("it has no certificate in PEM")
 }
 
 /// The error does not quote the text, which may be that of a token.

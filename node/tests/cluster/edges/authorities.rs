@@ -14,6 +14,8 @@ async fn restart_with_new_authority(mut hub: Hub) -> (Hub, String) {
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
     let (cert, key) =
         (pem("CERTIFICATE", cert.der()), pem("PRIVATE KEY", signing_key.serialized_der()));
+    // As an editor on Windows saves them.
+    let (cert, key) = (format!("\u{feff}{cert}"), format!("\u{feff}{key}"));
     fs::write(hub.home.folder().join("tls.crt"), &cert).unwrap();
     fs::write(hub.home.folder().join("tls.key"), key).unwrap();
     hub.process.stop().await;
@@ -28,6 +30,7 @@ async fn an_edge_follows_the_authority_and_the_address_in_the_files_that_its_inv
     let (ca, url) = (hub.site.path("ca.crt"), hub.site.path("url"));
     let files = format!("--edge-ca-file {} --edge-url-file {}", text(&ca), text(&url));
     let invitation = hub.invite(&format!("shop --pull catalog {files}"));
+    fs::write(&url, format!("http://{}", hub.proxy.address())).unwrap();
     let edge = start_edge(&hub.site.home(2, &invitation)).await;
 
     let (hub, authority) = restart_with_new_authority(hub).await;
@@ -45,4 +48,10 @@ async fn an_edge_follows_the_authority_and_the_address_in_the_files_that_its_inv
     assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
     fs::write(&ca, authority).unwrap();
     edge.wait_for_value("catalog/a", "2").await;
+
+    // The invitation has an address without TLS, which must not come back.
+    fs::write(&url, "").unwrap();
+    until_error(&edge, "it is missing or empty").await;
+    hub.put("catalog/a", "3").await;
+    edge.wait_for_value("catalog/a", "3").await;
 }

@@ -49,6 +49,11 @@ impl Secret {
         self.ca_file.exists().then_some(self.ca_file.as_path())
     }
 
+    /// The text of `KVS_SECRET_CA`, if that takes the place of the file.
+    pub fn ca_text(&self) -> Option<String> {
+        self.text(CA)
+    }
+
     pub(super) fn file(&self, entry: Entry) -> PathBuf {
         self.folder.join(entry.file)
     }
