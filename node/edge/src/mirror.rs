@@ -28,6 +28,7 @@ use kvs_types::{Timestamp, UnixMillis};
 use self::compare::Phase;
 use self::copy::Corrections;
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
+pub use self::prefixes::FoundCopies;
 use self::report::Reported;
 use crate::message::{Changes, Request, Response};
 use crate::status::{CopyState, Direction, REPORT_INTERVAL, RefusedKey};

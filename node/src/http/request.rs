@@ -25,11 +25,14 @@ use self::checks::RoutedRequest;
 use self::exchange::Exchange;
 use super::handler::condition;
 use super::handler::query::Query;
+use super::route::Target;
 use super::{Access, App, Call, HandlerResult, Problem, Route};
 use crate::database::admin::Departure;
 use crate::node::Node;
+use crate::node::edge::NotCopied;
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
+use crate::storage::caller::Caller;
 
 /// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
 /// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.
@@ -77,10 +80,11 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     audit.authorized = true;
     // Only an authorized caller learns the state of the node, or makes it keep a body in memory.
     check_node_serves(&app.node, request.route)?;
-    if head.method.is_safe() {
-        app.node
-            .check_copied(target.path(), |prefix| target.reads_within(request.route, prefix))?;
-    }
+    let unless_found = if head.method.is_safe() {
+        check_copied(&app.node, &caller, request.route, &target)?
+    } else {
+        None
+    };
     let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     // A write must win against everything that its client has seen.
@@ -96,7 +100,26 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     match target.call(call).await {
         Ok(response) if is_strict => strict::check(response),
         Err(Problem::Operation(Error::Precondition(_))) if has_weak_tag => Err(Problem::WeakTag),
+        Err(Problem::Operation(absent @ Error::Absent(_))) => {
+            Err(unless_found.map_or(absent, Error::from).into())
+        }
         result => result,
+    }
+}
+
+/// Checks that an edge has what a read concerns. Returns the error for a missing key, if the hub may have that key.
+fn check_copied(
+    node: &Node,
+    caller: &Caller,
+    route: &Route,
+    target: &Target,
+) -> Result<Option<NotCopied>, Error> {
+    match node.check_copied(target.path(), |prefix| target.reads_within(route, prefix)) {
+        Ok(()) => Ok(None),
+        // An administrator has to find the keys that are in the way.
+        Err(NotCopied::Occupied(_)) if caller.is_local_admin() => Ok(None),
+        Err(error @ NotCopied::Occupied(_)) if matches!(target, Target::Key(..)) => Ok(Some(error)),
+        Err(error) => Err(error.into()),
     }
 }
 

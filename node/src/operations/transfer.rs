@@ -21,6 +21,7 @@ use super::acks::AckParameters;
 use super::cursor_cipher::CursorCipher;
 use super::write::check_writable;
 use super::{Context, Error, scopes};
+use crate::node::edge::NotCopied;
 use crate::storage::records::{BadCursor, Page, View};
 use crate::storage::store::StoreError;
 
@@ -73,9 +74,11 @@ impl<'a> Transfer<'a> {
         scopes::check_rights_on(&context.caller, rights, &from)?;
         scopes::check_rights_on(&context.caller, &[Right::Write], &to)?;
         check_writable(&context.node)?;
-        context
-            .node
-            .check_copied(from.as_str(), |prefix| kvs_edge::overlap(from.as_str(), prefix))?;
+        let overlaps = |prefix: &str| kvs_edge::overlap(from.as_str(), prefix);
+        match context.node.check_copied(from.as_str(), overlaps) {
+            Ok(()) | Err(NotCopied::Occupied(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
         Ok(Self {
             context,
             from,

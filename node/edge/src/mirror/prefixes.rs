@@ -10,6 +10,8 @@
 //! are copies, and all later ones are the edge's own. Own keys are never deleted or overwritten: they keep their prefix from
 //! being pulled.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use kvs_types::UnixMillis;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +32,38 @@ pub(super) struct FormerPrefix {
     until: UnixMillis,
     /// Whether the copies are to be deleted.
     is_evicted: bool,
+}
+
+/// The copies that a release without former prefixes has left outside of the claimed ones.
+#[derive(Debug, Default)]
+pub struct FoundCopies {
+    /// All values in these are copies.
+    prefixes: BTreeSet<String>,
+    /// A guess at what was pulled before a prefix was widened: the deepest folder with all copies of each child. It is
+    /// indexed by the widest prefix that could be served instead, and by that child.
+    folders: BTreeMap<(String, String), String>,
+}
+
+impl FoundCopies {
+    /// Adds the copy of a key. All values in `pure`, which has that key, are copies.
+    pub fn add(&mut self, state: &State, key: &str, pure: &str) {
+        self.prefixes.insert(pure.to_owned());
+        let is_frozen =
+            |at: &&MirroredPrefix| at.state == CopyState::Occupied && at.error.is_some();
+        let mut frozen = state.status.prefixes.iter().filter(is_frozen);
+        let Some(frozen) = frozen.find(|at| is_within(key, &at.prefix)) else { return };
+        let widest = if is_within(pure, &frozen.prefix) { pure } else { &frozen.prefix };
+        // From the key's folder upward.
+        let folders = || {
+            let above = key.rmatch_indices('/').map(|(end, _)| &key[..end]);
+            above.take_while(|folder| folder.len() > widest.len()).chain([widest])
+        };
+        let child = folders().take_while(|folder| *folder != frozen.prefix).last();
+        let part = (widest.to_owned(), child.unwrap_or(widest).to_owned());
+        let known = self.folders.get(&part);
+        let common = folders().find(|folder| known.is_none_or(|known| is_within(known, folder)));
+        self.folders.insert(part, common.unwrap_or(widest).to_owned());
+    }
 }
 
 impl State {
@@ -56,18 +90,13 @@ impl State {
         self.forget_pushed();
     }
 
-    /// As [`Self::follow`], for the state of a release that kept no former prefixes. `copied` has those in which the node has
-    /// found only copies.
-    pub fn recover(&mut self, copied: Vec<String>, invitation: &Invitation, now: UnixMillis) {
-        let is_frozen =
-            |at: &&MirroredPrefix| at.state == CopyState::Occupied && at.error.is_some();
-        let frozen: Vec<String> =
-            self.status.prefixes.iter().filter(is_frozen).map(|at| at.prefix.clone()).collect();
+    /// As [`Self::follow`], for the state of a release that kept no former prefixes.
+    pub fn recover(&mut self, found: FoundCopies, invitation: &Invitation, now: UnixMillis) {
         self.follow(invitation, now);
-        for prefix in copied {
-            for other in frozen.iter().filter(|other| overlap(other, &prefix)) {
-                self.keep_serving(if is_within(other, &prefix) { other } else { &prefix });
-            }
+        let fits = self.status.prefixes.len() + found.folders.len() <= MAX_PREFIXES;
+        let served = found.folders.iter().map(|(part, folder)| if fits { folder } else { &part.0 });
+        served.collect::<BTreeSet<_>>().into_iter().for_each(|prefix| self.keep_serving(prefix));
+        for prefix in found.prefixes {
             self.remember(prefix, now);
         }
         self.forget_pushed();

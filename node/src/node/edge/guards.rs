@@ -20,8 +20,19 @@ pub enum OwnedElsewhere {
 
 /// Missing configuration must not look like empty configuration.
 #[derive(Debug, Error)]
-#[error("this edge has no complete copy of {0} yet; `kvs edge status` says why")]
-pub struct NotCopied(String);
+pub enum NotCopied {
+    #[error("this edge has no complete copy of {0} yet; `kvs edge status` says why")]
+    Incomplete(String),
+    /// The keys that are there can be read one by one, and moved away.
+    #[error(
+        "this edge has no copy of {0}, since its clients have written keys there; on the edge's machine, move or delete them"
+    )]
+    Occupied(String),
+    #[error(
+        "this edge no longer pulls {0}, and has not deleted its copies yet; `kvs edge status` says why"
+    )]
+    Dropped(String),
+}
 
 impl Node {
     /// Checks that this store decides about the value of a key.
@@ -62,17 +73,33 @@ impl Node {
         let Some(known) = known.filter(|_| self.database.writer().format() >= Format::Four) else {
             return Ok(());
         };
-        let pulled =
-            || known.own.iter().flat_map(|own| own.state.status.in_direction(Direction::Pull));
+        let state = known.own.as_ref().map(|own| &own.state);
+        let pulled = || state.iter().flat_map(|state| state.status.in_direction(Direction::Pull));
+        let invited = || known.invited.iter().flat_map(|grant| &grant.pull);
+        let is_cache = known.invited.as_ref().is_some_and(|grant| grant.shared);
+        let is_invited = |path: &str| invited().any(|prefix| is_within(path, prefix));
+        if is_cache && !is_invited(top) {
+            // The mirror cannot follow the invitation while the disk is full.
+            let mut claimed = state.iter().flat_map(|state| state.claimed());
+            if let Some(at) = claimed.find(|at| concerns(&at.prefix) && !is_invited(&at.prefix)) {
+                return Err(NotCopied::Dropped(at.prefix.clone()));
+            }
+        }
+        // Another edge is a store of its own, in which an occupied prefix is complete.
+        let has_content = |at| is_copied(at) || !is_cache && is_occupied(at);
         let is_served =
             |prefix: &str| pulled().any(|at| is_within(prefix, &at.prefix) && has_content(at));
         if is_served(top) {
             return Ok(());
         }
-        let invited = known.invited.iter().flat_map(|grant| &grant.pull);
-        let mut prefixes = invited.chain(pulled().map(|at| &at.prefix));
-        let missing = prefixes.find(|prefix| concerns(prefix) && !is_served(prefix));
-        missing.map_or(Ok(()), |prefix| Err(NotCopied(prefix.clone())))
+        let has_own_keys = |prefix: &str| pulled().any(|at| at.prefix == prefix && is_occupied(at));
+        let prefixes = invited().chain(pulled().map(|at| &at.prefix));
+        let missing = prefixes.filter(|prefix| concerns(prefix) && !is_served(prefix));
+        match missing.min_by_key(|prefix| has_own_keys(prefix)) {
+            None => Ok(()),
+            Some(prefix) if has_own_keys(prefix) => Err(NotCopied::Occupied(prefix.clone())),
+            Some(prefix) => Err(NotCopied::Incomplete(prefix.clone())),
+        }
     }
 
     /// Whether this node has a shared invitation. While that is unreadable, the last one counts.
@@ -92,8 +119,11 @@ impl Node {
     }
 }
 
-/// An occupied prefix has an error once the mirror has found the edge's own keys in it.
-fn has_content(mirrored: &MirroredPrefix) -> bool {
+fn is_copied(mirrored: &MirroredPrefix) -> bool {
     mirrored.state == CopyState::Copied
-        || mirrored.state == CopyState::Occupied && mirrored.error.is_some()
+}
+
+/// The prefix has an error once the mirror has found the edge's own keys in it.
+fn is_occupied(mirrored: &MirroredPrefix) -> bool {
+    mirrored.state == CopyState::Occupied && mirrored.error.is_some()
 }

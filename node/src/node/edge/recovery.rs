@@ -3,12 +3,12 @@
 //! Such a release took its own copies for the keys of clients when a prefix was widened, and stopped pulling it. Only the
 //! audit log shows who wrote a version. A value that it does not have counts as a client's, and so is never deleted.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use kvs_core::audit::{Event, Subject};
 use kvs_core::{Head, Key, Prefix, VersionId};
-use kvs_edge::mirror::State;
+use kvs_edge::mirror::{FoundCopies, State};
 use kvs_edge::status::CopyState;
 
 use crate::node::Node;
@@ -17,13 +17,12 @@ use crate::storage::caller::Caller;
 use crate::storage::records::View;
 use crate::storage::store::StoreError;
 
-/// The prefixes in which all values are copies, apart from those that are pulled now. `None` if the state has them
-/// already, or if the store cannot be read.
-pub(super) async fn copied_prefixes(
+/// `None` if the state has its former prefixes already, or if the store cannot be read.
+pub(super) async fn find_copies(
     node: &Arc<Node>,
     state: &State,
     is_shared: bool,
-) -> Option<Vec<String>> {
+) -> Option<FoundCopies> {
     if state.knows_former {
         return None;
     }
@@ -35,10 +34,10 @@ pub(super) async fn copied_prefixes(
         occupied.filter_map(|at| Key::client(&at.prefix).ok()).map(Prefix::Under).collect()
     };
     let (state, data_dir) = (state.clone(), node.database.settings().data_dir.clone());
-    let find = move |view: &View<'_>| -> Result<Vec<String>, StoreError> {
-        let log = LogReader::open(view.read, &data_dir)?;
-        let found = areas.iter().map(|area| find_in(view, &log, &state, area));
-        Ok(found.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
+    let find = move |view: &View<'_>| -> Result<FoundCopies, StoreError> {
+        let (log, mut found) = (LogReader::open(view.read, &data_dir)?, FoundCopies::default());
+        areas.iter().try_for_each(|area| find_in(view, &log, &state, area, &mut found))?;
+        Ok(found)
     };
     let found = node.database.view(&Caller::local_admin(), find).await;
     found.inspect_err(|error| tracing::warn!(%error, "cannot look for earlier copies")).ok()
@@ -49,7 +48,8 @@ fn find_in(
     log: &LogReader<'_>,
     state: &State,
     area: &Prefix,
-) -> Result<BTreeSet<String>, StoreError> {
+    found: &mut FoundCopies,
+) -> Result<(), StoreError> {
     let mut own = HashSet::new();
     visit_unclaimed(view, state, area, |_, head| {
         own.insert(head.uuid);
@@ -64,12 +64,12 @@ fn find_in(
         }
     })?;
 
-    let mut copied = BTreeSet::new();
     visit_unclaimed(view, state, area, |key, _| {
         let is_pure = |path: &&str| path.len() >= area.as_str().len() && !mixed.contains(*path);
-        copied.extend(key.lineage().take_while(is_pure).last().map(str::to_owned));
-    })?;
-    Ok(copied)
+        if let Some(pure) = key.lineage().take_while(is_pure).last() {
+            found.add(state, key.as_str(), pure);
+        }
+    })
 }
 
 fn visit_unclaimed(

@@ -200,8 +200,8 @@ async fn take_over(
 ) -> Result<Mirror<MirrorHost>, Fault> {
     let since =
         separate_writes(node).await.map_err(|error| Fault::Unavailable(error.to_string()))?;
-    match recovery::copied_prefixes(node, &own.state, invitation.grant.shared).await {
-        Some(copied) => own.state.recover(copied, invitation, since),
+    match recovery::find_copies(node, &own.state, invitation.grant.shared).await {
+        Some(found) => own.state.recover(found, invitation, since),
         None => own.state.follow(invitation, since),
     }
     let status = &mut own.state.status;

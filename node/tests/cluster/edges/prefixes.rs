@@ -6,7 +6,7 @@ use kvs_client::Client;
 use kvs_edge::status::CopyState;
 
 use super::{Hub, start_edge, until_error, until_mirrored, until_status, until_value};
-use crate::support::{Home, Process, last_release, problem};
+use crate::support::{Disk, DiskFault, Home, Process, last_release, problem, wait};
 
 const NARROW: &str = "cache --pull config/web --pull flags";
 const WIDE: &str = "cache --pull config";
@@ -49,6 +49,12 @@ async fn leaks(edge: &Process, Past(time, version): Past) -> Vec<String> {
         }
     }
     found
+}
+
+async fn until_not_copied(edge: &Process, key: &str) {
+    let expected = Some((503, "not-copied".to_owned()));
+    let is_refused = async || problem(edge.client().get(key).await) == expected;
+    wait::until(&format!("reads of {key} are refused"), is_refused).await;
 }
 
 async fn until_pulled(edge: &Client, prefixes: &[&str]) {
@@ -97,6 +103,41 @@ async fn a_shared_edge_follows_its_prefixes_and_keeps_the_keys_of_its_clients() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_key_of_a_client_does_not_make_a_new_prefix_of_a_shared_edge_look_empty() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite(&format!("{NARROW} --shared")));
+    let (edge, _) = mirrored(&hub, &home).await;
+    edge.put("config/api/own", "1").await;
+    hub.invite(&format!("{WIDE} --shared"));
+    until_error(&edge, "move or delete them").await;
+    until_not_copied(&edge, "config/api/a").await;
+    assert!(edge.fetch("/kv/config/api/_tree").await.is_none());
+    for key in ["config/api/own", "config/web/a"] {
+        assert_eq!(edge.text(key).await.as_deref(), Some("1"), "{key}");
+    }
+
+    assert!(home.run(["ls", "config/api"]).contains("own"));
+    home.run(["mv", "config/api/own", "own"]);
+    until_value(&edge.client(), "config/api/a", Some("1")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shared_edge_that_cannot_delete_a_dropped_prefix_does_not_serve_it() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite(&format!("{NARROW} --shared")));
+    let disk = Disk::of(&home);
+    let (edge, past) = mirrored(&hub, &disk.connect(&home)).await;
+    disk.inject(DiskFault::Exhausted);
+    hub.invite("cache --pull config/web --shared");
+    until_not_copied(&edge, "flags/a").await;
+    assert_eq!(leaks(&edge, past).await, [""; 0]);
+    assert_eq!(edge.text("config/web/a").await.unwrap(), "1");
+    disk.heal();
+    until_pulled(&edge.client(), &["config/web"]).await;
+    edge.wait_for_absence("flags/a").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_edge_that_is_not_shared_widens_a_prefix_and_keeps_a_dropped_one() {
     let hub = Hub::start("").await;
     let (edge, past) = mirrored(&hub, &hub.site.home(2, &hub.invite(NARROW))).await;
@@ -119,10 +160,15 @@ async fn an_upgrade_heals_an_edge_that_took_its_copies_for_its_own_keys() {
         edge.stop().await;
         hub.put("config/web/a", "2").await;
 
+        hub.proxy.cut();
         let edge = home.start_ready().await;
         if !sharing.is_empty() {
             edge.wait_for_absence("flags/a").await;
         }
+        until_error(&edge, "/api/mirror").await;
+        until_not_copied(&edge, "config/api/a").await;
+        assert!(edge.fetch("/kv/config/web/_tree").await.is_some());
+        hub.proxy.repair();
         until_value(&edge.client(), own, Some("1")).await;
         if own.starts_with("config") {
             let status = until_error(&edge, "move or delete them").await;
