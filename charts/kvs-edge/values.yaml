@@ -44,7 +44,8 @@ nodeSelector: {}
 affinity: {}
 
 # The update strategy of the DaemonSet. The default updates two machines at a time, so that one dead machine does not stop
-# the others. Without `hostPath`, each old pod serves until its successor is ready.
+# the others. Without `hostPath`, each old pod serves until its successor is ready. A value replaces the whole default:
+# give `rollingUpdate: {maxUnavailable: 10%}` with `hostPath`, and `rollingUpdate: {maxSurge: 10%, maxUnavailable: 0}` without it.
 updateStrategy: {}
 
 # The taints that edges tolerate. The default is all of them.
