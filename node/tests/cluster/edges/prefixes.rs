@@ -74,7 +74,7 @@ async fn a_shared_edge_follows_its_prefixes_and_keeps_the_keys_of_its_clients() 
 
     hub.proxy.cut();
     hub.invite(&format!("{WIDE} --shared"));
-    edge.wait_for_absence("flags/a").await;
+    until_value(&edge.client(), "flags/a", None).await;
     assert_eq!(edge.text("config/web/a").await.unwrap(), "1");
     assert!(edge.fetch("/kv/config/web/_tree").await.is_some());
     let missing = problem(edge.client().get("config/api/a").await);
@@ -90,7 +90,7 @@ async fn a_shared_edge_follows_its_prefixes_and_keeps_the_keys_of_its_clients() 
 
     edge.put("flags/own", "1").await;
     hub.invite("cache --pull config/web --shared");
-    edge.wait_for_absence("config/api/a").await;
+    until_value(&edge.client(), "config/api/a", None).await;
     edge.kill();
     fs::write(hub.home.folder().join("invitation"), "").unwrap();
     let edge = home.start_ready().await;
@@ -134,7 +134,7 @@ async fn a_shared_edge_that_cannot_delete_a_dropped_prefix_does_not_serve_it() {
     assert_eq!(edge.text("config/web/a").await.unwrap(), "1");
     disk.heal();
     until_pulled(&edge.client(), &["config/web"]).await;
-    edge.wait_for_absence("flags/a").await;
+    until_value(&edge.client(), "flags/a", None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,7 +163,7 @@ async fn an_upgrade_heals_an_edge_that_took_its_copies_for_its_own_keys() {
         hub.proxy.cut();
         let edge = home.start_ready().await;
         if !sharing.is_empty() {
-            edge.wait_for_absence("flags/a").await;
+            until_value(&edge.client(), "flags/a", None).await;
         }
         until_error(&edge, "/api/mirror").await;
         until_not_copied(&edge, "config/api/a").await;
