@@ -11,6 +11,7 @@ use futures_util::{Stream, StreamExt as _};
 use kube::api::{Patch, PatchParams};
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
+use kube::runtime::reflector::Store;
 use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
 use kvs_operator_core::crd::KvsUser;
@@ -45,12 +46,27 @@ pub fn controller(
     namespace: &str,
     ctx: &Arc<Context>,
 ) -> impl Stream<Item = ReconcileResult> + Send + use<> {
-    Controller::new(
-        api::<MaybeReadable<KvsUser>>(&ctx.client, namespace),
-        watcher::Config::default(),
-    )
-    .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
-    .map(|result| result.map(drop).map_err(|error| error.to_string()))
+    let users = api::<MaybeReadable<KvsUser>>(&ctx.client, namespace);
+    let controller = Controller::new(users, watcher::Config::default());
+    let all = controller.store();
+    let reconcile = move |user: Arc<KvsUser>, ctx| {
+        let manager = manager_of(&user, &all);
+        reconcile(user, manager, ctx)
+    };
+    controller
+        .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
+        .map(|result| result.map(drop).map_err(|error| error.to_string()))
+}
+
+fn manager_of(user: &KvsUser, all: &Store<MaybeReadable<KvsUser>>) -> Option<String> {
+    let all = all.state();
+    let readable = all.iter().filter_map(|other| other.0.as_ref().ok());
+    let managers = readable.filter(|other| user::is_managed_by(user, other));
+    managers
+        .reduce(|one, other| if user::is_managed_by(one, other) { other } else { one })?
+        .metadata
+        .name
+        .clone()
 }
 
 fn error_policy(user: &KvsUser, error: &Error, ctx: &Context) -> Action {
@@ -61,8 +77,12 @@ fn error_policy(user: &KvsUser, error: &Error, ctx: &Context) -> Action {
     Action::requeue(REQUEUE_WAITING)
 }
 
-async fn reconcile(user: Arc<KvsUser>, ctx: Arc<Context>) -> Result<Action, Error> {
-    ctx.timed("KvsUser", Box::pin(UserReconciler { user: &user, ctx: &ctx }.run())).await
+async fn reconcile(
+    user: Arc<KvsUser>,
+    manager: Option<String>,
+    ctx: Arc<Context>,
+) -> Result<Action, Error> {
+    ctx.timed("KvsUser", Box::pin(UserReconciler { user: &user, manager, ctx: &ctx }.run())).await
 }
 
 /// A step failed, or its result is unknown.
@@ -76,6 +96,8 @@ enum UserStepError {
 
 struct UserReconciler<'a> {
     user: &'a KvsUser,
+    /// See [`ObservedUser::manager`].
+    manager: Option<String>,
     ctx: &'a Context,
 }
 
@@ -165,6 +187,7 @@ impl UserReconciler<'_> {
             verification_problem,
             site: site.map(|site| site.name.clone()),
             is_owner_site: site.is_none_or(|site| site.owns(owner_site)),
+            manager: self.manager.clone(),
         };
         Ok(Some(UserSnapshot { cluster_handle, node, observed, token_secret, endpoint }))
     }

@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use kube_core::ResourceExt as _;
 use kvs_types::{Scope, ScopeSet, UnixMillis};
 use serde_json::Value;
 use uuid::Uuid;
@@ -56,6 +57,8 @@ pub struct ObservedUser {
     pub site: Option<String>,
     /// Whether this site creates and changes the user. Other sites only have a token of their own.
     pub is_owner_site: bool,
+    /// Another `KvsUser` at this site that sets the user's permissions, see [`is_managed_by`].
+    pub manager: Option<String>,
 }
 
 impl ObservedUser {
@@ -162,6 +165,19 @@ pub fn name(user: &KvsUser) -> String {
             format!("system:serviceaccount:{namespace}:{}", account.name)
         }
     }
+}
+
+/// Whether both have the same user, and `other` decides about its permissions. Otherwise, each would keep undoing the
+/// changes of the other.
+pub fn is_managed_by(user: &KvsUser, other: &KvsUser) -> bool {
+    let rank =
+        |of: &KvsUser| (of.spec.adopt, of.metadata.creation_timestamp.clone(), of.name_any());
+    other.metadata.namespace == user.metadata.namespace
+        && other.spec.cluster == user.spec.cluster
+        && has_finalizer(other)
+        && !is_deleting(other)
+        && name(other) == name(user)
+        && rank(other) < rank(user)
 }
 
 /// Decides what to do if there is no such cluster.
@@ -271,19 +287,22 @@ fn update_account(
         && observed.secret != SecretState::Foreign
         && needs_new_token(observed, account);
     let differs = !has_scopes || has != wanted;
+    let decides = observed.is_owner_site && observed.manager.is_none();
     // Another site never changes permissions that exist: the owner may have narrowed them before its `KvsUser` was deleted.
-    let may_restore = if observed.is_owner_site {
+    let may_restore = if decides {
         !has_scopes
     } else {
-        differs && account.has(&Record::Released)
+        differs && observed.manager.is_none() && account.has(&Record::Released)
     };
     if may_restore && !account.has_permissions() {
         return UserDecision::Run(UserStep::SetPermissions(scopes, user.spec.groups.clone()));
     }
-    if !observed.is_owner_site && differs {
+    if !decides && differs {
         // A token is renewed during a partition, but the first one waits for the right permissions.
         return if needs_token && observed.secret != SecretState::Absent {
             UserDecision::Run(UserStep::IssueToken)
+        } else if let Some(manager) = &observed.manager {
+            UserDecision::Report(managed_by(user, manager))
         } else {
             leave_to_owner(user, "change the user's scopes or groups")
         };
@@ -350,6 +369,15 @@ fn name_taken(user: &KvsUser) -> ReadyCondition {
     let message = format!(
         "{cluster} has a user {name} that this KvsUser did not create; choose another name, or set \
          spec.adopt to take it over"
+    );
+    ReadyCondition::not_ready("UserTaken", message)
+}
+
+fn managed_by(user: &KvsUser, manager: &str) -> ReadyCondition {
+    let message = format!(
+        "the KvsUser {manager} sets the scopes and groups of the user {}, and they differ from these; give both the \
+         same, or choose another name",
+        name(user)
     );
     ReadyCondition::not_ready("UserTaken", message)
 }

@@ -60,6 +60,7 @@ fn observed(account: Option<Account>) -> ObservedUser {
         verification_problem: None,
         site: None,
         is_owner_site: true,
+        manager: None,
     }
 }
 
@@ -102,6 +103,31 @@ fn only_own_users_are_changed() {
         let (of, is) = (user(mark, spec.clone()), observed(account.clone()));
         assert_eq!(step(&of, &is), does, "{mark:?} {spec} {account:?}");
     }
+}
+
+#[test]
+fn only_one_of_two_kvs_users_sets_the_permissions_of_their_user() {
+    let first = user(IS, json!({ "scopes": ["write"] }));
+    let second = |scope: &str| {
+        let spec = json!({ "userName": "cart", "adopt": true, "scopes": [scope] });
+        let mut second = user(ADOPTED, spec);
+        second.metadata.name = Some("audit".to_owned());
+        second
+    };
+    let other = second("read");
+    assert!(is_managed_by(&other, &first));
+    assert!(!is_managed_by(&first, &other) && !is_managed_by(&first, &first));
+    let unrelated = [json!({ "cluster": "other" }), json!({ "userName": "other" })];
+    let unrelated = unrelated.map(|spec| user(IS, spec)).into_iter();
+    for no_manager in unrelated.chain([leaving(IS), user(None, json!({}))]) {
+        assert!(!is_managed_by(&other, &no_manager), "{no_manager:?}");
+    }
+
+    let shared = Account { scopes: vec!["write".to_owned()], ..account(ID, 400) };
+    let managed = ObservedUser { manager: Some("cart".to_owned()), ..observed(Some(shared)) };
+    assert_eq!(step(&other, &managed), "UserTaken");
+    assert_eq!(step(&second("write"), &managed), "AsAsked");
+    assert_eq!(step(&other, &ObservedUser { manager: None, ..managed }), "set its scopes to read");
 }
 
 #[test]

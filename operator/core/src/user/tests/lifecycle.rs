@@ -75,6 +75,7 @@ impl World {
             all_tokens: self.tokens.keys().copied().collect(),
             site: Some(site.to_owned()),
             is_owner_site: site == OWNER,
+            manager: None,
             ..observed(account)
         };
         Some(next(user, &observed))
