@@ -11,6 +11,7 @@
 //! | `cluster` | administers this node and its cluster |
 //! | `hub` | answers the edges of this store |
 
+pub(crate) mod absence;
 pub(crate) mod acks;
 mod client_address;
 pub(crate) mod cluster;

@@ -45,6 +45,9 @@ pub struct Invitation {
     pub url_file: Option<PathBuf>,
     #[serde(flatten)]
     pub grant: Grant,
+    /// The pushed prefixes in which the hub has keys. Until those are copied, the edge cannot tell that a key is absent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub filled: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
     /// Instead of `token`: a file with one that something else renews, such as Kubernetes.

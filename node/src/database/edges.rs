@@ -10,10 +10,10 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, KeyError, NodeId, RecordId, Timestamp,
     UnixMillis, UserId, Value, Version, VersionId, rules,
 };
-use kvs_edge::invitation::Grant;
+use kvs_edge::invitation::{Grant, Invitation};
 use kvs_edge::message::Report;
 use kvs_edge::mirror::State;
-use kvs_edge::status::Direction;
+use kvs_edge::status::{CopyState, Direction};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -66,10 +66,12 @@ pub struct Edges {
 #[derive(Debug, Default)]
 pub struct KnownEdges {
     pub own: Option<Box<OwnMirror>>,
-    /// The state of `own` if it has evicted copies, for reads of the history.
+    /// For reads of the history: the state of `own` if it has evicted copies, or else an empty one.
     evicting: Option<Arc<State>>,
     /// The grant in this node's last valid invitation, which `own` may not have yet.
     pub invited: Option<Grant>,
+    /// [`Invitation::filled`] of that invitation.
+    filled: Vec<String>,
     /// On the node that runs the mirror, a later state than the saved one.
     pub running: Option<State>,
     /// Why this node cannot run the mirror.
@@ -106,8 +108,26 @@ impl Received {
     }
 }
 
+impl KnownEdges {
+    pub fn set_invitation(&mut self, invitation: &Invitation) {
+        self.invited = Some(invitation.grant.clone());
+        self.filled.clone_from(&invitation.filled);
+        self.filled.retain(|prefix| invitation.grant.push.contains(prefix));
+    }
+
+    /// The pushed prefixes whose keys have yet to return from the hub.
+    pub fn awaited(&self) -> impl Iterator<Item = &str> {
+        self.filled.iter().map(String::as_str).filter(|prefix| {
+            let mut pushed =
+                self.own.iter().flat_map(|own| own.state.status.in_direction(Direction::Push));
+            !pushed
+                .any(|at| at.state == CopyState::Copied && kvs_edge::is_within(prefix, &at.prefix))
+        })
+    }
+}
+
 impl Edges {
-    pub(super) fn load(store: &dyn Read) -> Result<Self, StoreError> {
+    pub(crate) fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let edges = Self::default();
         for (row_key, version) in records::versions_in(store, rows::system_range(FOLDER)?)? {
             edges.update(&rows::record_of(&row_key)?.key, &version);
@@ -134,7 +154,7 @@ impl Edges {
         self.read()?.own.clone()
     }
 
-    /// `None` unless this is a shared edge that has dropped prefixes.
+    /// `None` if this store never was an edge.
     pub(super) fn evicting(&self) -> Option<Arc<State>> {
         self.read()?.evicting.clone()
     }
@@ -159,7 +179,7 @@ impl Edges {
             EdgeRecord::Own(own) => {
                 let state = own.as_ref().map(|own| &own.state);
                 let state = state.filter(|state| state.evicted_prefixes().next().is_some());
-                known.evicting = state.cloned().map(Arc::new);
+                known.evicting = Some(Arc::new(state.cloned().unwrap_or_default()));
                 known.own = own;
             }
             EdgeRecord::Grant(user, grant) => {

@@ -29,7 +29,7 @@ use super::route::Target;
 use super::{Access, App, Call, HandlerResult, Problem, Route};
 use crate::database::admin::Departure;
 use crate::node::Node;
-use crate::node::edge::NotCopied;
+use crate::operations::absence::{self, Doubt};
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
 use crate::storage::caller::Caller;
@@ -80,10 +80,10 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     audit.authorized = true;
     // Only an authorized caller learns the state of the node, or makes it keep a body in memory.
     check_node_serves(&app.node, request.route)?;
-    let unless_found = if head.method.is_safe() {
-        check_copied(&app.node, &caller, request.route, &target)?
+    let doubt = if head.method.is_safe() {
+        check_copied(&app.node, &caller, request.route, &target).await?
     } else {
-        None
+        Doubt::default()
     };
     let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
@@ -101,26 +101,27 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
         Ok(response) if is_strict => strict::check(response),
         Err(Problem::Operation(Error::Precondition(_))) if has_weak_tag => Err(Problem::WeakTag),
         Err(Problem::Operation(absent @ Error::Absent(_))) => {
-            Err(unless_found.map_or(absent, Error::from).into())
+            doubt.check_absent()?;
+            Err(absent.into())
         }
         result => result,
     }
 }
 
-/// Checks that an edge has what a read concerns. Returns the error for a missing key, if the hub may have that key.
-fn check_copied(
+/// Applies the rules of [`absence`] to the key or prefix in the path of a read.
+async fn check_copied(
     node: &Node,
     caller: &Caller,
     route: &Route,
     target: &Target,
-) -> Result<Option<NotCopied>, Error> {
-    match node.check_copied(target.path(), |prefix| target.reads_within(route, prefix)) {
-        Ok(()) => Ok(None),
-        // An administrator has to find the keys that are in the way.
-        Err(NotCopied::Occupied(_)) if caller.is_local_admin() => Ok(None),
-        Err(error @ NotCopied::Occupied(_)) if matches!(target, Target::Key(..)) => Ok(Some(error)),
-        Err(error) => Err(error.into()),
+) -> Result<Doubt, Error> {
+    if let Some(key) = target.key() {
+        return Ok(Doubt::of_key(node, key.as_str())?);
     }
+    if let Some(prefix) = target.listed(route) {
+        absence::check_list(node, caller, prefix).await?;
+    }
+    Ok(Doubt::default())
 }
 
 /// Checks whether the node may serve the route in its current state.

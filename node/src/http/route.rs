@@ -4,7 +4,6 @@ use http::Method;
 use kvs_config::Settings;
 use kvs_core::consul::KeyPath;
 use kvs_core::{Key, KeyError, Prefix, Right};
-use kvs_edge::is_within;
 use percent_encoding::percent_decode_str;
 
 use super::handler::Handler;
@@ -315,28 +314,13 @@ impl Target {
         }
     }
 
-    /// The key or prefix. It is empty for the root, and for routes without either.
-    pub(crate) fn path(&self) -> &str {
-        match self {
-            Self::Key(_, key) => key.as_str(),
-            Self::Prefix(_, prefix) => prefix.as_str(),
-            Self::ConsulKey(_, path) => path.as_str(),
-            Self::Plain(_) | Self::Name(..) | Self::TwoNames(..) => "",
-        }
-    }
-
-    /// Whether a read of this may return values at or below a prefix.
-    pub(crate) fn reads_within(&self, route: &Route, prefix: &str) -> bool {
-        match self {
-            Self::Key(_, key) => is_within(key.as_str(), prefix),
-            // The console begins there, and must reach the other keys.
-            Self::Prefix(_, Prefix::Root) if route.sub_resource == "_ls" => false,
-            Self::Prefix(_, above) => above.overlaps(prefix),
-            Self::ConsulKey(_, path) => {
-                is_within(path.as_str(), prefix) || prefix.starts_with(path.as_str())
-            }
-            Self::Plain(_) | Self::Name(..) | Self::TwoNames(..) => false,
-        }
+    /// The prefix whose keys a read of this must have completely.
+    pub(crate) fn listed(&self, route: &Route) -> Option<&Prefix> {
+        let Self::Prefix(_, prefix) = self else { return None };
+        // The console begins there, and must reach the other keys.
+        let is_top_level = *prefix == Prefix::Root && route.sub_resource == "_ls";
+        let is_of_rules = matches!(route.sub_resource, "_retention" | "_schema" | "_schemas");
+        (!is_top_level && !is_of_rules).then_some(prefix)
     }
 
     pub(crate) fn into_key(self) -> Option<Key> {

@@ -2,6 +2,7 @@
 
 mod connection;
 mod guards;
+mod hidden;
 mod host;
 mod invitation;
 mod recovery;

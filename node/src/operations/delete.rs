@@ -5,7 +5,7 @@ use kvs_core::{Condition, Key, Prefix};
 
 use super::acks::{AckParameters, Acks};
 use super::write::{Change, Intent, commit, prepare, submit};
-use super::{Context, Error};
+use super::{Context, Error, absence};
 
 /// The readable keys that begin with `path`, up to one more than `limit`, and whether others are hidden there.
 pub(crate) async fn find(
@@ -13,6 +13,7 @@ pub(crate) async fn find(
     path: KeyPath,
     limit: usize,
 ) -> Result<(Vec<Key>, Option<bool>), Error> {
+    context.node.check_returned(|prefix| absence::reaches(&path, prefix))?;
     let subtree = match path.as_str().trim_end_matches('/') {
         "" => Some(Prefix::Root),
         key => Key::client(key).ok().map(Prefix::Under),

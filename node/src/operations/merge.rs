@@ -82,6 +82,11 @@ pub(crate) async fn merge(
             skip(MergeAction::Withhold, owner.to_string());
             continue;
         }
+        if record.kind == Kind::Value && matches!(action, MergeAction::Add) {
+            context
+                .node
+                .check_returned(|prefix| kvs_edge::is_within(record.key.as_str(), prefix))?;
+        }
         let doubt = may_be_purged.then(|| MAY_BE_PURGED.to_owned());
         written.push((describe_record(&record, action, doubt), provenance));
         writes.push(Write { record, command });

@@ -103,6 +103,7 @@ async fn compare(
     let RollbackRequest { prefix, moment, backup, from, until, .. } = request;
     // An empty result would look as if nothing had changed.
     scopes::check_reads_within(&context.caller, &prefix)?;
+    context.node.check_returned(|awaited| prefix.overlaps(awaited))?;
     let source = match (moment, backup) {
         (Some(moment), None) => Source::History(moment),
         (None, Some(name)) => open_backup(context, name).await?,

@@ -17,11 +17,11 @@ use kvs_core::rate_limit::RateLimitStatus;
 use kvs_core::{Key, Kind, Prefix, Right};
 
 use self::progress::{Progress, Stage};
+use super::absence::Doubt;
 use super::acks::AckParameters;
 use super::cursor_cipher::CursorCipher;
 use super::write::check_writable;
 use super::{Context, Error, scopes};
-use crate::node::edge::NotCopied;
 use crate::storage::records::{BadCursor, Page, View};
 use crate::storage::store::StoreError;
 
@@ -42,6 +42,7 @@ enum Pass {
 pub(crate) struct Transfer<'a> {
     context: &'a Context,
     from: Key,
+    doubt: Doubt,
     to: Key,
     is_recursive: bool,
     replaces: bool,
@@ -74,14 +75,15 @@ impl<'a> Transfer<'a> {
         scopes::check_rights_on(&context.caller, rights, &from)?;
         scopes::check_rights_on(&context.caller, &[Right::Write], &to)?;
         check_writable(&context.node)?;
-        let overlaps = |prefix: &str| kvs_edge::overlap(from.as_str(), prefix);
-        match context.node.check_copied(from.as_str(), overlaps) {
-            Ok(()) | Err(NotCopied::Occupied(_)) => {}
-            Err(error) => return Err(error.into()),
-        }
+        let doubt = if recursive {
+            Doubt::of_subtree(&context.node, &Prefix::Under(from.clone()))?
+        } else {
+            Doubt::of_key(&context.node, from.as_str())?
+        };
         Ok(Self {
             context,
             from,
+            doubt,
             to,
             is_recursive: recursive,
             replaces: replace,
@@ -128,7 +130,9 @@ impl<'a> Transfer<'a> {
                 self.check_values(&page.items).await?;
                 progress.has_values |= !page.items.is_empty();
                 if page.next.is_none() && !progress.has_values {
-                    return Err(self.nothing_found().await?);
+                    let absent = self.nothing_found().await?;
+                    std::mem::take(&mut self.doubt).check_absent()?;
+                    return Err(absent);
                 }
                 Ok(page.next)
             }

@@ -21,6 +21,7 @@ mod search;
 mod subtree;
 mod text_prefix;
 mod timeline;
+mod withdrawn;
 
 use std::cell::RefCell;
 use std::fmt;
@@ -46,6 +47,7 @@ pub use past_store::Gaps;
 pub use recent::Recent;
 pub use search::SearchPosition;
 pub use text_prefix::range_of_prefix;
+pub use withdrawn::withdrawal;
 
 use crate::storage::caller::Caller;
 use crate::storage::store::rows::{record_of, record_reusing};
@@ -65,7 +67,7 @@ pub struct View<'a> {
     pub scan_keys: usize,
     /// What the caller was shown, deleted keys included: another node must not answer with something older.
     pub shown: &'a RefCell<Session>,
-    /// The state of a shared edge that has dropped prefixes, whose copies must not be read from the history.
+    /// Has the prefixes that a shared edge has dropped. `None` if the store never was an edge, and so has withdrawn nothing.
     pub evicting: Option<&'a kvs_edge::mirror::State>,
 }
 

@@ -4,11 +4,13 @@ mod authorities;
 mod clocks;
 mod disks;
 mod losses;
+mod partial;
 mod prefixes;
 mod rules;
 mod shared;
 mod sites;
 mod standby;
+mod withdrawn;
 
 use std::fs;
 

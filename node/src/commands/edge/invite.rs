@@ -97,7 +97,9 @@ impl Invite {
         let (token, token_file) =
             (self.edge_token_file.is_none().then_some(token), self.edge_token_file);
         let (name, ca_file, url_file) = (self.name, self.edge_ca_file, self.edge_url_file);
-        let invitation = Invitation { name, hub, ca, ca_file, url_file, grant, token, token_file };
+        let filled = Vec::new();
+        let invitation =
+            Invitation { name, hub, ca, ca_file, url_file, grant, filled, token, token_file };
         protect_redirected_output()?;
         output::bytes(invitation.to_text().as_bytes())?;
         output::notice(advice);

@@ -30,6 +30,7 @@ use crate::http::handler::query::Query;
 use crate::http::handler::short_bytes::header_number;
 use crate::http::{Call, HandlerResult, Problem, Route};
 use crate::node::Node;
+use crate::operations::absence::{self, Doubt};
 use crate::operations::{Error, denial, scopes};
 
 /// All routes of Consul's API begin with this.
@@ -51,6 +52,7 @@ pub(crate) async fn read(mut call: Call, path: KeyPath) -> HandlerResult {
         return Err(ConsulError::NoKey.into());
     }
     check_read(&call, &selection)?;
+    let doubt = check_copied(&call, &selection).await?;
     let started = Instant::now();
     let blocking = Blocking::take(&mut call.query)?;
     let (answer, index): (Arc<Answer>, u64) = if let Some(blocking) = blocking {
@@ -66,6 +68,7 @@ pub(crate) async fn read(mut call: Call, path: KeyPath) -> HandlerResult {
         && let Ok(key) = selection.path.key()
     {
         denial::record_if_hidden(&call, &key).await;
+        doubt.check_absent()?;
     }
     let mut response = selection.respond(&answer);
     if blocking.is_some() {
@@ -118,6 +121,13 @@ fn check_read(call: &Call, selection: &Selection) -> Result<(), Problem> {
         }
         _ => Ok(scopes::check_rights(&call.caller, &[Right::Read])?),
     }
+}
+
+async fn check_copied(call: &Call, selection: &Selection) -> Result<Doubt, Error> {
+    if selection.is_single() {
+        return Ok(Doubt::of_key(&call.node, selection.path.as_str())?);
+    }
+    absence::check_consul_list(call, &selection.path).await.map(|()| Doubt::default())
 }
 
 /// Checks the parameters that all routes have. Unknown ones are ignored, as Consul does.

@@ -23,7 +23,7 @@ pub enum OwnedElsewhere {
 pub enum NotCopied {
     #[error("this edge has no complete copy of {0} yet; `kvs edge status` says why")]
     Incomplete(String),
-    /// The keys that are there can be read one by one, and moved away.
+    /// The keys that are there can be read, and moved away.
     #[error(
         "this edge has no copy of {0}, since its clients have written keys there; on the edge's machine, move or delete them"
     )]
@@ -32,6 +32,11 @@ pub enum NotCopied {
         "this edge no longer pulls {0}, and has not deleted its copies yet; `kvs edge status` says why"
     )]
     Dropped(String),
+    /// The keys that are there can be read one by one, and changed.
+    #[error(
+        "this edge has not received the hub's keys of {0} yet, so it cannot tell which keys exist; `kvs edge status` says why"
+    )]
+    Awaited(String),
 }
 
 impl Node {
@@ -62,13 +67,25 @@ impl Node {
         })
     }
 
-    /// Checks that the pulled prefixes which a read concerns were copied once. The read stays at or below `top`, which
-    /// may be a copied part of a prefix that was widened.
+    /// Checks that this store has all keys of the mirrored prefixes that a read concerns. The read stays at or below
+    /// `top`, which may be a copied part of a prefix that was widened.
     pub fn check_copied(
         &self,
         top: &str,
         concerns: impl Fn(&str) -> bool,
     ) -> Result<(), NotCopied> {
+        self.check_returned(&concerns)?;
+        self.check_pulled(top, concerns)
+    }
+
+    /// The same for pushed prefixes only.
+    pub fn check_returned(&self, concerns: impl Fn(&str) -> bool) -> Result<(), NotCopied> {
+        let Some(known) = self.database.edges().read() else { return Ok(()) };
+        let awaited = known.awaited().find(|prefix| concerns(prefix));
+        awaited.map_or(Ok(()), |prefix| Err(NotCopied::Awaited(prefix.to_owned())))
+    }
+
+    fn check_pulled(&self, top: &str, concerns: impl Fn(&str) -> bool) -> Result<(), NotCopied> {
         let known = self.database.edges().read();
         let Some(known) = known.filter(|_| self.database.writer().format() >= Format::Four) else {
             return Ok(());

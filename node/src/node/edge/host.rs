@@ -13,13 +13,14 @@ use kvs_edge::status::Direction;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::hidden::Recheck;
 use super::{HubConnection, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 use crate::storage::caller::Caller;
 use crate::storage::records::mirrored::{self, RowRange};
 use crate::storage::records::{
-    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View,
+    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
 };
 use crate::storage::store::StoreError;
 use crate::storage::writer::{Write, WriteError};
@@ -38,6 +39,7 @@ pub(super) struct MirrorHost {
     pulled: Vec<Prefix>,
     pushed: Vec<Prefix>,
     committed: watch::Receiver<u64>,
+    recheck: Recheck,
 }
 
 impl MirrorHost {
@@ -51,6 +53,7 @@ impl MirrorHost {
             pulled: status::prefixes(&saved.state.status, Direction::Pull),
             pushed: status::prefixes(&saved.state.status, Direction::Push),
             committed: node.database.writer().committed(),
+            recheck: Recheck::default(),
             node,
         })
     }
@@ -89,7 +92,9 @@ impl MirrorHost {
     }
 
     /// As for versions of other nodes, the schemas and limits of the edge do not apply: the copy must equal its owner's.
-    async fn prepare(&self, copy: Incoming) -> Result<Option<Write>, Fault> {
+    async fn prepare(&self, copy: Incoming) -> Result<Vec<Write>, Fault> {
+        let is_hidden =
+            matches!(copy, Incoming::Pulled(Entry { content: None, written: None, .. }));
         let (entry, expected) = match copy {
             Incoming::Pulled(entry) => (entry, None),
             Incoming::Returned(entry, version) => (entry, Some(version)),
@@ -113,7 +118,11 @@ impl MirrorHost {
             Some(version) => Command::Return(version, Box::new(command)),
             None => command,
         };
-        Ok(command.map(|command| Write { record: RecordId::value(key), command: guarded(command) }))
+        // The mark comes first, since no comparison finds the key once it is deleted.
+        let mark = (is_hidden && current.written.is_some()).then(|| withdrawal(&key));
+        let write = command
+            .map(|command| Write { record: RecordId::value(key), command: guarded(command) });
+        Ok(mark.transpose().map_err(failed)?.into_iter().chain(write).collect())
     }
 
     fn is_hint(&self, change: &Change<ChangesCursor>) -> bool {
@@ -149,6 +158,7 @@ impl Host for MirrorHost {
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
         self.check_disk()?;
         let response = self.hub.call(request).await?;
+        self.recheck.note(&response, &self.pulled);
         if let Response::Report(hub) = &response {
             let clock = self.node.database.clock();
             clock.with_keeper(|keeper, reading| keeper.note_hub_time(hub.time, reading.uptime));
@@ -168,7 +178,9 @@ impl Host for MirrorHost {
         };
         tokio::select! {
             biased;
-            response = self.hub.poll(request) => response.map(Some),
+            response = self.hub.poll(request) => {
+                response.inspect(|response| self.recheck.note(response, &self.pulled)).map(Some)
+            }
             _ = tokio::time::timeout(patience, changed) => Ok(None),
         }
     }
@@ -183,13 +195,17 @@ impl Host for MirrorHost {
             (from.map_err(failed)?, [self.pulled.as_slice(), &self.pushed].concat());
         let page = self.view(move |view| view.changes_since(&prefixes, &from, MAX_KEYS, &present));
         let page = page.await?.ok_or(Fault::Reset)?;
+        let rechecked = match after {
+            Some(_) => self.recheck.take_due(&self.node).await.map_err(failed)?,
+            None => Vec::new(),
+        };
         let keys = page
             .items
             .iter()
             .filter(|change| self.is_hint(change))
             .map(|change| change.key.to_string());
         Ok(LocalChanges {
-            keys: keys.collect(),
+            keys: keys.chain(rechecked).collect(),
             cursor: page.next.to_text(),
             more: page.more,
             latest,

@@ -27,7 +27,7 @@ pub(in crate::node) fn start(node: &Arc<Node>) {
     let path = node.database.settings().edge_file.clone();
     if let Some(loaded) = path.as_deref().map(load_invitation) {
         let mut known = node.database.edges().write();
-        let unusable = loaded.map(|invitation| known.invited = Some(invitation.grant)).err();
+        let unusable = loaded.map(|invitation| known.set_invitation(&invitation)).err();
         known.obstacle = unusable
             .or_else(|| Some("this node has not caught up with its cluster yet".to_owned()));
     } else if node.database.edges().own().is_none() {
@@ -121,7 +121,7 @@ impl Runner {
         let unreadable = load(self.path.clone()).await.map(|new| self.use_invitation(new)).err();
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
-        known.invited = Some(self.invitation.grant.clone());
+        known.set_invitation(&self.invitation);
         if let Some(own) = &known.own {
             self.saved.clone_from(own);
         }

@@ -53,7 +53,7 @@ pub(crate) async fn read(edge: &InvitedCaller<'_>, keys: &[String]) -> Result<Ve
         let entry = edge.entry(&Key::client(key)?).await?;
         edge.check(key).await?;
         bytes += entry.size();
-        entries.push(entry);
+        entries.push(edge.context.node.pass_on(entry).await?);
         if bytes >= ANSWER_BYTES {
             break;
         }
@@ -145,7 +145,7 @@ pub(crate) async fn changes(
                 Some(_) if bytes >= ANSWER_BYTES => changes.keys.push(entry.key),
                 Some(_) => {
                     bytes += entry.size();
-                    changes.entries.push(entry);
+                    changes.entries.push(edge.context.node.pass_on(entry).await?);
                 }
             }
         }

@@ -1,12 +1,12 @@
 //! Turns what a caller wants into a write that is allowed.
 
 use kvs_core::access::Action;
-use kvs_core::{Body, Command, Condition, Expiry, Kind, PermissionGuard, RecordId};
+use kvs_core::{Body, Command, Condition, Expiry, Kind, PermissionGuard, RecordId, Right};
 
 use super::patch::patched;
 use super::{Change, Intent, Purpose};
 use crate::operations::key_access::{self, RestoredRevision, WriteNeeds};
-use crate::operations::{Context, Error, schemas, values};
+use crate::operations::{Context, Error, absence, schemas, values};
 use crate::storage::writer::Write;
 
 /// A write that its caller may make, and whose value meets the schemas of its key.
@@ -31,6 +31,7 @@ impl Checked {
 /// Writes nothing. The condition is left to the writer.
 pub(crate) async fn prepare(context: &Context, intent: &Intent) -> Result<Checked, Error> {
     let Intent { key, change, condition, id, purpose } = intent;
+    check_known(context, intent).await?;
     let expiry = expiry(context, intent).await?;
     let author = match *purpose {
         Purpose::Plain | Purpose::Restore(_) => context.caller.user(),
@@ -66,6 +67,16 @@ pub(crate) async fn prepare(context: &Context, intent: &Intent) -> Result<Checke
         write: Write { record: RecordId::value(key.clone()), command },
         is_condition_derived,
     })
+}
+
+/// Checks that the result does not depend on a value that an edge has yet to receive.
+async fn check_known(context: &Context, intent: &Intent) -> Result<(), Error> {
+    let right = match intent.change {
+        Change::Put(..) if intent.condition == Condition::Always => return Ok(()),
+        Change::Put(..) | Change::Patch(_) => Right::Write,
+        Change::Delete | Change::Tombstone => Right::Delete,
+    };
+    absence::check_write(context, &intent.key, right).await
 }
 
 async fn expiry(context: &Context, intent: &Intent) -> Result<Expiry, Error> {

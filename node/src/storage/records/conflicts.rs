@@ -81,7 +81,7 @@ impl View<'_> {
 
     fn may_see_conflict(&self, conflict: &Conflict) -> Result<bool, StoreError> {
         match (&conflict.field, AccountPath::parse(&conflict.key)) {
-            (None, _) if self.is_evicted(&conflict.key, &conflict.lost) => Ok(false),
+            (None, _) if self.is_withdrawn(&conflict.key, &conflict.lost)? => Ok(false),
             (None, _) => self.may_read(&conflict.key, Some(&conflict.lost.head())),
             (Some(_), None) => self.may_read_metadata(&conflict.key),
             (Some(_), Some(AccountPath::User(_))) => Ok(self.caller.permits(Right::ReadUsers)),

@@ -26,7 +26,7 @@ impl View<'_> {
         mut visit: impl FnMut(Revision) -> bool,
     ) -> Result<(), StoreError> {
         let Some((_, version)) = self.newest(key)? else { return Ok(()) };
-        if self.is_evicted(key, &version) {
+        if self.is_withdrawn(key, &version)? {
             return Ok(());
         }
         let acl = self.acl_context(key, Some(version.head()))?;
@@ -39,7 +39,7 @@ impl View<'_> {
         while wants_more && let Some((row_key, value)) = revisions.next()? {
             let (reason, version) = rows::read_revision(row_key, value.to_vec())?;
             if (is_retained || version.timestamp.millis() >= oldest)
-                && !self.is_evicted(key, &version)
+                && !self.is_withdrawn(key, &version)?
                 && self.may_read_revision(key, &acl, &version)
             {
                 wants_more = visit(Revision { version, superseded: Some(reason) });

@@ -66,11 +66,6 @@ impl View<'_> {
         Ok(found)
     }
 
-    /// Whether a version is a copy that this shared edge no longer pulls. No caller may read it.
-    pub(super) fn is_evicted(&self, key: &Key, version: &Version) -> bool {
-        self.evicting.is_some_and(|edge| edge.is_evicted(key.as_str(), version.timestamp.millis()))
-    }
-
     /// Visits the values of clients at and below a prefix, whatever the caller may read.
     pub fn visit_heads(
         &self,

@@ -154,7 +154,7 @@ impl View<'_> {
     ) -> Result<bool, StoreError> {
         let key = &record.key;
         match record.kind {
-            Kind::Value if self.is_evicted(key, version) => Ok(false),
+            Kind::Value if self.is_withdrawn(key, version)? => Ok(false),
             _ if key.is_system() || self.caller.is_unrestricted() => Ok(!key.is_system()),
             Kind::Meta => self.may_read_metadata(key),
             Kind::Value => Ok(self.may_read_revision(
@@ -209,7 +209,8 @@ impl<'a> PastReader<'a> {
         };
         let past = match past {
             Ok(Some(past))
-                if (past.owner != newest.owner || self.view.is_evicted(&record.key, &past))
+                if (past.owner != newest.owner
+                    || self.view.is_withdrawn(&record.key, &past)?)
                     && !self.view.may_read_version(&record, &newest, &past)? =>
             {
                 Err(Unknown)

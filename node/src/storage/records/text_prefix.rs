@@ -20,9 +20,26 @@ impl View<'_> {
     pub fn visit_prefix(
         &self,
         prefix: Vec<u8>,
+        visit: impl FnMut(&Key, &RowHead<'_>, (&[u8], &[u8])) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
+        self.visit_range(range_of_prefix(prefix), visit)
+    }
+
+    /// Whether a range of rows has a value that the caller may read.
+    pub fn has_value(&self, rows: (Vec<u8>, Vec<u8>)) -> Result<bool, StoreError> {
+        let mut is_found = false;
+        self.visit_range(rows, |_, row, _| {
+            is_found = row.head.absence(self.now).is_none();
+            Ok(!is_found)
+        })?;
+        Ok(is_found)
+    }
+
+    pub(super) fn visit_range(
+        &self,
+        (start, end): (Vec<u8>, Vec<u8>),
         mut visit: impl FnMut(&Key, &RowHead<'_>, (&[u8], &[u8])) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
-        let (start, end) = range_of_prefix(prefix);
         let mut values = self.read.scan(Column::Data, &start, &end);
         let mut access = ListAccess::new(self);
         let mut last_key = None;

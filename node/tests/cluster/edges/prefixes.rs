@@ -111,7 +111,7 @@ async fn a_key_of_a_client_does_not_make_a_new_prefix_of_a_shared_edge_look_empt
     hub.invite(&format!("{WIDE} --shared"));
     until_error(&edge, "move or delete them").await;
     until_not_copied(&edge, "config/api/a").await;
-    assert!(edge.fetch("/kv/config/api/_tree").await.is_none());
+    assert!(edge.fetch("/kv/config/api/a/_tree").await.is_none());
     for key in ["config/api/own", "config/web/a"] {
         assert_eq!(edge.text(key).await.as_deref(), Some("1"), "{key}");
     }

@@ -7,7 +7,7 @@ use kvs_core::consul::{KeyPath, has_double_slash, modify_index, with_double_slas
 use kvs_core::decide::Condition;
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Body, Key, KeyError, Timestamp, UnixMillis};
+use kvs_core::{Body, Key, KeyError, Right, Timestamp, UnixMillis};
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::{self, offload_if_large};
 use crate::operations::write::{Change, Intent, commit};
-use crate::operations::{Error, delete};
+use crate::operations::{Error, absence, delete};
 use crate::storage::records::Revision;
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
@@ -40,7 +40,7 @@ pub(crate) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
     let condition = match cas {
         None => Condition::Always,
         Some(0) => Condition::Absent,
-        Some(index) => match version_with(&call, &key, index).await? {
+        Some(index) => match version_with(&call, &key, index, Right::Write).await? {
             Some(condition) => condition,
             None => return response::json(&false),
         },
@@ -80,7 +80,7 @@ pub(crate) async fn delete(mut call: Call, path: KeyPath) -> HandlerResult {
     check_spelling(&call, &key, path.had_double_slash()).await?;
     let condition = match cas {
         None => Condition::Always,
-        Some(index) => match version_with(&call, &key, index).await? {
+        Some(index) => match version_with(&call, &key, index, Right::Delete).await? {
             Some(condition) => condition,
             None => return response::json(&is_absent(&call, &key).await?),
         },
@@ -149,7 +149,13 @@ async fn acknowledge(call: &Call, acks: Acks) -> HandlerResult {
 }
 
 /// The condition that the version with this index is still the current one; `None` if it is not.
-async fn version_with(call: &Call, key: &Key, index: u64) -> Result<Option<Condition>, Problem> {
+async fn version_with(
+    call: &Call,
+    key: &Key,
+    index: u64,
+    right: Right,
+) -> Result<Option<Condition>, Problem> {
+    absence::check_write(call, key, right).await?;
     let Some(version) = call.database().newest(&call.caller, key).await? else {
         return Ok(None);
     };

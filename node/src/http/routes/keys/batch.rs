@@ -7,7 +7,6 @@ mod results;
 
 use kvs_client::{BatchRequest, BatchResponse};
 use kvs_core::Key;
-use kvs_edge::is_within;
 
 use self::parse::Operation;
 use crate::http::handler::{acks, json_body};
@@ -15,6 +14,7 @@ use crate::http::openapi::describe::{Description, switch};
 use crate::http::request::rate_limit;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::absence::Doubt;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::offload_if_large;
 use crate::operations::write::{self, Change, Intent, key_of};
@@ -51,7 +51,7 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
 
 /// An item after all writes. Reads are executed while the response is written.
 enum Finished {
-    Get(Key),
+    Get(Key, Doubt),
     Put(Receipt),
     /// A delete, or a write that has passed a dry run.
     NoContent,
@@ -69,12 +69,10 @@ fn split(
             Some(Finished::Refused(call.record_denial(error, None).into()))
         }
         Err(problem) => Some(Finished::Refused(problem)),
-        Ok(Operation::Get(key)) => {
-            match call.node.check_copied(key.as_str(), |prefix| is_within(key.as_str(), prefix)) {
-                Ok(()) => Some(Finished::Get(key)),
-                Err(missing) => Some(Finished::Refused(missing.into())),
-            }
-        }
+        Ok(Operation::Get(key)) => match Doubt::of_key(&call.node, key.as_str()) {
+            Ok(doubt) => Some(Finished::Get(key, doubt)),
+            Err(missing) => Some(Finished::Refused(missing.into())),
+        },
         Ok(Operation::Write(intent)) => {
             intents.push(intent);
             None

@@ -30,6 +30,8 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let time = ListTime::take(&mut call)?;
     let checked = call.query.take_switch("hidden")?.then(|| prefix.clone());
     let mut body = if call.query.take_switch("recurse")? {
+        // Unlike the children of the root, a search of it would pass for complete.
+        call.node.check_returned(|awaited| prefix.overlaps(awaited))?;
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish()?;
         let body = time.list(&call, prefix, move |view, prefix| {

@@ -10,6 +10,7 @@ use super::Finished;
 use crate::http::handler::response::with_type;
 use crate::http::handler::value;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::absence::Doubt;
 use crate::operations::{Error, denial};
 use crate::storage::records::View;
 use crate::storage::writer::Receipt;
@@ -20,7 +21,7 @@ const TYPICAL_SIZE: usize = 112;
 /// The response to a batch after all writes.
 pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
     let limit = call.database().settings().limits.answer_size.as_len();
-    let (text, hidden) = if items.iter().any(|item| matches!(item, Finished::Get(_))) {
+    let (text, hidden) = if items.iter().any(|item| matches!(item, Finished::Get(..))) {
         call.view(move |view| Ok(text(Some(view), items, limit))).await?
     } else {
         text(None, items, limit)
@@ -48,9 +49,9 @@ fn text(view: Option<&View<'_>>, items: Vec<Finished>, limit: usize) -> (Vec<u8>
             Finished::NoContent => write_status(&mut out, StatusCode::NO_CONTENT),
             Finished::Put(receipt) => write_receipt(&mut out, &receipt),
             // Nothing more fits, so it need not be read.
-            Finished::Get(_) if start >= limit => write_problem(&mut out, &too_large()),
-            Finished::Get(key) => {
-                let result = read(&mut out, view, key, &mut hidden);
+            Finished::Get(..) if start >= limit => write_problem(&mut out, &too_large()),
+            Finished::Get(key, doubt) => {
+                let result = read(&mut out, view, key, doubt, &mut hidden);
                 // With its closing brace.
                 let fits = out.len() < limit;
                 if let Some(problem) = result.err().or_else(|| (!fits).then(too_large)) {
@@ -69,6 +70,7 @@ fn read(
     out: &mut Vec<u8>,
     view: Option<&View<'_>>,
     key: Key,
+    doubt: Doubt,
     hidden: &mut Vec<Key>,
 ) -> Result<(), Problem> {
     let view = view.ok_or_else(|| Error::Internal("a batch has no view to read".to_owned()))?;
@@ -78,6 +80,7 @@ fn read(
             if view.hides(&key) {
                 hidden.push(key);
             }
+            doubt.check_absent()?;
             return Err(Error::Absent(absence).into());
         }
     };

@@ -1,0 +1,64 @@
+//! Finds the keys that the hub hides although they have no value, and passes hidden keys on to the edges of this edge.
+
+use std::time::Duration;
+
+use kvs_core::{Key, Prefix};
+use kvs_edge::is_within;
+use kvs_edge::message::{Entry, Response};
+
+use crate::database::ReadError;
+use crate::node::Node;
+use crate::storage::caller::Caller;
+
+/// Many changes of metadata within this time cause one check.
+const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
+
+/// A comparison covers only values. So after a change of metadata, the mirror reads the deleted keys from the hub again.
+#[derive(Debug, Default)]
+pub(super) struct Recheck {
+    prefixes: Vec<Prefix>,
+    /// The earliest uptime of the next check.
+    due: Duration,
+}
+
+impl Recheck {
+    pub(super) fn note(&mut self, response: &Response, pulled: &[Prefix]) {
+        let Response::Changes(changes) = response else { return };
+        for prefix in pulled {
+            let is_changed = changes.metadata.iter().any(|changed| changed == prefix.as_str());
+            if is_changed && !self.prefixes.contains(prefix) {
+                self.prefixes.push(prefix.clone());
+            }
+        }
+    }
+
+    /// Takes the keys that are to be read now.
+    pub(super) async fn take_due(&mut self, node: &Node) -> Result<Vec<String>, ReadError> {
+        let (mut keys, caller, uptime) =
+            (Vec::new(), Caller::local_admin(), node.database.uptime());
+        if self.due <= uptime {
+            for prefix in std::mem::take(&mut self.prefixes) {
+                self.due = uptime + RECHECK_INTERVAL;
+                let finding =
+                    node.database.view(&caller, move |view| view.keys_with_only_a_past(&prefix));
+                keys.extend(finding.await?);
+            }
+        }
+        Ok(keys)
+    }
+}
+
+impl Node {
+    /// An entry for an edge of this store. A key that this store's own hub hides must not look like a deleted one.
+    pub async fn pass_on(&self, entry: Entry) -> Result<Entry, ReadError> {
+        if entry.content.is_some() || self.check_not_pulled(|at| is_within(&entry.key, at)).is_ok()
+        {
+            return Ok(entry);
+        }
+        let Ok(key) = Key::client(&entry.key) else { return Ok(entry) };
+        let caller = Caller::local_admin();
+        let is_hidden =
+            self.database.view(&caller, move |view| view.has_withdrawn_past(&key)).await?;
+        Ok(Entry { written: entry.written.filter(|_| !is_hidden), ..entry })
+    }
+}
