@@ -12,6 +12,7 @@
 mod archive;
 mod catalog;
 mod create;
+pub mod image;
 mod manifest;
 mod name;
 mod restore;

@@ -324,7 +324,7 @@ impl<'a> Staging<'a> {
         audit_log::retire(&store, &self.path, Some(node))?;
         let id = cluster.file.cluster();
         local::backup::convert_to_new_node(&store, id, cluster.new, options.now)?;
-        let node = add_member(&store, &self.path, options)?;
+        let node = add_member(&store, &self.path, options.node_name, options.now)?;
         let records = digest::of_index(&store, &key)?.count.into();
         Ok(Restored { manifest, node, cluster: id, new_cluster: cluster.new, records })
     }
@@ -368,17 +368,18 @@ fn set_archives_aside(dir: &Path, now: UnixMillis) -> Result<(), RestoreError> {
 }
 
 /// Makes the new node the first member of its cluster.
-fn add_member(
+pub(super) fn add_member(
     store: &RocksStore,
     path: &Path,
-    options: &RestoreOptions<'_>,
+    name: &str,
+    now: UnixMillis,
 ) -> Result<NodeId, RestoreError> {
-    let state = local::open(store, path, options.now)?;
+    let state = local::open(store, path, now)?;
     let mut applier = Applier::new(&state, RevisionLimits { count: 0, max_age: None });
     let identity = state.identity;
     let member = Member {
         node: identity.node,
-        name: options.node_name.to_owned(),
+        name: name.to_owned(),
         first_started: identity.first_started,
         admission: rand::random(),
         state: MemberState::Joined,
@@ -387,7 +388,7 @@ fn add_member(
         Member::record(member.node).map_err(|error| StoreError::Failed(error.to_string()))?;
     let value = Value::plain(ContentType::JSON, member.to_json().into());
     let command = Command::put(Body::Value(value), VersionId::new(Uuid::new_v4()));
-    applier.apply(store, [Write { record, command }], &[], options.now, Flush::Synced)?;
+    applier.apply(store, [Write { record, command }], &[], now, Flush::Synced)?;
     local::close(store, applier.last_sequence() + 1, applier.last_timestamp())?;
     Ok(identity.node)
 }

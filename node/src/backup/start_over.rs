@@ -104,9 +104,7 @@ pub fn before_start(
 }
 
 fn is_to_join(settings: &Settings) -> bool {
-    settings.clustering_enabled
-        && config::cluster_file(settings).exists()
-        && (settings.join_only || !settings.seed_nodes.is_empty() || !settings.links.is_empty())
+    local::cluster::expects_members(settings) && config::cluster_file(settings).exists()
 }
 
 /// A standalone node with authentication has these from its first start on, but only an empty node can join.

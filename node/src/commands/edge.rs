@@ -1,5 +1,6 @@
 //! `kvs edge`.
 
+mod image;
 mod invite;
 mod join;
 mod status;

@@ -17,6 +17,7 @@ use thiserror::Error;
 
 use crate::auth::identities::Identities;
 use crate::auth::rate_limiter::RateLimiter;
+use crate::backup::image::{self, ImageError};
 use crate::backup::start_over::{self, StartOverError};
 use crate::backup::storage::BackupStorageError;
 use crate::backup::{self, Backups};
@@ -61,6 +62,8 @@ pub enum StartError {
     Backups(#[from] BackupStorageError),
     #[error(transparent)]
     StartOver(#[from] StartOverError),
+    #[error(transparent)]
+    Image(#[from] ImageError),
 }
 
 /// A node that was started, and must be stopped by [`Running::stop`].
@@ -89,7 +92,9 @@ impl Running {
         OpenFiles::raise();
         let lock = DataLock::take(&settings.data_dir).map_err(OpenError::from)?;
         let store = Arc::new(open_store(&settings, newest)?);
+        image::resume(&store, &settings, clock.now())?;
         start_over::before_start(&store, &settings, clock.now(), newest)?;
+        image::before_start(&store, &settings, clock.now())?;
         let backups = Backups::new(&settings, Some(store.clone()))?;
         let running =
             Self::start_on(store.clone(), backups, lock, settings, clock, client, newest)?;

@@ -15,11 +15,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use kvs_core::digest::{DigestItem, DigestKey, DigestTree, Summary, TreePosition, VersionRef};
 use kvs_system::draft::{self, SHARED, Survives};
 
-use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range, rows};
 
 const FILE: &str = super::store::DIGEST_FILE;
 /// Rows added under one lock, so that a rebuild never delays the writer for long.
 const REBUILD_STEP: usize = 1_024;
+const REWRITE_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub struct Digest {
@@ -131,6 +132,21 @@ pub fn delete_saved(data_dir: &Path) {
     {
         tracing::warn!(%error, "cannot delete the saved digest tree");
     }
+}
+
+/// Writes [`Column::DigestIndex`] again for another key, while no node runs. After an error, it must be repeated.
+pub fn rewrite_index(store: &dyn Store, key: &DigestKey) -> Result<(), StoreError> {
+    let write = |batch: Batch| store.write(&batch, Flush::Later);
+    delete_range(store, Column::DigestIndex, (&[], &[0xff; 9]), write)?;
+    let (mut data, mut batch) = (store.scan(Column::Data, &[], &[0xff]), Batch::default());
+    while let Some((row_key, value)) = data.next()? {
+        if batch.bytes() > REWRITE_BATCH_BYTES {
+            write(std::mem::take(&mut batch))?;
+        }
+        let (_, head) = rows::read_head(row_key, value)?;
+        rows::put_digest_index(&mut batch, key.position(row_key), row_key, VersionRef::from(&head));
+    }
+    store.write(&batch, Flush::Synced)
 }
 
 fn item(key: &DigestKey, row_key: &[u8], value: &[u8]) -> Result<DigestItem, StoreError> {

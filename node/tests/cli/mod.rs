@@ -11,6 +11,7 @@ mod daemon;
 mod edges;
 mod growth;
 mod hidden_keys;
+mod images;
 mod import;
 mod memory;
 mod merge;

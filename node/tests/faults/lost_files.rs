@@ -149,6 +149,7 @@ async fn no_other_file_stops_a_node() {
             "root-token",
             "store.state",
             "cluster.state",
+            "birthplace.state",
             ".manifest.json",
         ] {
             fault.apply(&find(&home, name));

@@ -21,7 +21,7 @@ use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::status;
+use super::{image, status};
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
 use crate::database::edges::OwnMirror;
@@ -71,6 +71,7 @@ impl Join {
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
+        let verdict = image::check(&node.settings, client.as_ref()).await?;
         self.configure(&node, &invitation)?;
         let Some(client) = client else {
             let (config, name) = (node.config.display(), format::key(&invitation.name));
@@ -79,7 +80,9 @@ impl Join {
             ));
         };
         client.restart().await?;
-        until_copied(&client, &invitation, SystemClock.now().0).await
+        let began = SystemClock.now().0;
+        image::until_renewed(verdict, &node.settings).await?;
+        until_copied(&client, &invitation, began).await
     }
 
     fn configure(&self, node: &OwnNode, invitation: &Invitation) -> CommandResult {

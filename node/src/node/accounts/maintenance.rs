@@ -1,10 +1,10 @@
 //! Background maintenance of accounts: creates the first user of a cluster, and seals signing keys for a new cluster
 //! secret. It changes no user or group: that could undo what a person has done on another node.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
 use kvs_core::decide::Condition;
@@ -15,6 +15,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::change::put;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
+use crate::backup::image::ROOT_TOKEN_DUE;
 use crate::node::Node;
 use crate::storage::writer::{Applied, SubmitError, Write};
 
@@ -78,15 +79,39 @@ async fn prepare_accounts(node: &Arc<Node>) {
 
 async fn try_prepare_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
     revocations::repeat_all(node.database()).await?;
-    if !node.database().settings().auth_enabled || !write_root_records(node).await? {
+    if !node.database().settings().auth_enabled {
         return Ok(());
     }
+    if write_root_records(node).await? {
+        issue_root_token(node, "created the first user; this file has its token").await?;
+    }
+    replace_root_token_if_due(node).await
+}
+
+/// A copy that has become a store of its own has its users, but no valid token.
+async fn replace_root_token_if_due(node: &Arc<Node>) -> Result<(), AccountError> {
+    let due = node.database().settings().data_dir.join(ROOT_TOKEN_DUE);
+    if !due.exists() {
+        return Ok(());
+    }
+    match issue_root_token(node, "this file has a new token of the first user").await {
+        Err(error @ (AccountError::Unknown { .. } | AccountError::Disabled(_))) => {
+            tracing::info!(%error, "the first user gets no new token");
+        }
+        issued => issued?,
+    }
+    // If the file stays, the next start only issues another token.
+    let _ = fs::remove_file(due);
+    Ok(())
+}
+
+async fn issue_root_token(node: &Arc<Node>, message: &str) -> Result<(), AccountError> {
     let created = create_root_token(node).await?;
     let path = node.database().settings().data_dir.join(ROOT_TOKEN);
     match save_token(&path, &created.token) {
         Ok(()) => {
             node.database().authenticator().set_created_root_token();
-            tracing::info!(path = %path.display(), "created the first user; this file has its token");
+            tracing::info!(path = %path.display(), "{message}");
         }
         Err(error) => tracing::error!(
             %error, path = %path.display(),

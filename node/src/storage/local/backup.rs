@@ -1,6 +1,7 @@
 //! What a backup has of a store, and how it becomes the store of a new node.
 
 use kvs_core::account::AccountPath;
+use kvs_core::digest::DigestKey;
 use kvs_core::members;
 use kvs_core::seen::Seen;
 use kvs_core::watermarks::SavedWatermarks;
@@ -80,9 +81,44 @@ pub fn convert_to_new_node(
     may_share_file: bool,
     now: UnixMillis,
 ) -> Result<(), StoreError> {
+    let new = Identity { cluster: Some(cluster), ..new_node(store, now)? };
+    let mut batch = conversion(store, &new, cluster, &DATA_ROWS)?;
+    if may_share_file {
+        batch.put(Column::Local, local::MAY_SHARE_CLUSTER_FILE, &[1]);
+    }
+    store.write(&batch, Flush::Synced)
+}
+
+/// Like [`convert_to_new_node`], for a store that stays where it is and shares nothing with its original. A standalone node
+/// remains one. The caller must write [`Column::DigestIndex`] again, for the new key.
+pub fn convert_to_new_store(
+    store: &dyn Store,
+    cluster: Uuid,
+    digest_key: DigestKey,
+    now: UnixMillis,
+) -> Result<Identity, StoreError> {
+    let node = new_node(store, now)?;
+    let new = Identity { cluster: node.cluster.and(Some(cluster)), digest_key, ..node };
+    let in_place = [local::MODE, local::TIME, local::LOG_FLOOR, local::MAY_SHARE_CLUSTER_FILE];
+    let batch = conversion(store, &new, cluster, &[DATA_ROWS, in_place].concat())?;
+    store.write(&batch, Flush::Synced).map(|()| new)
+}
+
+fn new_node(store: &dyn Read, now: UnixMillis) -> Result<Identity, StoreError> {
+    let node = NodeId::new(Uuid::new_v4());
+    Ok(Identity { node, first_started: now, ..inspect(store)?.identity })
+}
+
+/// `cluster` is that of the new node's cluster file, and `kept` are the rows of [`Column::Local`] that stay.
+fn conversion(
+    store: &dyn Read,
+    new: &Identity,
+    cluster: Uuid,
+    kept: &[&[u8]],
+) -> Result<Batch, StoreError> {
     let BackupState { identity, clock, purge_horizon, .. } = inspect(store)?;
     let mut batch = Batch::default();
-    delete_others(store, &DATA_ROWS, &mut batch)?;
+    delete_others(store, kept, &mut batch)?;
     for prefix in members::PREFIXES {
         delete_records(store, prefix, &identity, &mut batch)?;
     }
@@ -92,8 +128,6 @@ pub fn convert_to_new_node(
             delete_records(store, prefix, &identity, &mut batch)?;
         }
     }
-    let node = NodeId::new(Uuid::new_v4());
-    let identity = Identity { node, first_started: now, cluster: Some(cluster), ..identity };
     // Tombstones before the horizon are gone, so a node that is behind it has missed deletes.
     let saved = SavedWatermarks {
         replicated_up_to: purge_horizon,
@@ -103,13 +137,10 @@ pub fn convert_to_new_node(
     // The copy is all that the new cluster has of the old nodes' writes.
     let mut seen = Seen::default();
     seen.raise_complete_up_to(clock);
-    for (name, value) in [identity_row(&identity), watermarks_row(&saved), seen_row(&seen)] {
+    for (name, value) in [identity_row(new), watermarks_row(&saved), seen_row(&seen)] {
         batch.put(Column::Local, &name, &value);
     }
-    if may_share_file {
-        batch.put(Column::Local, local::MAY_SHARE_CLUSTER_FILE, &[1]);
-    }
-    store.write(&batch, Flush::Synced)
+    Ok(batch)
 }
 
 /// Deletes all rows of [`Column::Local`] except these.

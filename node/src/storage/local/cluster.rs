@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use kvs_config::Settings;
 use kvs_core::account::AccountPath;
 use kvs_core::engine::{BootstrapProgress, LogPosition, PersistedState};
 use kvs_core::seen::{LogInterval, Seen};
@@ -21,6 +22,12 @@ use crate::storage::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreEr
 pub struct PeerAddresses {
     pub own: Option<SocketAddr>,
     pub peers: BTreeMap<NodeId, SocketAddr>,
+}
+
+/// Whether the settings are those of a node with other members, or of one that `kvs cluster invite` has prepared for them.
+pub fn expects_members(settings: &Settings) -> bool {
+    settings.clustering_enabled
+        && (settings.join_only || !settings.seed_nodes.is_empty() || !settings.links.is_empty())
 }
 
 /// What the last run saved.

@@ -17,15 +17,18 @@ use crate::config::CLUSTER_FILE;
 const NEEDED: [&str; 4] = [LOCK_FILE, CLUSTER_FILE, "accounts.kvs", "store"];
 
 /// What else it reads or changes later. Other files may be those of another program.
-const USED: [&str; 9] = [
+const USED: [&str; 12] = [
     "audit",
     "backups",
+    "birthplace.state",
     "cluster.state",
     "digest.tree",
     "kept",
+    "renewal.kvs",
     "restored",
     "restoring",
     "root-token",
+    "root-token.due",
     "store.state",
 ];
 

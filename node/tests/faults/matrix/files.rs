@@ -31,6 +31,7 @@ pub(super) const KINDS: &[FileKind] = &[
     kind("options", "store/OPTIONS-*", Purpose::Dispensable),
     kind("identity", "store/IDENTITY*", Purpose::Dispensable),
     kind("digest-tree", "digest.tree*", Purpose::Dispensable),
+    kind("birthplace", "birthplace.state*", Purpose::Dispensable),
     kind("cluster-state", "cluster.state*", Purpose::Dispensable),
     kind("store-state", "store.state*", Purpose::Dispensable),
     kind("root-token", "root-token*", Purpose::Dispensable),
