@@ -1,6 +1,7 @@
 //! The program `kvs`. This file lists and runs its commands. Those that run a node or open its files are in the
 //! modules below; all others are in `node/cli`.
 
+pub mod allocator;
 mod arguments;
 mod audit;
 mod backup;

@@ -18,6 +18,7 @@ use kvs_system::time::{Clock, SystemClock, WrongClock};
 
 use self::instance::Instance;
 use self::reload::Reload;
+use super::allocator;
 
 /// Run a node in the foreground, with its log on standard output.
 ///
@@ -53,6 +54,10 @@ pub(super) struct Run {
     #[arg(long, hide = true, requires = "instance")]
     on_terminal: bool,
 
+    /// Continue a node that has printed its greeting with this port, and has replaced its process
+    #[arg(long, hide = true)]
+    announced_port: Option<u16>,
+
     /// For tests: read from this file by how many milliseconds the clock is wrong
     #[arg(long, hide = true)]
     clock_offset: Option<PathBuf>,
@@ -87,6 +92,10 @@ impl Run {
         let (file, live_file) = (Some(found.path), self.live);
         let sources = Sources { file, live_file, environment, flags: self.settings.0 };
         let effective = sources.load()?;
+        // A pipe cannot be read again.
+        if sources.file.iter().all(|file| file.is_file()) {
+            allocator::fit_to_edge(&effective.settings, None);
+        }
         let clock: Arc<dyn Clock> = match self.clock_offset {
             None => Arc::new(SystemClock),
             Some(offset) => Arc::new(WrongClock(offset)),
@@ -106,7 +115,8 @@ impl Run {
         let reload = Reload::new(sources, effective, logging);
         let platform = Platform { clock, newest_format };
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        let result = runtime.block_on(lifecycle::run(reload, &platform, &mut instance));
+        let result =
+            runtime.block_on(lifecycle::run(reload, &platform, &mut instance, self.announced_port));
         if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.is_background()) {
             tracing::error!(reason = text, "the node failed");
         }

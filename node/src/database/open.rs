@@ -20,6 +20,7 @@ use crate::database::admin::AdminState;
 use crate::storage::audit_log::Appender;
 use crate::storage::clock::NodeClock;
 use crate::storage::digest::{self, Digest};
+use crate::storage::local::cluster::expects_members;
 use crate::storage::local::{self, Identity, LocalState};
 use crate::storage::records::MetaKeys;
 use crate::storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
@@ -81,7 +82,7 @@ impl Opened {
     ) -> Result<(Arc<Database>, WriterThread), StartDatabaseError> {
         let Self { store, digest, state, newest } = self;
         let clock = Arc::new(NodeClock::new(clock, clock_start(&state, &settings, &*store)?));
-        let tail = Arc::new(RecentWrites::after(state.next_sequence - 1, state.last_accepted));
+        let tail = Arc::new(recent_writes(&state, &settings));
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.clone())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let schemas = Arc::new(Schemas::load(&*store)?);
@@ -160,6 +161,14 @@ fn clock_start(
         purge_horizon: state.purge_horizon,
         saved: local::saved_time(store)?,
     })
+}
+
+fn recent_writes(state: &LocalState, settings: &Settings) -> RecentWrites {
+    let mut recent = RecentWrites::after(state.next_sequence - 1, state.last_accepted);
+    if settings.edge_file.is_some() && !expects_members(settings) {
+        recent.keep_little();
+    }
+    recent
 }
 
 fn applier(

@@ -8,6 +8,8 @@ mod certificates;
 mod client;
 mod cluster;
 mod daemon;
+#[cfg(target_os = "linux")]
+mod edge_memory;
 mod edges;
 mod growth;
 mod hidden_keys;

@@ -98,13 +98,7 @@ impl Instance {
         settings: &Settings,
         node: &Node,
     ) -> CommandResult {
-        let record = InstanceRecord {
-            config: self.config.clone(),
-            data_dir: settings.data_dir.clone(),
-            url: greeting.url.clone(),
-            started: node.database().started().0,
-            longest_drain: settings.drain_delay.as_millis() + settings.drain_timeout.as_millis(),
-        };
+        let record = self.record(&greeting.url, settings, node);
         let (Some(background), Some(lock)) = (&self.background, &self.lock) else {
             return self.announce_foreground(greeting, &record);
         };
@@ -120,6 +114,26 @@ impl Instance {
         ));
         // This closes the pipes, for which `kvs start` waits.
         Ok(background.log.redirect_output()?)
+    }
+
+    /// Registers a node that has replaced its process, without a second greeting. It serves even if that fails.
+    pub(super) fn register_again(&mut self, url: &str, settings: &Settings, node: &Node) {
+        if let Some(background) = &self.background {
+            // The record is still there. The output has to follow the log when that is reopened.
+            let _ = background.log.redirect_output();
+        } else {
+            self.lock = self.register_foreground(&self.record(url, settings, node)).ok();
+        }
+    }
+
+    fn record(&self, url: &str, settings: &Settings, node: &Node) -> InstanceRecord {
+        InstanceRecord {
+            config: self.config.clone(),
+            data_dir: settings.data_dir.clone(),
+            url: url.to_owned(),
+            started: node.database().started().0,
+            longest_drain: settings.drain_delay.as_millis() + settings.drain_timeout.as_millis(),
+        }
     }
 
     fn announce_foreground(

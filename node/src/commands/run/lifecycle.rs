@@ -25,6 +25,7 @@ use super::Platform;
 use super::greeting::Greeting;
 use super::instance::Instance;
 use super::reload::{Reload, Signals};
+use crate::commands::allocator;
 use crate::http::server::{Server, Tls};
 use crate::node::Node;
 use crate::node::running::Running;
@@ -45,11 +46,12 @@ pub(super) async fn run(
     mut reload: Reload,
     platform: &Platform,
     instance: &mut Instance,
+    mut announced_port: Option<u16>,
 ) -> CommandResult {
     let mut signals = Signals::new()?;
-    let mut has_greeted = false;
+    let mut has_greeted = announced_port.is_some();
     let mut store_failures = StoreFailures::default();
-    let mut port = None;
+    let mut port = announced_port;
     loop {
         if instance.is_background() && reload.is_fenced() {
             return Err(Failure::new("this node is fenced: remove its name from `fenced`"));
@@ -71,6 +73,9 @@ pub(super) async fn run(
         let running = start(&settings, platform, &server, &reload)?;
         let node = running.node.clone();
         node.database().lifecycle().spawn_until_stop(fitting_memory);
+        if announced_port.take().is_some() {
+            instance.register_again(&url, &settings, &node);
+        }
         let shutdown = CancellationToken::new();
         let serving =
             node.database().lifecycle().spawn(server.serve(node.clone(), shutdown.clone()));
@@ -86,6 +91,11 @@ pub(super) async fn run(
             }
             Ended::Restart if node.database().lifecycle().wants_new_settings() => {
                 reload.replace_settings();
+                // A new process would not know of that signal.
+                if signals.has_stop() {
+                    return Ok(());
+                }
+                allocator::fit_to_edge(reload.settings(), port.filter(|_| has_greeted));
             }
             Ended::Restart => {}
         }

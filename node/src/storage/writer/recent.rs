@@ -19,6 +19,7 @@ const KEPT_BYTES: u64 = 8 << 20;
 pub struct RecentWrites {
     recent: Mutex<Recent>,
     grown: Notify,
+    kept_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -58,14 +59,19 @@ impl RecentWrites {
             interval: None,
             previous,
         };
-        Self { recent: Mutex::new(recent), grown: Notify::const_new() }
+        Self { recent: Mutex::new(recent), grown: Notify::const_new(), kept_bytes: KEPT_BYTES }
+    }
+
+    /// Keeps hardly more than the last commit, for a node that is short of memory and expects no followers.
+    pub const fn keep_little(&mut self) {
+        self.kept_bytes = KEPT_BYTES / 32;
     }
 
     /// Adds the versions of a commit, which reaches up to position `last`.
     pub fn extend(&self, outcome: &mut Outcome, last: u64) {
         let mut recent = self.lock();
         // Before the new ones are added: followers get a commit of any size from here, with its interval.
-        while recent.kept() > KEPT_BYTES
+        while recent.kept() > self.kept_bytes
             && let Some((_, oldest)) = recent.versions.pop_front()
         {
             recent.start = oldest.sequence;
