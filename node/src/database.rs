@@ -78,6 +78,12 @@ pub struct Database {
     lifecycle: Lifecycle,
 }
 
+/// `node_id`, or else the host name.
+pub fn node_name(settings: &Settings) -> String {
+    let machine = || rustix::system::uname().nodename().to_string_lossy().into_owned();
+    settings.node_id.clone().unwrap_or_else(machine)
+}
+
 impl Database {
     /// See [`Now::time`].
     pub fn now(&self) -> UnixMillis {
@@ -115,8 +121,7 @@ impl Database {
 
     /// The display name: `node_id`, or the name of the machine.
     pub fn name(&self) -> String {
-        let machine = || rustix::system::uname().nodename().to_string_lossy().into_owned();
-        self.settings.node_id.clone().unwrap_or_else(machine)
+        node_name(&self.settings)
     }
 
     /// What administrators asked of the running node.

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use hyper::Method;
 use kvs_edge::{
+    fleet::InvitedEdge,
     invitation::Grant,
-    message::{Entry, Range, Report, Request, Response},
-    status::InvitedEdge,
+    message::{Entry, Known, Range, Report, Request, Response},
 };
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tokio::time::sleep;
@@ -39,6 +39,8 @@ pub(super) struct SimulatedEdge {
     name: String,
     connection: HttpConnection,
     cursor: Option<String>,
+    /// That of its assignment.
+    stamp: u32,
     rng: SmallRng,
     /// The values that the hub has sent.
     pub(super) received: Values,
@@ -65,7 +67,8 @@ impl SimulatedEdge {
         let mut connection = HttpConnection::connect(hub).await?;
         connection.set_token(Some(&token));
         let rng = SmallRng::seed_from_u64(number.into());
-        let mut edge = Self { name, connection, cursor: None, rng, received: Values::new() };
+        let mut edge =
+            Self { name, connection, cursor: None, stamp: 0, rng, received: Values::new() };
         edge.report().await?;
         edge.follow(false).await?;
         Ok(edge)
@@ -83,13 +86,24 @@ impl SimulatedEdge {
 
     pub(super) async fn report(&mut self) -> Result<()> {
         let (store, machine) = (self.name.clone(), self.name.clone());
-        self.call(Request::Report(Report { store, machine, ..Report::default() })).await.map(drop)
+        let report =
+            Report { store, machine, known: Some(Known(self.stamp, 0, 0)), ..Report::default() };
+        let Response::Report(welcome) = self.call(Request::Report(report.into())).await? else {
+            bail!("no welcome")
+        };
+        self.stamp = welcome.assignment.map_or(self.stamp, |assignment| assignment.stamp);
+        Ok(())
     }
 
     pub(super) async fn follow(&mut self, wait: bool) -> Result<()> {
         let prefixes = vec![CATALOG.to_owned(), pushed_prefix(&self.name)];
-        let request =
-            Request::Changes { prefixes, after: self.cursor.take(), wait, was_cut_off: false };
+        let request = Request::Changes {
+            prefixes,
+            after: self.cursor.take(),
+            wait,
+            was_cut_off: false,
+            stamp: Some(self.stamp),
+        };
         let Response::Changes(changes) = self.call(request).await? else { bail!("no changes") };
         ensure!(changes.refused.is_empty(), "the hub refuses {:?}", changes.refused);
         self.cursor = Some(changes.cursor);

@@ -100,7 +100,7 @@ struct Revoke {
 /// until they expire.
 #[derive(Debug, Args)]
 struct RotateKey {
-    /// Revoke all older keys, and with them all existing tokens, also those of edges
+    /// Revoke all older keys, and with them all existing tokens; edges since release 0.3 log in again by themselves
     #[arg(long)]
     revoke_old: bool,
 
@@ -129,7 +129,8 @@ impl Tokens {
                     return output::json(&rotated);
                 }
                 let older = if revoke_old {
-                    "are refused, and edges need new invitations"
+                    "are refused. Edges log in again by themselves, but those of release 0.2 need new invitations; to lock \
+                     one out, delete its user"
                 } else {
                     "stay valid"
                 };

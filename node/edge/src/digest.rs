@@ -32,6 +32,7 @@ pub struct Fingerprints {
     /// [`Entry::hash`] by key.
     pub hashes: BTreeMap<String, u64>,
     /// The last key that was read, if a limit ended the scan.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_at: Option<String>,
 }
 
@@ -101,6 +102,6 @@ fn bucket(key: &str, buckets: usize) -> usize {
     u32::from_le_bytes(first_bytes(blake3::hash(key.as_bytes()))) as usize % buckets
 }
 
-fn first_bytes<const N: usize>(hash: blake3::Hash) -> [u8; N] {
+pub(crate) fn first_bytes<const N: usize>(hash: blake3::Hash) -> [u8; N] {
     std::array::from_fn(|at| hash.as_bytes()[at])
 }

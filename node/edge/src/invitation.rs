@@ -8,17 +8,20 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use utoipa::ToSchema;
 
-use crate::overlap;
+use crate::fleet::Route;
+use crate::{is_default, overlap};
 
 /// Each needs up to three of the 64 scopes of a user.
 pub const MAX_PREFIXES: usize = 20;
 /// The size of an invitation, which may have a bundle of certificates.
 pub const MAX_BYTES: usize = 1 << 20;
+/// Stands for the name of each edge, in enrolment files and updates.
+pub const NAME_PLACEHOLDER: &str = "{name}";
 
 /// The prefixes that an edge mirrors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[schema(as = EdgeGrant)]
+#[schema(as = EdgePrefixes)]
 pub struct Grant {
     /// Prefixes that the hub owns.
     pub pull: Vec<String>,
@@ -28,7 +31,7 @@ pub struct Grant {
     pub shared: bool,
 }
 
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     /// The edge's user at the hub.
     pub name: String,
@@ -53,6 +56,15 @@ pub struct Invitation {
     /// Instead of `token`: a file with one that something else renews, such as Kubernetes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_file: Option<PathBuf>,
+    /// Instead of `token`: the secret of an enrolment file, with which each device registers a `secret` of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enrolment: Option<String>,
+    /// Gets a new token if the hub refuses the last one. It does not depend on the hub's signing keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// Grows with each invitation and update of the edge.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub revision: u64,
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -75,6 +87,14 @@ pub enum InvitationError {
     Overlap(String, String),
     #[error("machines that share an invitation cannot push, since each key has one owner")]
     SharedPush,
+    #[error(
+        "all devices would push {0}, and each key has one owner; put {{name}} into that prefix"
+    )]
+    SamePush(String),
+    #[error(
+        "{0:?} cannot be the name of a device: it needs 1 to 63 letters, digits, dots, dashes or underscores, and begins with a letter or digit"
+    )]
+    DeviceName(String),
 }
 
 impl Grant {
@@ -98,6 +118,34 @@ impl Grant {
         if self.shared && !self.push.is_empty() { Err(InvitationError::SharedPush) } else { Ok(()) }
     }
 
+    /// As [`Self::check`], for the prefixes of an enrolment.
+    pub fn check_template(&self) -> Result<(), InvitationError> {
+        match self.push.iter().find(|prefix| !prefix.contains(NAME_PLACEHOLDER)) {
+            Some(prefix) => Err(InvitationError::SamePush(prefix.clone())),
+            None => self.named("NAME").check(),
+        }
+    }
+
+    /// Replaces [`NAME_PLACEHOLDER`].
+    #[must_use]
+    pub fn named(&self, name: &str) -> Self {
+        let named = |prefixes: &[String]| {
+            prefixes.iter().map(|prefix| prefix.replace(NAME_PLACEHOLDER, name)).collect()
+        };
+        Self { pull: named(&self.pull), push: named(&self.push), shared: self.shared }
+    }
+
+    /// The prefixes of a device that enrols. It chooses its name, which must not reach into other folders.
+    pub fn for_device(&self, name: &str) -> Result<Self, InvitationError> {
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
+        let begins_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
+        if name.len() > 63 || !begins_well || !name.chars().all(is_allowed) {
+            return Err(InvitationError::DeviceName(name.to_owned()));
+        }
+        let grant = self.named(name);
+        grant.check().map(|()| grant)
+    }
+
     /// The scopes of the edge's user.
     pub fn scopes(&self) -> impl Iterator<Item = String> {
         let changes = |prefix| [format!("write:{prefix}"), format!("delete:{prefix}")];
@@ -117,16 +165,58 @@ impl Invitation {
         if invitation.hub.is_empty() {
             return Err(InvitationError::NoHub);
         }
-        if invitation.token.is_some() == invitation.token_file.is_some() {
+        let Self { token, token_file, enrolment, .. } = &invitation;
+        if token.iter().chain(enrolment).count() + token_file.iter().count() != 1 {
             return Err(InvitationError::Token);
         }
-        invitation.grant.check()?;
+        invitation.grant.named("NAME").check()?;
         Ok(invitation)
+    }
+
+    /// Whether this is an enrolment file that no device has put its name into.
+    pub fn is_unnamed(&self) -> bool {
+        self.enrolment.is_some() && self.name == NAME_PLACEHOLDER
+    }
+
+    pub fn for_device(self, name: &str) -> Result<Self, InvitationError> {
+        Ok(Self { name: name.to_owned(), grant: self.grant.for_device(name)?, ..self })
+    }
+
+    /// Files at the edge take precedence over the route.
+    #[must_use]
+    pub fn with_route(mut self, route: &Route) -> Self {
+        if self.url_file.is_none() && !route.hub.is_empty() {
+            self.hub.clone_from(&route.hub);
+        }
+        if let (None, Some(ca)) = (&self.ca_file, &route.ca) {
+            self.ca = (!ca.is_empty()).then(|| ca.clone());
+        }
+        self
+    }
+
+    /// An invitation of release 0.2 has no secret, so its edge registers one that it derives from its first token.
+    pub fn login_secret(&self) -> Option<String> {
+        let derived = |token: &String| derive_secret(token.as_bytes());
+        self.secret.clone().or_else(|| self.token.as_ref().map(derived))
+    }
+
+    /// Equal for all invitations with these prefixes.
+    pub fn stamp(&self) -> u32 {
+        crate::stamp(&self.grant)
     }
 
     pub fn to_text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
+}
+
+pub fn derive_secret(material: &[u8]) -> String {
+    blake3::Hash::from(blake3::derive_key("kvs 2026-12-31 edge secret", material)).to_string()
+}
+
+/// What a hub stores of a secret.
+pub fn hash_secret(secret: &str) -> String {
+    blake3::hash(secret.as_bytes()).to_hex()[..32].to_owned()
 }
 
 impl fmt::Debug for Invitation {

@@ -8,6 +8,10 @@ use kvs_types::{NodeId, UnixMillis, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::{Digest, Fingerprints};
+use crate::fleet::Route;
+use crate::invitation::Grant;
+use crate::is_default;
+use crate::receipt::{Receipt, Ticket};
 use crate::status::Event;
 
 /// The most keys that one request reads or writes.
@@ -24,14 +28,18 @@ pub const fn transfer_time(bytes: u64) -> std::time::Duration {
 #[serde(rename_all = "snake_case")]
 pub enum Request {
     /// The first request after each interruption, and every few minutes.
-    Report(Report),
+    Report(Box<Report>),
     /// Without `after`, only the cursor for later changes.
     Changes {
         prefixes: Vec<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         after: Option<String>,
         wait: bool,
         /// [`Changes::is_cut_off`] of the last answer. The wait ends once that is no longer so.
         was_cut_off: bool,
+        /// [`Assignment::stamp`]. The wait ends once the hub has another.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stamp: Option<u32>,
     },
     Compare {
         range: Range,
@@ -39,18 +47,54 @@ pub enum Request {
     },
     Read(Vec<String>),
     /// Writes those that differ.
-    Write(Vec<Entry>),
+    Write(Push),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Response {
-    Report(Welcome),
+    Report(Box<Welcome>),
     Changes(Changes),
     Compare(Differences),
     /// The first of the keys, as many as fit, and at least one.
     Read(Vec<Entry>),
     Write(Vec<Outcome>),
+    /// For a push with a ticket, of which the hub now has a receipt. No write of it is later than this timestamp.
+    Received(Vec<Outcome>, UnixMillis),
+    /// Nothing was written, because of the push's ticket.
+    Outdated,
+}
+
+/// It is sent as a list of entries. The first one carries the ticket, which hubs of release 0.2 ignore there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<TicketedEntry>", into = "Vec<TicketedEntry>")]
+pub struct Push {
+    pub entries: Vec<Entry>,
+    pub ticket: Option<Ticket>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TicketedEntry {
+    #[serde(flatten)]
+    entry: Entry,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ticket: Option<Ticket>,
+}
+
+/// The body of `POST /api/mirror/login`, which needs no token.
+#[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_debug_implementations, reason = "it has secrets")]
+pub struct Login {
+    pub name: String,
+    /// Without it, the hub only checks that a device of this name could enrol.
+    pub secret: Option<String>,
+    pub enrolment: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[expect(missing_debug_implementations, reason = "it has a token")]
+pub struct LoggedIn {
+    pub token: Option<String>,
 }
 
 /// What an edge keeps for its hub, which tells by it what has happened to either store.
@@ -73,8 +117,53 @@ pub struct Report {
     /// From the last [`Welcome`].
     pub contact: Option<Contact>,
     pub pending_writes: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     pub events: Vec<Event>,
+    /// Whether the pulled prefixes follow the hub despite the error.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_current: bool,
+    /// `None` from release 0.2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known: Option<Known>,
+    /// Only after a change, or if the hub lacks it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub profile: Option<Profile>,
+}
+
+/// What an edge has, so that neither side repeats it: the stamps of its assignment and its profile, and the number of its
+/// last receipt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Known(pub u32, pub u32, pub u64);
+
+/// The part of a report that rarely changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Profile {
+    pub version: Option<String>,
+    /// The prefixes that the edge has taken over.
+    pub grant: Grant,
+    /// Those of them that have an error, or no first copy.
+    pub paused: Vec<String>,
+    /// The addresses in use.
+    pub hub: Vec<String>,
+    /// The revision of the invitation or route that these come from.
+    pub revision: u64,
+    /// The hash of the secret with which the edge logs in.
+    pub secret: Option<String>,
+}
+
+/// What the hub wants of an edge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    /// Changes with the prefixes, the route and the groups of the edge.
+    pub stamp: u32,
+    /// Changes with its groups, which hide and reveal keys.
+    pub visibility: u32,
+    pub grant: Grant,
+    /// The pushed prefixes in which the hub has keys.
+    pub filled: Vec<String>,
+    /// With the revision of its last change.
+    pub route: Option<(Route, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,22 +173,40 @@ pub struct Welcome {
     /// The bytes of the largest value that can be pushed.
     pub max_value: usize,
     /// The hub was restored from a backup since the last contact.
+    #[serde(default)]
     pub is_restored: bool,
     /// The machine of the last report, if that came from another store.
     pub replaces: Option<String>,
     /// Whether another store has joined under this name since the edge did.
+    #[serde(default)]
     pub is_replaced: bool,
     /// A new token, if the present one is due.
     pub token: Option<String>,
+    /// The timestamp of the last report that the hub has saved. `None` from release 0.2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub received: Option<UnixMillis>,
+    /// Unless it is [`Known`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub assignment: Option<Assignment>,
+    /// Unless it is [`Known`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receipt: Option<Receipt>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_profile: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     pub cursor: String,
     /// Whether there may be more already.
+    #[serde(default)]
     pub more: bool,
     /// Whether this node of the hub reaches no other, and may lack their changes.
+    #[serde(default)]
     pub is_cut_off: bool,
+    /// Whether the hub has another assignment, which the next report gets.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_reassigned: bool,
     /// Changed keys that the edge pulls.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<Entry>,
@@ -121,7 +228,9 @@ pub struct Changes {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     pub prefix: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
 }
 
@@ -167,10 +276,36 @@ pub enum Outcome {
     Refused(String),
 }
 
+impl Response {
+    /// Without the fields that are false or null, which only edges of release 0.2 need. Idle edges may pay for each byte.
+    pub fn abridged(&self) -> serde_json::Value {
+        let mut json = serde_json::json!(self);
+        let bodies = json.as_object_mut().into_iter().flat_map(|kinds| kinds.values_mut());
+        for fields in bodies.filter_map(serde_json::Value::as_object_mut) {
+            fields.retain(|_, value| !value.is_null() && value.as_bool() != Some(false));
+        }
+        json
+    }
+}
+
+impl From<Vec<TicketedEntry>> for Push {
+    fn from(mut sent: Vec<TicketedEntry>) -> Self {
+        let ticket = sent.first_mut().and_then(|first| first.ticket.take());
+        Self { entries: sent.into_iter().map(|sent| sent.entry).collect(), ticket }
+    }
+}
+
+impl From<Push> for Vec<TicketedEntry> {
+    fn from(Push { entries, mut ticket }: Push) -> Self {
+        entries.into_iter().map(|entry| TicketedEntry { entry, ticket: ticket.take() }).collect()
+    }
+}
+
 impl Changes {
     pub fn is_empty(&self) -> bool {
         let Self { entries, echoes, keys, metadata, refused, .. } = self;
         entries.len() + echoes.len() + keys.len() + metadata.len() + refused.len() == 0
+            && !self.is_reassigned
     }
 }
 

@@ -1,37 +1,44 @@
 //! The mirror, which one node of an edge runs. Each [step](Mirror::step) does a bounded part of each of these:
 //!
-//! 1. It reports to the hub (`report.rs`).
-//! 2. It copies the keys that have changed at the edge (`copy.rs`).
+//! 1. It reports to the hub (`report.rs`), and follows the prefixes that the hub assigns (`assignment.rs`).
+//! 2. It copies the keys that have changed at the edge (`copy.rs`), unless the hub knows better (`verdict.rs`).
 //! 3. It compares a page of a prefix (`compare.rs`): after its start, after a long interruption or missed changes, and
 //!    daily. The cursors of both stores are taken before that, so nothing falls between a comparison and the changes.
 //! 4. It waits for changes at the hub, and copies those keys.
 //!
-//! A new invitation starts a new mirror; `prefixes.rs` decides what becomes of the earlier copies.
+//! A new invitation or route starts a new mirror. `prefixes.rs` decides what becomes of the copies in earlier prefixes.
 //!
 //! It follows both stores for all prefixes, and not only the owner: a push that timed out can still arrive after a later
 //! one, and so can the copy of another node that ran the mirror before.
 //!
 //! The laws, tested in `tests/edge_simulation`: both sides end equal, with the owner's last write to each key; and no
-//! deleted key returns at its owner, unless a store was restored or replaced.
+//! deleted key returns at its owner, unless that was restored or replaced.
 
+mod assignment;
 mod compare;
 mod copy;
+mod fork;
 mod host;
 mod prefixes;
+mod pushes;
 mod report;
+mod spare;
+mod verdict;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_types::{Timestamp, UnixMillis};
 
-use self::compare::Phase;
+use self::assignment::Transition;
+use self::compare::{COMPARE_SOON, Phase};
 use self::copy::Corrections;
+pub use self::fork::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
 use self::report::Reported;
 use crate::message::{Changes, Request, Response};
-use crate::status::{CopyState, Direction, REPORT_INTERVAL, RefusedKey};
+use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 pub const LONGEST_RETRY: Duration = Duration::from_secs(30);
@@ -67,6 +74,9 @@ pub struct Mirror<H> {
     refused: BTreeMap<String, String>,
     refused_retry: Backoff,
     corrections: Corrections,
+    /// Whether another store has pushed under this name while the mirror ran.
+    has_clone: bool,
+    transition: Transition,
     retry: Backoff,
 }
 
@@ -86,12 +96,17 @@ impl Backoff {
 
 impl<H: Host> Mirror<H> {
     pub fn new(host: H, mut state: State) -> Self {
-        let has_new_prefix =
-            state.status.in_direction(Direction::Push).any(|at| at.state != CopyState::Copied);
+        state.journal = host.journals().remove(&host.node()).unwrap_or_default();
+        state.pushes.runs.begin(host.run(), &mut state.journal);
+        if state.contact.is_none() {
+            state.takeover.backdate(host.run().after);
+        }
         // The state does not name all refused keys, so only a comparison finds them again.
         let had_refusals = std::mem::take(&mut state.status.pending_writes) > 0;
-        if has_new_prefix || had_refusals {
+        if state.has_new_pushed_prefix() {
             state.mark_all_pending();
+        } else if had_refusals {
+            state.pushed_up_to = Timestamp::MIN;
         }
         Self {
             started: host.timestamp(),
@@ -110,6 +125,8 @@ impl<H: Host> Mirror<H> {
             refused: BTreeMap::new(),
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
+            has_clone: false,
+            transition: Transition::default(),
             retry: Backoff::default(),
         }
     }
@@ -132,7 +149,7 @@ impl<H: Host> Mirror<H> {
             self.state.status.note(self.host.now(), lost.to_string());
         }
         if matches!(fault, Some(Fault::OtherStore | Fault::WritesLost)) {
-            self.state.mark_all_pending();
+            self.state.note_loss_at_hub();
         }
         if matches!(fault, Some(Fault::Reset | Fault::WritesLost)) {
             self.hub_cursor = None;
@@ -157,6 +174,7 @@ impl<H: Host> Mirror<H> {
             self.eviction = Some(self.evict().await);
         }
         self.report_if_due().await?;
+        self.follow_assignment().await?;
         self.stop_pushing_if_replaced();
         if self.hub_cursor.is_none() || self.host.uptime() > self.followed_at + CURSOR_LIFETIME {
             self.take_cursors().await?;
@@ -179,7 +197,7 @@ impl<H: Host> Mirror<H> {
 
     async fn take_cursors(&mut self) -> Result<(), Fault> {
         self.hub_cursor = None;
-        self.local_cursor = Some(self.host.changes(None).await?.cursor);
+        self.local_cursor = Some(self.host.changes(&self.state, None).await?.cursor);
         self.phases.iter_mut().for_each(Phase::restart);
         self.is_catching_up = true;
         self.follow_hub(false).await
@@ -187,13 +205,18 @@ impl<H: Host> Mirror<H> {
 
     /// Returns whether there may be more changes already.
     async fn follow_edge(&mut self) -> Result<bool, Fault> {
-        let changes = self.host.changes(self.local_cursor.as_deref()).await?;
+        let changes = self.host.changes(&self.state, self.local_cursor.as_deref()).await?;
         self.copy(&changes.keys, &BTreeMap::new()).await?;
         self.local_cursor = Some(changes.cursor);
         if !changes.more && self.is_pushing_all() {
             self.state.pushed_up_to = changes.latest;
-            if !self.has_deferred_keys() {
+            if self.deferred_keys().next().is_none() {
                 self.sent_up_to[0] = changes.complete_up_to;
+                self.confirm_forks();
+                (self.state.pushes.forks, self.state.pushes.hub_went_back) = (Vec::new(), None);
+            }
+            if self.refused.is_empty() {
+                self.state.delivered_up_to = changes.complete_up_to;
             }
             self.note_pushed();
             if !changes.keys.is_empty() {
@@ -212,6 +235,7 @@ impl<H: Host> Mirror<H> {
             after: self.hub_cursor.clone(),
             wait,
             was_cut_off: self.is_hub_cut_off,
+            stamp: self.stamp_to_watch(),
         };
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
@@ -227,10 +251,22 @@ impl<H: Host> Mirror<H> {
     }
 
     async fn apply_changes(&mut self, changes: Changes) -> Result<(), Fault> {
-        let Changes { cursor, more, is_cut_off, entries, echoes, mut keys, metadata, refused } =
-            changes;
+        let Changes {
+            cursor,
+            more,
+            is_cut_off,
+            is_reassigned,
+            entries,
+            echoes,
+            mut keys,
+            metadata,
+            refused,
+        } = changes;
         self.is_hub_cut_off = is_cut_off;
         self.state.status.last_contact = Some(self.host.now().0);
+        if is_reassigned {
+            self.ask_for_assignment();
+        }
         for (prefix, reason) in refused {
             if let Some(at) = self.followed(&prefix) {
                 self.suspend(at, reason);
@@ -238,7 +274,7 @@ impl<H: Host> Mirror<H> {
         }
         for prefix in metadata {
             if let Some(at) = self.followed(&prefix) {
-                self.phases[at].compare_soon(&mut self.host);
+                self.phases[at].compare_within(COMPARE_SOON, &mut self.host);
             }
         }
         self.write_pulled(entries).await?;
@@ -268,7 +304,8 @@ impl<H: Host> Mirror<H> {
     fn next_due(&self) -> Duration {
         let report = self.reported.as_ref().map_or(Duration::ZERO, |reported| reported.due);
         let refused = (!self.refused.is_empty()).then_some(self.refused_retry.due);
-        self.phases.iter().map(|phase| phase.next.due).chain(refused).fold(report, Duration::min)
+        let phases = self.phases.iter().map(|phase| phase.next.due);
+        phases.chain(refused).chain(self.transition_due()).fold(report, Duration::min)
     }
 
     /// Whether the changes at the edge are all that the hub lacks.
@@ -293,10 +330,12 @@ impl<H: Host> Mirror<H> {
         let kept =
             kept.map(|fault| format!("cannot delete keys that are no longer pulled: {fault}"));
         fault
+            .or(self.transition.obstacle.clone())
             .or(status.problem())
             .or(kept)
             .or(cut_off)
             .or(behind)
+            .or_else(|| self.host.route_problem())
             .or_else(|| self.reported.as_ref()?.problem())
     }
 

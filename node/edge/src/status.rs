@@ -6,7 +6,7 @@ use kvs_types::UnixMillis;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::invitation::Invitation;
+use crate::invitation::Grant;
 use crate::is_within;
 
 pub const REPORT_INTERVAL: Duration = Duration::from_mins(5);
@@ -19,6 +19,9 @@ pub const MAX_EVENTS: usize = 5;
 pub struct EdgeStatus {
     /// The name of the edge at its hub.
     pub name: String,
+    /// Identifies the invitation that it uses.
+    #[serde(default)]
+    pub invitation: u32,
     /// The addresses of the hub.
     pub hub: Vec<String>,
     /// The time of the hub's last answer.
@@ -95,7 +98,7 @@ pub struct Edge {
     pub name: String,
     /// One of the machines that share an invitation.
     pub machine: Option<String>,
-    /// `invited` until its first report, then `ok`, `failing`, `silent` or `disabled`.
+    /// `invited` until its first report, then `ok`, `updating`, `failing`, `silent` or `disabled`.
     pub state: String,
     /// Prefixes that the hub owns.
     pub pull: Vec<String>,
@@ -109,25 +112,28 @@ pub struct Edge {
     pub error: Option<String>,
     /// Its last events, the oldest first.
     pub events: Vec<Event>,
-}
-
-/// The answer of a hub that has invited an edge.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct InvitedEdge {
-    /// The first token of the edge. It cannot be read again.
-    pub token: String,
-    /// Whether this node serves its clients with TLS.
-    pub tls: bool,
+    /// The version of its program, once it has reported.
+    pub version: Option<String>,
+    /// The prefixes that it has copied and follows, if that is known.
+    pub mirrored: Option<Grant>,
+    /// The time of its last report at which all pulled prefixes were up to date.
+    pub current_at: Option<u64>,
+    /// The addresses of the hub that it uses, if they are known.
+    #[serde(default)]
+    pub hub: Vec<String>,
+    /// Whether it has yet to confirm its prefixes, or the last change of the hub's addresses or authorities.
+    #[serde(default)]
+    pub is_outdated: bool,
 }
 
 impl Edge {
-    pub const STATES: [&str; 5] = ["invited", "ok", "failing", "silent", "disabled"];
+    pub const STATES: [&str; 6] = ["invited", "ok", "updating", "failing", "silent", "disabled"];
 }
 
 impl EdgeStatus {
-    /// Takes over the prefixes of an invitation. A pulled one counts as occupied until it is found to have no keys of
+    /// Takes over the prefixes of a grant. A pulled one counts as occupied until it is found to have no keys of
     /// the edge's own, unless it was pulled before.
-    pub(crate) fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
+    pub(crate) fn follow(&mut self, grant: &Grant, now: UnixMillis) {
         let mirrored = |prefix: &String, direction, state| {
             let earlier = self.prefixes.iter().filter(|old| old.direction == direction);
             let earlier = earlier.filter(|old| is_within(prefix, &old.prefix));
@@ -144,12 +150,9 @@ impl EdgeStatus {
                 error: None,
             }
         };
-        let grant = &invitation.grant;
         let pulled = grant.pull.iter().map(|at| mirrored(at, Direction::Pull, CopyState::Occupied));
         let pushed = grant.push.iter().map(|at| mirrored(at, Direction::Push, CopyState::Copying));
         self.prefixes = pulled.chain(pushed).collect();
-        self.name.clone_from(&invitation.name);
-        self.hub.clone_from(&invitation.hub);
     }
 
     pub fn in_direction(&self, direction: Direction) -> impl Iterator<Item = &MirroredPrefix> {

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_config::Settings;
 use kvs_core::UnixMillis;
+use kvs_edge::invitation::Invitation;
 use thiserror::Error;
 
 pub use self::birthplace::is_noted_as_copy;
@@ -65,12 +66,13 @@ pub fn if_moved(data_dir: &Path) -> String {
 pub fn verdict(
     store: &dyn Store,
     settings: &Settings,
+    invitation: Option<&Invitation>,
     now: UnixMillis,
 ) -> Result<Verdict, StoreError> {
     if !birthplace::is_copy(store, settings)? {
         return Ok(Verdict::Keep);
     }
-    Ok(Ties::of(store, now)?.verdict(settings))
+    Ok(Ties::of(store, now)?.verdict(settings, invitation))
 }
 
 /// Finishes an interrupted renewal, whatever the settings are now. Nothing else may use the store before.
@@ -102,10 +104,10 @@ fn renew(store: &RocksStore, settings: &Settings, now: UnixMillis) -> Result<(),
 }
 
 fn is_due(store: &RocksStore, settings: &Settings, now: UnixMillis) -> Result<bool, ImageError> {
-    if settings.edge_file.is_none() {
-        return Ok(false);
-    }
-    match verdict(store, settings, now)? {
+    let Some(file) = &settings.edge_file else { return Ok(false) };
+    let invitation =
+        kvs_system::text::read(file).ok().and_then(|text| Invitation::parse(&text).ok());
+    match verdict(store, settings, invitation.as_ref(), now)? {
         Verdict::Keep => Ok(false),
         Verdict::Warn => {
             tracing::warn!("{STILL_SHARED}");

@@ -1,9 +1,13 @@
 //! `kvs edge`.
 
+mod enrolment;
 mod image;
 mod invite;
 mod join;
+mod list;
+mod options;
 mod status;
+mod update;
 
 use clap::{Args, Subcommand};
 use kvs_cli::{CommandResult, block_on};
@@ -18,6 +22,7 @@ Examples:
   kvs edge invite shop-17 --pull catalog --push shops/17 > shop-17.edge    at the hub
   kvs edge join shop-17.edge                                               at the edge
   kvs edge status                                                          at the edge
+  kvs edge update 'shop-*' --add-pull promo                                at the hub
   kvs edge list                                                            at the hub")]
 pub(super) struct Edges {
     #[command(subcommand)]
@@ -27,10 +32,13 @@ pub(super) struct Edges {
 #[derive(Debug, Subcommand)]
 enum Action {
     Invite(invite::Invite),
+    #[command(alias = "enrollment")]
+    Enrolment(enrolment::Enrolments),
     Join(join::Join),
     Status(status::Status),
     #[command(visible_alias = "ls")]
-    List(status::List),
+    List(list::List),
+    Update(update::Update),
     Leave(join::Leave),
 }
 
@@ -41,6 +49,8 @@ impl Edges {
             Action::Join(join) => block_on(join.run(environment)),
             Action::Status(status) => block_on(status.run(&environment)),
             Action::List(list) => block_on(list.run(&environment)),
+            Action::Enrolment(enrolments) => block_on(enrolments.run(&environment)),
+            Action::Update(update) => block_on(update.run(&environment)),
             Action::Leave(leave) => block_on(leave.run(environment)),
         }
     }

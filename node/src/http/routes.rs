@@ -230,8 +230,27 @@ pub static ROUTES: &[Route] = &[
         .describe(edges::describe_list),
     Route::put("invite_edge", "/api/edges/{name}", Endpoint::Name(&edges::invite))
         .access(Access::Accounts(Right::CreateUsers))
-        .body(BodyRule::Value)
+        .body(BodyRule::Batch)
         .describe(edges::describe_invite),
+    Route::post("update_edges", "/api/edges", Endpoint::Plain(&edges::fleet::update))
+        .access(Access::Accounts(Right::UpdateUsers))
+        .body(BodyRule::Batch)
+        .describe(edges::fleet::describe_update),
+    Route::get(
+        "list_enrolments",
+        "/api/enrolments",
+        Endpoint::Plain(&edges::fleet::list_enrolments),
+    )
+    .access(Access::Reading(Right::ReadCluster))
+    .describe(edges::fleet::describe_list_enrolments),
+    Route::put(
+        "create_enrolment",
+        "/api/enrolments/{name}",
+        Endpoint::Name(&edges::fleet::create_enrolment),
+    )
+    .access(Access::Accounts(Right::CreateUsers))
+    .body(BodyRule::Batch)
+    .describe(edges::fleet::describe_create_enrolment),
     Route::get("edge_status", "/api/edge", Endpoint::Plain(&edges::status))
         .access(Access::Reading(Right::ReadCluster))
         .describe(edges::describe_status),
@@ -243,6 +262,10 @@ pub static ROUTES: &[Route] = &[
         .access(Access::EachItem)
         .body(BodyRule::Batch)
         .describe(edges::mirror::describe),
+    Route::post("mirror_login", "/api/mirror/login", Endpoint::Plain(&edges::mirror::log_in))
+        .access(Access::PublicInPart)
+        .body(BodyRule::Value)
+        .describe(edges::mirror::describe_log_in),
     Route::get("list_backups", "/api/backups", Endpoint::Plain(&backups::list))
         .access(Access::Admin(Right::ReadBackups))
         .describe(backups::describe_list),

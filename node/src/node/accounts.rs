@@ -9,6 +9,7 @@ mod revocations;
 mod tokens;
 
 pub use change::{AccountAdmin, MembershipChange, UserChange, find_group, find_user};
+pub use edges::{TOKEN_LIFETIME as EDGE_TOKEN_LIFETIME, has_edge_token};
 pub use error::AccountError;
 pub use maintenance::{ROOT_TOKEN, maintain};
 pub use tokens::{CreatedToken, NewToken};

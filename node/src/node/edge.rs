@@ -6,6 +6,7 @@ mod hidden;
 mod host;
 mod invitation;
 mod recovery;
+mod route;
 pub(super) mod runner;
 mod standby;
 mod status;
@@ -15,7 +16,7 @@ use kvs_core::NodeId;
 pub use self::connection::HubConnection;
 pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
-pub use self::invitation::{load_invitation, read_invitation, with_named_files};
+pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
 use crate::node::Node;
 
 impl Node {

@@ -13,7 +13,7 @@ mod prepare;
 use bytes::Bytes;
 use kvs_core::{Body, Condition, Expiry, Key, Right, UserId, VersionId, consul};
 
-pub(crate) use self::commit::{commit, commit_all, submit};
+pub(crate) use self::commit::{commit, commit_all, submit, submit_after};
 pub(super) use self::commit::{is_written, repeat};
 pub(crate) use self::prepare::{Checked, prepare};
 use super::values::new_version_id;

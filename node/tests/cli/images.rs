@@ -255,3 +255,24 @@ fn a_copy_with_edges_of_its_own_joins_only_once_these_are_removed() {
     machine.run(["put", "own", "3", "--local", "region"]);
     machine.wait_for(&lower, "own", "3");
 }
+
+#[test]
+fn a_copy_of_an_edge_becomes_its_own_when_it_enrols_under_another_name() {
+    let fleet = Fleet::new("");
+    let (machine, hub) = (&fleet.machine, fleet.machine.status("hub"));
+    let create = "edge enrolment create tills --names till-* --uses 2 --push tills/{name} --hub";
+    let created = machine.kvs([]).args(create.split(' ').chain(hub["address"].as_str())).output();
+    fs::write(machine.path("tills.edge"), created.unwrap().stdout).unwrap();
+    let join =
+        |node, name| machine.kvs(["edge", "join", "tills.edge", node, "--name", name]).assert();
+    machine.run(["start", "image"]);
+    one_line(&join("image", "root").code(1), ["names like till-*", "nothing was changed"]);
+    for _ in 0..2 {
+        join("image", "till-1").success();
+    }
+    machine.run(["stop", "image"]);
+    fleet.copy("copy", "");
+    machine.run(["start", "copy"]);
+    join("copy", "till-2").success();
+    fleet.assert_renewed("copy");
+}

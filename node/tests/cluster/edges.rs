@@ -3,13 +3,17 @@
 mod authorities;
 mod clocks;
 mod disks;
+mod enrolment;
+mod fleet;
 mod losses;
 mod partial;
 mod prefixes;
+mod releases;
 mod rules;
 mod shared;
 mod sites;
 mod standby;
+mod updates;
 mod withdrawn;
 
 use std::fs;
@@ -53,6 +57,17 @@ impl Hub {
     /// Returns the setting for the edge.
     fn invite(&self, arguments: &str) -> String {
         invite(&self.home, &format!("{arguments} --hub {}", self.proxy.address()))
+    }
+
+    fn run(&self, line: &str) -> String {
+        self.home.run(line.split(' '))
+    }
+
+    /// Returns the message of a command that must fail.
+    fn refusal(&self, line: &str) -> String {
+        let output = self.home.attempt(line.split(' '));
+        assert!(!output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stderr).unwrap()
     }
 
     /// An edge that mirrors `catalog/a` and `state/a`, both with the value 1.

@@ -10,7 +10,7 @@ use crate::status::CopyState;
 
 const COMPARE_INTERVAL: Duration = Duration::from_hours(24);
 /// After a change of metadata. Many such changes then cause one comparison.
-const COMPARE_SOON: Duration = Duration::from_mins(1);
+pub(super) const COMPARE_SOON: Duration = Duration::from_mins(1);
 const OCCUPIED: &str = "it is not pulled, since that would delete the keys that this store has there; \
                         move or delete them";
 
@@ -47,8 +47,8 @@ impl Phase {
         }
     }
 
-    pub(super) fn compare_soon(&mut self, host: &mut impl Host) {
-        self.next.due = self.next.due.min(host.uptime() + host.jitter(COMPARE_SOON));
+    pub(super) fn compare_within(&mut self, longest: Duration, host: &mut impl Host) {
+        self.next.due = self.next.due.min(host.uptime() + host.jitter(longest));
     }
 }
 
@@ -113,6 +113,22 @@ impl<H: Host> Mirror<H> {
         Ok(has_compared)
     }
 
+    fn note_compared(&mut self, at: usize) {
+        let prefix = self.state.status.prefixes[at].prefix.clone();
+        // A key that waits may be missing, or still be a copy.
+        let is_complete = !self.deferred_keys().any(|key| is_within(key, &prefix));
+        let mirrored = &mut self.state.status.prefixes[at];
+        (mirrored.last_compared, mirrored.error) = (Some(self.host.now().0), None);
+        match mirrored.state {
+            CopyState::Copied => {}
+            _ if is_complete => {
+                mirrored.state = CopyState::Copied;
+                self.state.takeover.end(&prefix);
+            }
+            _ => self.phases[at].next.due = self.host.uptime() + LONGEST_RETRY,
+        }
+    }
+
     async fn compare(&mut self, at: usize, mut range: Range) -> Result<(), Fault> {
         let mut own = self.host.scan(&range).await?;
         range.last.clone_from(&own.cut_at);
@@ -133,9 +149,7 @@ impl<H: Host> Mirror<H> {
             Some(_) => phase.progress = Progress::Comparing { after: last },
             None => {
                 (phase.progress, phase.next.delay) = (Progress::Compared, Duration::ZERO);
-                let mirrored = &mut self.state.status.prefixes[at];
-                (mirrored.state, mirrored.error) = (CopyState::Copied, None);
-                mirrored.last_compared = Some(self.host.now().0);
+                self.note_compared(at);
                 self.save().await?;
             }
         }

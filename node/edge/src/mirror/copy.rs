@@ -1,20 +1,11 @@
-//! Makes both stores equal in keys that may differ.
-//!
-//! | the edge has | pulled prefix | pushed prefix |
-//! | --- | --- | --- |
-//! | a value | the hub decides | it is written at the hub |
-//! | a tombstone | the hub decides | the key is deleted at the hub |
-//! | nothing, or a tombstone from before it joined | the hub decides | the hub's value returns, since the edge may be an empty replacement |
-//! | a version from a backup | the hub decides | the later one wins, by the clocks of both stores |
-//!
-//! If the hub always won in the last row, an edge that is restored after weeks offline would lose the newer values in its
-//! backup. While a node of the edge is away, keys that are later at the hub wait: that node may have pushed them.
+//! Makes both stores equal in keys that may differ. The hub decides about pulled keys, and `verdict.rs` about pushed ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_types::{UnixMillis, VersionId};
+use kvs_types::VersionId;
 
+use super::verdict::{CONTESTED, NOT_IN_SYNC, Verdict};
 use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
 use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
 use crate::status::Direction;
@@ -25,13 +16,13 @@ const CORRECTION_PERIOD: Duration = Duration::from_mins(10);
 const SECOND_WRITER: &str = "pushing pauses for ten minutes, since a second writer keeps changing it at \
                              the hub; look for a clone of this edge, or for another edge with this prefix \
                              in `kvs edge list`";
-const NOT_IN_SYNC: &str =
-    "the hub may have a later version, so it waits until all nodes of this edge are in sync";
+const BLIND_WRITES: &str = "clients wrote pushed keys before this edge knew that the hub has them: the values of the hub \
+                            have returned, and theirs are in the history";
 
 /// Hashes that keys had at the hub after a change there.
 type Echoes = BTreeMap<String, Option<u64>>;
 
-/// How often versions had to be pushed because the hub had changed.
+/// How often versions had to be pushed because the hub had changed. This finds second writers that leave no receipt.
 #[derive(Debug, Default)]
 pub(super) struct Corrections {
     until: Duration,
@@ -116,33 +107,27 @@ impl<H: Host> Mirror<H> {
         locals: Vec<Local>,
         echoes: &Echoes,
     ) -> Result<(), Fault> {
-        let (mut pushed, mut doubtful) = (Vec::new(), Vec::new());
-        let since = Some(UnixMillis(self.state.status.prefixes[at].since));
-        let is_unknown =
-            |local: &Local| local.entry.content.is_none() && local.entry.written < since;
-        for local in locals {
-            if echoes.get(&local.entry.key) == Some(&local.entry.hash()) {
-                continue;
-            }
-            let may_be_outdated =
-                local.entry.written < Some(self.started) && !self.host.is_in_sync();
-            let is_doubtful = is_unknown(&local) || local.is_restored || may_be_outdated;
-            if is_doubtful { &mut doubtful } else { &mut pushed }.push(local);
-        }
+        let is_echoed = |local: &Local| echoes.get(&local.entry.key) == Some(&local.entry.hash());
+        let locals = locals.into_iter().filter(|local| !is_echoed(local));
+        let (mut doubtful, mut pushed): (Vec<_>, Vec<_>) =
+            locals.partition(|local| self.is_doubtful(at, local));
         while !doubtful.is_empty() {
             let keys = doubtful.iter().map(|local| local.entry.key.clone()).collect();
             let entries = self.read_hub(keys).await?;
             let (mut returned, mut settled) = (Vec::new(), Vec::new());
+            self.confirm_forks();
             for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
-                if local.entry.content == hub.content {
-                    settled.push(hub.key);
-                } else if !is_unknown(&local) && local.entry.written > hub.written {
-                    pushed.push(local);
-                } else if (is_unknown(&local) || local.is_restored) && self.host.is_in_sync() {
-                    settled.push(hub.key.clone());
-                    returned.push(Incoming::Returned(hub, local.version));
-                } else {
-                    self.refused.insert(hub.key, NOT_IN_SYNC.to_owned());
+                match self.judge(at, &local, &hub) {
+                    Verdict::Equal => settled.push(hub.key),
+                    Verdict::Push => pushed.push(local),
+                    Verdict::Wait(reason) => drop(self.refused.insert(hub.key, reason.to_owned())),
+                    Verdict::Return => {
+                        if self.state.takeover.is_blind(&local) {
+                            self.state.status.note(self.host.now(), BLIND_WRITES);
+                        }
+                        settled.push(hub.key.clone());
+                        returned.push(Incoming::Returned(hub, local.version));
+                    }
                 }
             }
             if !returned.is_empty() {
@@ -172,10 +157,9 @@ impl<H: Host> Mirror<H> {
         if locals.is_empty() {
             return Ok(());
         }
-        let request = Request::Write(locals.iter().map(|local| local.entry.clone()).collect());
-        let outcomes = match self.host.call(request).await {
-            Ok(Response::Write(outcomes)) if outcomes.len() == locals.len() => outcomes,
-            Ok(_) => return Err(unexpected()),
+        let entries = locals.iter().map(|local| local.entry.clone()).collect();
+        let outcomes = match self.send(entries).await {
+            Ok(outcomes) => outcomes,
             // A large value is sent alone, and must not hold up other keys.
             Err(fault @ Fault::TooLarge) if locals.len() == 1 => {
                 vec![Outcome::Refused(fault.to_string())]
@@ -203,9 +187,10 @@ impl<H: Host> Mirror<H> {
         Ok(())
     }
 
-    /// Whether keys wait for other nodes of the edge. They may be deletes, whose tombstones must stay.
-    pub(super) fn has_deferred_keys(&self) -> bool {
-        self.refused.values().any(|reason| reason == NOT_IN_SYNC)
+    /// The keys that wait for a verdict. They may be deletes, whose tombstones must stay.
+    pub(super) fn deferred_keys(&self) -> impl Iterator<Item = &String> {
+        let is_deferred = |reason: &str| [NOT_IN_SYNC, CONTESTED].contains(&reason);
+        self.refused.iter().filter(move |(_, reason)| is_deferred(reason)).map(|(key, _)| key)
     }
 
     fn yield_to_second_writer(&mut self, at: usize) {

@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use kvs_types::{Timestamp, UnixMillis, VersionId};
+use kvs_types::{NodeId, Timestamp, UnixMillis, VersionId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::assignment::Grants;
+use super::fork::{Journal, Journals};
 use super::prefixes::FormerPrefix;
+use super::pushes::Pushes;
+use super::spare::Takeover;
 use crate::digest::Fingerprints;
-use crate::message::{Contact, Entry, Range, Report, Request, Response};
+use crate::message::{Contact, Entry, Profile, Range, Report, Request, Response};
+use crate::receipt::Run;
 use crate::status::EdgeStatus;
 
 /// The edge's store, its connection to the hub, and its clocks.
@@ -17,12 +22,22 @@ use crate::status::EdgeStatus;
     reason = "only the node's host has to be `Send`, not the simulated one"
 )]
 pub trait Host {
+    fn node(&self) -> NodeId;
+
+    fn run(&self) -> Run;
+
+    /// The saved journals of the edge's nodes, as far as they have arrived here.
+    fn journals(&self) -> Journals;
+
     fn now(&self) -> UnixMillis;
 
     /// What a write at the edge would be dated now. After a wrong clock, that is not the time.
     fn timestamp(&self) -> UnixMillis {
         self.now()
     }
+
+    /// Returns a time that is after all writes so far and not after any later one, even if the clock is set back.
+    async fn separate(&mut self) -> Result<UnixMillis, Fault>;
 
     fn uptime(&self) -> Duration;
 
@@ -42,7 +57,10 @@ pub trait Host {
 
     /// The changes at the edge in the mirrored prefixes, except this node's own copies in pulled ones. Without `after`,
     /// only the cursor for later changes.
-    async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault>;
+    async fn changes(&mut self, state: &State, after: Option<&str>) -> Result<LocalChanges, Fault>;
+
+    /// Whether a key of a prefix was written or deleted after a time.
+    async fn has_changed(&mut self, prefix: &str, after: Timestamp) -> Result<bool, Fault>;
 
     /// Up to [`ScanLimit::EDGE`](crate::digest::ScanLimit::EDGE).
     async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault>;
@@ -50,7 +68,7 @@ pub trait Host {
     /// The first of these keys, as many as fit into one request, and at least one.
     async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault>;
 
-    /// Saves the state with the session, and then writes the copies that differ.
+    /// Saves the state with the session and this node's journal, and then writes the copies that differ.
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault>;
 
     /// Whether this node has the writes of all nodes of the edge.
@@ -58,13 +76,19 @@ pub trait Host {
 
     /// A report with the store, the machine and the pending writes.
     async fn report(&mut self, state: &State) -> Result<Report, Fault>;
+
+    /// A profile without the prefixes.
+    fn profile(&self) -> Profile;
+
+    /// Why the edge does not use the route that the hub has assigned.
+    fn route_problem(&self) -> Option<String>;
 }
 
 /// What the nodes of an edge share about their mirror. It has no cursors: a mirror that starts compares, which costs
 /// little, and is right whatever happened to either store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Its `pending_writes` counts only the refused keys. Its prefixes are those of the invitation, and then the narrower
+    /// Its `pending_writes` counts only the refused keys. Its prefixes are those in force, and then the narrower
     /// ones that they have not replaced yet, the wider ones first.
     pub status: EdgeStatus,
     pub contact: Option<Contact>,
@@ -72,6 +96,21 @@ pub struct State {
     pub pushed_up_to: Timestamp,
     /// The hub has the deletes of all nodes up to here. The edge's purge stays `tombstone_retention` behind this.
     pub confirmed_up_to: Timestamp,
+    /// The hub has the writes of all nodes up to here, and has refused none.
+    #[serde(default)]
+    pub delivered_up_to: Timestamp,
+    #[serde(default)]
+    pub(super) grants: Grants,
+    #[serde(default)]
+    pub(super) pushes: Pushes,
+    #[serde(default)]
+    pub(super) takeover: Takeover,
+    /// Pushed prefixes that wider ones have replaced, each with the time since which its deletes are pushed.
+    #[serde(default)]
+    pub(super) widened: Vec<(String, u64)>,
+    /// That of this node. It is saved apart, so that no other node's state replaces it.
+    #[serde(skip)]
+    pub journal: Journal,
     /// Whether the last invitation is shared.
     #[serde(default)]
     pub is_shared: bool,
@@ -92,7 +131,15 @@ pub struct State {
 impl State {
     /// The hub may lack old writes too. All keys of the pushed prefixes count as pending until those are compared.
     pub(super) const fn mark_all_pending(&mut self) {
-        self.pushed_up_to = Timestamp::MIN;
+        (self.pushed_up_to, self.delivered_up_to) = (Timestamp::MIN, Timestamp::MIN);
+    }
+
+    /// A key that the hub lacks now proves no delete.
+    pub(super) fn note_loss_at_hub(&mut self) {
+        self.mark_all_pending();
+        for fork in &mut self.pushes.forks {
+            fork.delivered_up_to = None;
+        }
     }
 }
 
@@ -101,6 +148,8 @@ pub enum Fault {
     /// Nothing can be mirrored now. The request may still be executed, at any time.
     #[error("{0}")]
     Unavailable(String),
+    #[error("{0}")]
+    TokenRefused(String),
     /// This request is refused, and others may work.
     #[error("{0}")]
     Refused(String),
@@ -108,6 +157,10 @@ pub enum Fault {
     TooLarge,
     #[error("the hub is busy with other edges")]
     Busy,
+    #[error(
+        "the hub has a later report or push under this name, so the edge checks what has changed"
+    )]
+    Outdated,
     #[error(
         "the hub has given up a node with writes that this edge had seen, so pulled keys may go back"
     )]
@@ -140,6 +193,10 @@ pub struct Local {
     pub entry: Entry,
     /// Its newest version, which may be a tombstone.
     pub version: Option<VersionId>,
+    /// That of the version, or the least one.
+    pub timestamp: Timestamp,
+    /// True for [`Incoming::Returned`], and for versions from before the store could be an edge.
+    pub lacks_lineage: bool,
     /// Whether the version comes from a backup.
     pub is_restored: bool,
 }

@@ -16,15 +16,15 @@ use kvs_types::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, Host, Incoming, Local, Mirror, State};
-use crate::invitation::{Invitation, MAX_PREFIXES};
-use crate::message::{MAX_KEYS, Range};
+use crate::invitation::{Grant, Invitation, MAX_PREFIXES};
+use crate::message::{Entry, MAX_KEYS, Range};
 use crate::status::{CopyState, Direction, MirroredPrefix};
 use crate::{is_within, overlap};
 
 /// The state is saved with each write. The values in a prefix that is forgotten count as the edge's own.
 const MAX_FORMER_PREFIXES: usize = 100;
 
-/// A prefix that was pulled.
+/// A prefix that was pulled, or whose pushed keys the hub has taken over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FormerPrefix {
     prefix: String,
@@ -67,12 +67,16 @@ impl FoundCopies {
 }
 
 impl State {
-    /// Takes over the prefixes of an invitation. All copies must be dated before `now`, and no later write.
-    pub fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
-        (self.had_copy, self.is_shared) = (self.has_copy(), invitation.grant.shared);
+    /// All copies must be dated before `now`, and no later write.
+    pub(super) fn change_prefixes(&mut self, grant: &Grant, now: UnixMillis) {
+        (self.had_copy, self.is_shared) = (self.has_copy(), grant.shared);
+        let pushed = self.status.in_direction(Direction::Push);
+        self.widened.extend(pushed.map(|old| (old.prefix.clone(), old.since)));
+        self.widened
+            .retain(|(old, _)| grant.push.iter().any(|new| new != old && is_within(old, new)));
         let mut earlier: Vec<MirroredPrefix> = self.claimed().cloned().collect();
         earlier.sort_by_key(|old| old.prefix.len());
-        self.status.follow(invitation, now);
+        self.status.follow(grant, now);
         for old in earlier {
             let contains = |new: &&MirroredPrefix| is_within(&old.prefix, &new.prefix);
             let wider = self.status.in_direction(Direction::Pull).find(contains);
@@ -87,7 +91,6 @@ impl State {
                 _ => self.remember(old.prefix, now),
             }
         }
-        self.forget_pushed();
     }
 
     /// As [`Self::follow`], for the state of a release that kept no former prefixes.
@@ -100,7 +103,7 @@ impl State {
             self.remember(prefix, now);
         }
         self.forget_pushed();
-        let invited = invitation.grant.prefixes().count();
+        let invited = self.grant(invitation).prefixes().count();
         self.status.prefixes[invited..].sort_by_key(|narrower| narrower.prefix.len());
         self.knows_former = true;
     }
@@ -119,12 +122,12 @@ impl State {
     }
 
     /// All values of a pushed prefix are the edge's own, wherever they came from.
-    fn forget_pushed(&mut self) {
+    pub(super) fn forget_pushed(&mut self) {
         let pushed = || self.status.in_direction(Direction::Push);
         self.former.retain(|former| !pushed().any(|at| overlap(&at.prefix, &former.prefix)));
     }
 
-    fn remember(&mut self, prefix: String, until: UnixMillis) {
+    pub(super) fn remember(&mut self, prefix: String, until: UnixMillis) {
         self.former.retain(|former| !is_within(&former.prefix, &prefix));
         self.former.push(FormerPrefix { prefix, until, is_evicted: self.is_shared });
         self.former.drain(..self.former.len().saturating_sub(MAX_FORMER_PREFIXES));
@@ -151,6 +154,19 @@ impl State {
         self.claimed().any(|at| is_within(key, &at.prefix))
     }
 
+    pub(super) fn is_pushed(&self, key: &str) -> bool {
+        self.status.in_direction(Direction::Push).any(|at| is_within(key, &at.prefix))
+    }
+
+    pub(super) fn has_new_pushed_prefix(&self) -> bool {
+        self.status.in_direction(Direction::Push).any(|at| at.state != CopyState::Copied)
+    }
+
+    /// Whether an entry is left from a former prefix.
+    pub(super) fn is_copy(&self, entry: &Entry) -> bool {
+        entry.written.and_then(|time| self.copied_in(&entry.key, time)).is_some()
+    }
+
     /// Whether a version is a copy that a shared edge no longer pulls, and must not serve.
     pub fn is_evicted(&self, key: &str, written: UnixMillis) -> bool {
         self.copied_in(key, written).is_some_and(|former| former.is_evicted)
@@ -172,7 +188,8 @@ impl State {
 impl<H: Host> Mirror<H> {
     /// Closes a prefix to the clients of the edge if it has none of their keys.
     pub(super) async fn claim(&mut self, at: usize) -> Result<bool, Fault> {
-        if self.has_own_keys(at).await? {
+        let prefix = self.state.status.prefixes[at].prefix.clone();
+        if self.has_own_keys(&prefix).await? {
             return Ok(false);
         }
         let mut claimed = self.state.clone();
@@ -183,20 +200,18 @@ impl<H: Host> Mirror<H> {
         mirrored.error = None;
         self.host.write(&claimed, Vec::new()).await?;
         // A client may have written in between.
-        if self.has_own_keys(at).await? {
+        if self.has_own_keys(&prefix).await? {
             return self.save().await.map(|()| false);
         }
         self.state = claimed;
         Ok(true)
     }
 
-    async fn has_own_keys(&mut self, at: usize) -> Result<bool, Fault> {
-        let mut pages = Unclaimed::of(&self.state.status.prefixes[at].prefix);
+    /// Whether a prefix has values that are neither mirrored nor copies.
+    pub(super) async fn has_own_keys(&mut self, prefix: &str) -> Result<bool, Fault> {
+        let mut pages = Unclaimed::of(prefix);
         while let Some(locals) = pages.next(&mut self.host, &self.state).await? {
-            let is_copy = |Local { entry, .. }: &Local| {
-                entry.written.and_then(|time| self.state.copied_in(&entry.key, time)).is_some()
-            };
-            if !locals.iter().all(is_copy) {
+            if !locals.iter().all(|local| self.state.is_copy(&local.entry)) {
                 return Ok(true);
             }
         }
@@ -240,7 +255,7 @@ impl<H: Host> Mirror<H> {
     }
 }
 
-/// Reads the values of a prefix that are in no claimed one, in pages.
+/// Reads the values of a prefix that are in no claimed or pushed one, in pages.
 struct Unclaimed {
     /// What remains to be scanned.
     range: Option<Range>,
@@ -261,7 +276,11 @@ impl Unclaimed {
         while self.keys.is_empty() {
             let Some(range) = self.range.take() else { return Ok(None) };
             let found = host.scan(&range).await?;
-            self.keys = found.hashes.into_keys().filter(|key| !state.is_claimed(key)).collect();
+            self.keys = found
+                .hashes
+                .into_keys()
+                .filter(|key| !state.is_claimed(key) && !state.is_pushed(key))
+                .collect();
             self.range = found.cut_at.map(|after| Range { after: Some(after), ..range });
         }
         let mut locals = host.read(&self.keys[..self.keys.len().min(MAX_KEYS)]).await?;

@@ -2,21 +2,35 @@
 
 use std::time::Duration;
 
+use kvs_types::UnixMillis;
+
 use super::{Fault, Host, Mirror, unexpected};
-use crate::message::{Report, Request, Response};
-use crate::status::{Direction, REPORT_INTERVAL};
+use crate::invitation::Grant;
+use crate::message::{Known, Profile, Report, Request, Response, Welcome};
+use crate::stamp;
+use crate::status::{CopyState, Direction, REPORT_INTERVAL};
 
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(5);
 /// Between reports while the clocks differ, so that the status shows their correction soon.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
+/// The least time between reports that ask for an assignment, since nodes of the hub may disagree about it.
+const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 const REPLACED: &str = "another store has joined under this name, so this one only pulls; give each store a \
                         name of its own, or run `kvs edge leave` and join again to take the name back";
 
 /// The last report that the hub has accepted.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct Reported {
     /// The uptime of the next one.
     pub(super) due: Duration,
+    /// The uptime of this one.
+    sent: Duration,
+    /// [`Welcome::received`].
+    pub(super) at: Option<UnixMillis>,
+    /// The profile that the hub has.
+    profile: Option<Profile>,
+    is_reassigned: bool,
     pub(super) max_value: usize,
     error: Option<String>,
     /// Whether it had the writes that piled up during an interruption.
@@ -37,20 +51,63 @@ impl Reported {
 
 impl<H: Host> Mirror<H> {
     pub(super) async fn report_if_due(&mut self) -> Result<(), Fault> {
-        let (error, uptime) = (self.problem(), self.host.uptime());
-        if self.reported.as_ref().is_some_and(|last| uptime < last.due && last.error == error) {
+        let (error, profile, uptime) = (self.problem(), self.profile(), self.host.uptime());
+        // After an interruption, the hub mostly has the profile, and asks for it otherwise.
+        let has_new_profile = self.reported.as_ref().map_or(self.state.contact.is_none(), |last| {
+            last.at.is_some() && last.profile.as_ref() != Some(&profile)
+        });
+        let is_fresh = |last: &Reported| uptime < last.due && last.error == error;
+        if !has_new_profile && self.reported.as_ref().is_some_and(is_fresh) {
             return Ok(());
         }
-        let (contact, events) = (self.state.contact, self.state.status.events.clone());
-        let report = Report { contact, error, events, ..self.host.report(&self.state).await? };
-        let response = self.host.call(Request::Report(report.clone())).await;
+        let report = Report {
+            contact: self.state.contact,
+            events: self.state.status.events.clone(),
+            is_current: error.is_some() && self.is_current(),
+            error,
+            known: Some(Known(self.state.grants.stamp, stamp(&profile), self.state.pushes.receipt)),
+            profile: has_new_profile.then(|| profile.clone()),
+            ..self.host.report(&self.state).await?
+        };
+        let response = self.host.call(Request::Report(report.clone().into())).await;
         if let Err(Fault::Refused(_)) = response {
             // This is how a hub responds that has lost its data, but kept its cluster file.
-            self.state.mark_all_pending();
+            self.state.note_loss_at_hub();
         }
         let Response::Report(hub) = response? else { return Err(unexpected()) };
+        self.learn_from(&hub).await?;
+        let (now, status) = (self.host.now(), &mut self.state.status);
+        status.last_contact = Some(now.0);
+        status.error.clone_from(&report.error);
+        let is_first = self.reported.is_none();
+        // Only after the first, since a hub that cannot save reports would repeat its news without end.
+        let has_news = is_first && status.events != report.events;
+        let is_clock_wrong = now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE;
+        let interval = if is_clock_wrong { CLOCK_CHECK_INTERVAL } else { REPORT_INTERVAL };
+        self.reported = Some(Reported {
+            due: if has_news { uptime } else { uptime + interval },
+            sent: uptime,
+            at: hub.received,
+            profile: (has_new_profile || !hub.lacks_profile).then_some(profile),
+            is_reassigned: false,
+            max_value: hub.max_value,
+            has_backlog: report.pending_writes > 0
+                && (is_first || !self.is_pushing_all() || self.has_backlog()),
+            is_replaced: hub.is_replaced,
+            error: report.error,
+            is_clock_wrong,
+        });
+        if hub.assignment.is_some() && !is_first {
+            // The next report confirms it.
+            self.ask_for_assignment();
+        }
+        self.save().await
+    }
+
+    async fn learn_from(&mut self, hub: &Welcome) -> Result<(), Fault> {
+        self.learn_filled(hub.assignment.as_ref().map(|new| new.filled.as_slice())).await?;
         if hub.is_restored || hub.is_replaced {
-            self.state.mark_all_pending();
+            self.state.note_loss_at_hub();
         }
         let (now, status) = (self.host.now(), &mut self.state.status);
         if hub.is_restored {
@@ -60,24 +117,46 @@ impl<H: Host> Mirror<H> {
         if let Some(machine) = &hub.replaces {
             status.note(now, format!("this store took the place of another one, on {machine}: pushed keys that it lacks return from the hub"));
         }
-        status.last_contact = Some(now.0);
-        status.error.clone_from(&report.error);
-        let is_first = self.reported.is_none();
-        // Only after the first, since a hub that cannot save reports would repeat its news without end.
-        let has_news = is_first && status.events != report.events;
+        self.check_receipt(hub);
+        if let Some(assignment) = hub.assignment.clone() {
+            self.receive(assignment);
+        }
         self.state.contact = Some(hub.contact);
-        let is_clock_wrong = now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE;
-        let interval = if is_clock_wrong { CLOCK_CHECK_INTERVAL } else { REPORT_INTERVAL };
-        self.reported = Some(Reported {
-            due: if has_news { uptime } else { uptime + interval },
-            max_value: hub.max_value,
-            has_backlog: report.pending_writes > 0
-                && (is_first || !self.is_pushing_all() || self.has_backlog()),
-            is_replaced: hub.is_replaced,
-            error: report.error,
-            is_clock_wrong,
-        });
-        self.save().await
+        Ok(())
+    }
+
+    fn profile(&self) -> Profile {
+        let status = &self.state.status;
+        let [pull, push] = [Direction::Pull, Direction::Push]
+            .map(|direction| status.in_direction(direction).map(|at| at.prefix.clone()).collect());
+        let paused =
+            status.prefixes.iter().filter(|at| at.state != CopyState::Copied || at.error.is_some());
+        Profile {
+            grant: Grant { pull, push, shared: self.state.is_shared },
+            paused: paused.map(|at| at.prefix.clone()).collect(),
+            ..self.host.profile()
+        }
+    }
+
+    /// Whether all pulled prefixes follow the hub.
+    fn is_current(&self) -> bool {
+        let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
+        self.reported.is_some()
+            && !self.is_hub_cut_off
+            && prefixes.all(|(at, phase)| at.direction == Direction::Push || phase.is_compared())
+    }
+
+    /// `None` while the hub would only repeat that it has another assignment, or if it has none.
+    pub(super) fn stamp_to_watch(&self) -> Option<u32> {
+        let reported = self.reported.as_ref()?;
+        (reported.at.is_some() && !reported.is_reassigned).then_some(self.state.grants.stamp)
+    }
+
+    pub(super) fn ask_for_assignment(&mut self) {
+        if let Some(reported) = &mut self.reported {
+            reported.due = reported.due.min(reported.sent + ASSIGNMENT_INTERVAL);
+            reported.is_reassigned = true;
+        }
     }
 
     /// A device that was replaced and starts again must not push its old values.

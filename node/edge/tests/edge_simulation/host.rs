@@ -9,11 +9,14 @@ use std::time::Duration;
 use kvs_edge::digest::Fingerprints;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
-use kvs_edge::message::{Entry, Range, Report, Request, Response, WAIT_SECONDS};
-use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, Mirror, State};
-use kvs_types::{Timestamp, UnixMillis};
+use kvs_edge::message::{Entry, Profile, Range, Report, Request, Response, WAIT_SECONDS};
+use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, Mirror, State};
+use kvs_edge::receipt::Run;
+use kvs_edge::status::Direction;
+use kvs_types::{NodeId, Timestamp, UnixMillis};
 use rand::RngExt as _;
 
+use crate::hub::node_id;
 use crate::store::{Seen, covers, joined};
 use crate::world::{Edge, World};
 
@@ -21,21 +24,22 @@ struct SimulatedHost {
     world: Rc<RefCell<World>>,
     edge: usize,
     node: usize,
+    run: Run,
     session: Seen,
     /// What the node had when its changes were last read.
     followed: Seen,
 }
 
-pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
+pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize, run: Run) {
     let (mut state, session) = world.borrow().edges[edge].saved.clone();
-    {
-        let world = world.borrow();
-        let edge = &world.edges[edge];
-        let now = if state.status.prefixes.is_empty() { edge.joined } else { world.now + 1 };
-        state.follow(&invitation(edge), UnixMillis(now));
-    }
-    let mut mirror =
-        Mirror::new(SimulatedHost { world, edge, node, session, followed: Seen::default() }, state);
+    let invitation = invitation(&world.borrow().edges[edge]);
+    let joined = UnixMillis(world.borrow().edges[edge].joined);
+    let mut host = SimulatedHost { world, edge, node, run, session, followed: Seen::default() };
+    let now =
+        if state.status.prefixes.is_empty() { joined } else { host.separate().await.unwrap() };
+    state.follow(&invitation, now);
+    let mut mirror = Mirror::new(host, state);
+    mirror.save().await.unwrap();
     loop {
         let until = mirror.step().await + mirror.host.uptime();
         while mirror.host.uptime() < until {
@@ -44,13 +48,9 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize) {
     }
 }
 
-fn invitation(edge: &Edge) -> Invitation {
-    let push: Vec<&str> = (!edge.is_shared).then_some(edge.pushed).into_iter().collect();
-    let invitation = serde_json::json!({
-        "name": "edge", "hub": ["hub"], "token": "token",
-        "pull": edge.pulled, "push": push, "shared": edge.is_shared,
-    });
-    Invitation::parse(&invitation.to_string()).unwrap()
+pub(crate) fn invitation(edge: &Edge) -> Invitation {
+    let filled = edge.is_spare.then(|| edge.pushed.to_owned()).into_iter().collect();
+    Invitation { grant: edge.grant_of(edge.invited, &[]), filled, ..Invitation::default() }
 }
 
 /// Lets anything else happen.
@@ -71,7 +71,7 @@ impl SimulatedHost {
             return failure;
         }
         if world.random.random_bool(world.loss) {
-            world.late.extend(matches!(request, Request::Write(_)).then_some(request));
+            world.late.extend(matches!(request, Request::Write(_)).then_some((self.edge, request)));
             return failure;
         }
         // The request waits for its session.
@@ -80,11 +80,16 @@ impl SimulatedHost {
                 world.hub.replicate(from, at);
             }
         }
-        let response = world.answer(at, &request);
+        let response = world.answer(at, self.edge, &request);
         if world.random.random_bool(world.loss) {
             return failure;
         }
         self.session = joined(self.session, world.hub.nodes[at].seen);
+        if let Ok(Response::Report(welcome)) = &response {
+            world.edges[self.edge]
+                .heard
+                .extend(welcome.assignment.clone().map(|new| new.grant.push));
+        }
         response
     }
 
@@ -93,7 +98,15 @@ impl SimulatedHost {
         let entry = store.nodes[self.node].entry(key);
         let version = entry.written.map(|time| format!("{:032x}", time.0).parse().unwrap());
         Local {
-            is_restored: entry.written.is_some_and(|time| time.0 <= store.restored_at),
+            is_restored: store.nodes[self.node]
+                .versions
+                .get(key)
+                .is_some_and(|at| at.time <= store.restored_at),
+            lacks_lineage: store.nodes[self.node]
+                .versions
+                .get(key)
+                .is_some_and(|at| at.is_returned),
+            timestamp: entry.written.map_or(Timestamp::MIN, Timestamp::at),
             entry,
             version,
         }
@@ -101,6 +114,7 @@ impl SimulatedHost {
 
     fn apply(&self, copy: Incoming) {
         let world = &mut *self.world.borrow_mut();
+        let is_returned = matches!(copy, Incoming::Returned(..));
         let entry = match copy {
             Incoming::Returned(Entry { key, .. }, version) | Incoming::Evicted(key, version)
                 if ![version, None].contains(&self.local(world, &key).version) =>
@@ -124,7 +138,18 @@ impl SimulatedHost {
             }
         };
         let time = world.tick();
-        world.edges[self.edge].store.write(self.node, &entry.key, entry.content, time);
+        let store = &mut world.edges[self.edge].store;
+        if store.write(self.node, &entry.key, entry.content, time) {
+            store.nodes[self.node].versions.get_mut(&entry.key).unwrap().is_returned = is_returned;
+        }
+    }
+
+    fn save(&self, state: &State) {
+        let (key, world) = (format!("_journal/{}", self.node()), &mut *self.world.borrow_mut());
+        let (time, edge) = (world.tick(), &mut world.edges[self.edge]);
+        edge.saved = (state.clone(), self.session);
+        edge.heard.drain(..edge.heard.len().saturating_sub(1));
+        edge.store.save(self.node, &key, &state.journal, time);
     }
 
     fn seen(&self) -> Seen {
@@ -138,17 +163,40 @@ impl SimulatedHost {
 }
 
 impl Host for SimulatedHost {
+    fn node(&self) -> NodeId {
+        let store = &self.world.borrow().edges[self.edge].store;
+        node_id(store.restored_at * 3 + self.node as u64)
+    }
+
+    fn run(&self) -> Run {
+        self.run
+    }
+
+    fn journals(&self) -> Journals {
+        let node = &self.world.borrow().edges[self.edge].store.nodes[self.node];
+        let journal =
+            |key: &String| Some((key.strip_prefix("_journal/")?.parse().unwrap(), node.load(key)));
+        node.versions.keys().filter_map(journal).collect()
+    }
+
     fn now(&self) -> UnixMillis {
         let world = self.world.borrow();
-        UnixMillis(world.now.saturating_add_signed(world.clock_error))
+        UnixMillis(world.now.saturating_add_signed(world.edges[self.edge].clock_error))
     }
 
     fn timestamp(&self) -> UnixMillis {
-        UnixMillis(self.world.borrow().now)
+        let world = self.world.borrow();
+        UnixMillis(world.edges[self.edge].store.stamp(world.now))
+    }
+
+    async fn separate(&mut self) -> Result<UnixMillis, Fault> {
+        let now = self.timestamp();
+        self.world.borrow_mut().edges[self.edge].store.last_stamp = now.0;
+        Ok(now)
     }
 
     fn uptime(&self) -> Duration {
-        Duration::from_millis(self.timestamp().0)
+        Duration::from_millis(self.world.borrow().now)
     }
 
     fn jitter(&mut self, longest: Duration) -> Duration {
@@ -180,20 +228,27 @@ impl Host for SimulatedHost {
         self.call(request).await.map(Some)
     }
 
-    async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault> {
+    async fn changes(&mut self, state: &State, after: Option<&str>) -> Result<LocalChanges, Fault> {
         self.followed = self.seen();
-        let Edge { store, pushed, .. } = &self.world.borrow().edges[self.edge];
+        let Edge { store, .. } = &self.world.borrow().edges[self.edge];
         let ((mut keys, cursor), node) =
             (store.changes(self.node, after).ok_or(Fault::Reset)?, &store.nodes[self.node]);
-        keys.retain(|key| is_within(key, pushed) || node.versions[key].origin != self.node);
-        let complete_up_to = Timestamp::at(UnixMillis(node.complete_up_to));
-        Ok(LocalChanges {
-            keys,
-            cursor,
-            more: false,
-            latest: Timestamp::at(self.timestamp()),
-            complete_up_to,
-        })
+        let is_pushed = |key: &str| {
+            state.status.in_direction(Direction::Push).any(|at| is_within(key, &at.prefix))
+        };
+        keys.retain(|key| is_pushed(key) || node.versions[key].origin != self.node);
+        let latest = Timestamp::at(UnixMillis(store.last_stamp));
+        let complete_up_to = if store.nodes.len() == 1 {
+            latest
+        } else {
+            Timestamp::at(UnixMillis(node.complete_up_to))
+        };
+        Ok(LocalChanges { keys, cursor, more: false, latest, complete_up_to })
+    }
+
+    async fn has_changed(&mut self, prefix: &str, after: Timestamp) -> Result<bool, Fault> {
+        let versions = &self.world.borrow().edges[self.edge].store.nodes[self.node].versions;
+        Ok(versions.iter().any(|(key, at)| is_within(key, prefix) && at.stamp > after.millis().0))
     }
 
     async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
@@ -207,7 +262,7 @@ impl Host for SimulatedHost {
     }
 
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
-        self.world.borrow_mut().edges[self.edge].saved = (state.clone(), self.session);
+        self.save(state);
         for copy in copies {
             self.apply(copy);
         }
@@ -225,5 +280,13 @@ impl Host for SimulatedHost {
 
     async fn report(&mut self, _: &State) -> Result<Report, Fault> {
         Ok(Report::default())
+    }
+
+    fn profile(&self) -> Profile {
+        Profile::default()
+    }
+
+    fn route_problem(&self) -> Option<String> {
+        None
     }
 }

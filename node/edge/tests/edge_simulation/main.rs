@@ -1,9 +1,12 @@
 //! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
 
+mod copies;
 mod host;
+mod hub;
 mod prefixes;
 mod store;
 mod timelines;
+mod uploads;
 mod world;
 
 use kvs_edge::is_within;
@@ -23,6 +26,16 @@ fn edges_follow_changed_prefixes_and_keep_the_keys_of_their_clients() {
     run_seeds(30, &[], prefixes::trial);
 }
 
+#[test]
+fn assigned_pushes_upload_no_local_key_and_strand_no_write() {
+    run_seeds(30, &[], uploads::trial);
+}
+
+#[test]
+fn snapshots_and_clones_undo_nothing_at_the_hub() {
+    run_seeds(30, &[], copies::trial);
+}
+
 fn run_seeds(rounds: u64, once_failed: &[u64], trial: fn(u64)) {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first: u64 = number("KVS_SEED", 0);
@@ -37,6 +50,7 @@ fn run_seeds(rounds: u64, once_failed: &[u64], trial: fn(u64)) {
 
 fn trial(seed: u64) {
     let mut simulation = Simulation::new(seed);
+    simulation.world().is_hub_old = seed.is_multiple_of(4);
     let keys = 2 + simulation.world().below(40);
     let mut backups = None;
     for _ in 0..3 {
@@ -49,9 +63,7 @@ fn trial(seed: u64) {
             lose_a_store(&mut simulation, backups);
         }
         let world = simulation.world();
-        backups.get_or_insert_with(|| {
-            [&world.hub, &world.edges[1].store].map(|store| store.nodes[0].clone())
-        });
+        backups.get_or_insert_with(|| (world.hub.nodes[0].clone(), world.edges[1].clone()));
     }
     simulation.repair();
 }
@@ -92,27 +104,42 @@ fn act(simulation: &mut Simulation, keys: usize) {
             simulation.restart_alone(edge, node);
         }
         choice @ 184..187 => world.is_busy = choice == 184,
-        choice @ 187..190 => world.clock_error = [-60, 0, 60][choice - 187] * DAY.cast_signed(),
+        choice @ 187..190 => {
+            let (edges, error) =
+                (world.edges.len(), [-60, 0, 60][choice - 187] * DAY.cast_signed());
+            let edge = world.below(edges);
+            world.edges[edge].clock_error = error;
+            // Without receipts, timestamps decide after a restore.
+            world.edges[edge].store.clock_error = if world.is_hub_old { 0 } else { error };
+        }
         _ => {}
     }
 }
 
 /// Replaces an edge by an empty one, or restores an edge or the hub.
-fn lose_a_store(simulation: &mut Simulation, [hub, edge]: &[Node; 2]) {
+fn lose_a_store(simulation: &mut Simulation, (hub, edge): &(Node, Edge)) {
     let mut world = simulation.world();
     let now = world.tick();
     match world.below(5) {
-        0 => world.edges[1] = Edge::new(world.edges[1].store.nodes.len(), PUSHED[1]),
+        0 => {
+            world.edges[1] = Edge { is_spare: true, ..Edge::new(edge.store.nodes.len(), PUSHED[1]) }
+        }
         1 => {
-            world.edges[1].store.restore(edge, now);
-            // Keys can return if both stores have purged their tombstones.
-            world.ledger.retain(|key, content| content.is_some() || !is_within(key, PUSHED[1]));
+            let mut restored = edge.clone();
+            restored.store.restore(&edge.store.nodes[0], now);
+            if world.is_hub_old || world.hub.restored_at > 0 {
+                // Without a tombstone, the edge cannot tell a deleted key from one that the hub has lost.
+                world.ledger.retain(|key, content| content.is_some() || !is_within(key, PUSHED[1]));
+            }
+            drop(world);
+            return copies::go_back(simulation, 1, &restored);
         }
         2 => {
             world.hub.restore(hub, now);
-            return world
-                .ledger
-                .retain(|key, content| content.is_some() && !is_within(key, PULLED));
+            let keeps_deletes = !world.is_hub_old;
+            return world.ledger.retain(|key, content| {
+                (keeps_deletes || content.is_some()) && !is_within(key, PULLED)
+            });
         }
         _ => return,
     }

@@ -1,4 +1,4 @@
-//! Edges whose invitations widen, narrow, drop and bring back pulled prefixes, among all other faults.
+//! Edges whose invitations and hubs widen, narrow, drop and bring back pulled prefixes, among all other faults.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +34,7 @@ fn start(seed: u64) -> Simulation {
 
 fn invite(simulation: &mut Simulation, pulled: &'static [&'static str]) {
     simulation.world().edges[EDGE].pulled = pulled;
+    simulation.world().edges[EDGE].invited = pulled;
     simulation.start(EDGE, 0);
 }
 
@@ -45,8 +46,10 @@ pub(crate) fn trial(seed: u64) {
             crate::act(&mut simulation, 5);
             act(&mut simulation, &mut own);
             simulation.advance(200);
-            let (after, pulled) = (served(&simulation), simulation.world().edges[EDGE].pulled);
-            for folder in before.into_iter().filter(|folder| is_within_any(folder, pulled)) {
+            let (after, pulled) = (served(&simulation), in_force(&simulation));
+            for folder in
+                before.into_iter().filter(|folder| pulled.iter().any(|at| is_within(folder, at)))
+            {
                 assert!(after.contains(&folder), "{folder} is served as long as it is pulled");
             }
         }
@@ -59,7 +62,8 @@ fn act(simulation: &mut Simulation, own: &mut OwnKeys) {
     let key = format!("{}/{}", FOLDERS[world.below(FOLDERS.len())], world.below(6));
     match world.below(200) {
         choice @ 0..60 => world.change(&key, choice < 45),
-        60..66 => {
+        60..63 => world.edges[EDGE].pulled = GRANTS[world.below(GRANTS.len())],
+        63..66 => {
             let pulled = GRANTS[world.below(GRANTS.len())];
             drop(world);
             invite(simulation, pulled);
@@ -83,6 +87,11 @@ fn write_own(simulation: &Simulation, key: &str, own: &mut OwnKeys) {
         edge.store.write(0, key, Some(content.clone()), time);
         own.insert(key.to_owned(), content);
     }
+}
+
+fn in_force(simulation: &Simulation) -> Vec<String> {
+    let edge = &simulation.world().edges[EDGE];
+    edge.saved.0.grant(&crate::host::invitation(edge)).pull.clone()
 }
 
 /// The folders of which the edge has a complete copy.

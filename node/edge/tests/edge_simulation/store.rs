@@ -7,6 +7,8 @@ use kvs_edge::digest::Fingerprints;
 use kvs_edge::is_within;
 use kvs_edge::message::{Content, Entry, Range};
 use kvs_types::UnixMillis;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// The time of the last write of each node: what a node has, a session knows, or a cursor has passed.
 pub(crate) type Seen = [u64; 3];
@@ -23,6 +25,9 @@ pub(crate) fn joined(seen: Seen, other: Seen) -> Seen {
 pub(crate) struct Version {
     /// No two writes have the same.
     pub(crate) time: u64,
+    /// Its timestamp, by the clock of its store.
+    pub(crate) stamp: u64,
+    pub(crate) is_returned: bool,
     pub(crate) origin: usize,
     pub(crate) content: Option<Content>,
 }
@@ -40,11 +45,25 @@ pub(crate) struct Store {
     /// A cursor that does not cover this has missed deletes, or is from before a restore.
     floor: Seen,
     pub(crate) restored_at: u64,
+    /// How far its timestamps are ahead. They never go back, except with the whole store.
+    pub(crate) clock_error: i64,
+    pub(crate) last_stamp: u64,
 }
 
 impl Store {
     pub(crate) fn new(nodes: usize) -> Self {
         Self { nodes: vec![Node::default(); nodes], ..Self::default() }
+    }
+
+    /// The timestamp of the next write.
+    pub(crate) fn stamp(&self, now: u64) -> u64 {
+        now.saturating_add_signed(self.clock_error).max(self.last_stamp + 1)
+    }
+
+    /// Writes a system record.
+    pub(crate) fn save(&mut self, origin: usize, key: &str, record: &impl Serialize, time: u64) {
+        let data = serde_json::to_vec(record).unwrap().into();
+        self.write(origin, key, Some(Content { data, ..Content::default() }), time);
     }
 
     /// Returns whether the key had another content.
@@ -55,12 +74,13 @@ impl Store {
         content: Option<Content>,
         time: u64,
     ) -> bool {
-        let node = &mut self.nodes[origin];
+        let (stamp, node) = (self.stamp(time), &mut self.nodes[origin]);
         if node.entry(key).content == content {
             return false;
         }
-        node.versions.insert(key.to_owned(), Version { time, origin, content });
-        node.seen[origin] = time;
+        node.versions
+            .insert(key.to_owned(), Version { time, stamp, is_returned: false, origin, content });
+        (node.seen[origin], self.last_stamp) = (time, stamp);
         true
     }
 
@@ -79,9 +99,10 @@ impl Store {
 
     pub(crate) fn converge(&mut self, now: u64) {
         let count = self.nodes.len();
+        self.last_stamp = self.last_stamp.max(now.saturating_add_signed(self.clock_error));
         for at in 0..2 * count {
             self.replicate(at % count, (at + 1) % count);
-            self.nodes[at % count].complete_up_to = now;
+            self.nodes[at % count].complete_up_to = self.last_stamp;
         }
     }
 
@@ -89,7 +110,7 @@ impl Store {
     pub(crate) fn purge(&mut self, horizon: u64) {
         for node in &mut self.nodes {
             for (_, purged) in
-                node.versions.extract_if(.., |_, at| at.content.is_none() && at.time < horizon)
+                node.versions.extract_if(.., |_, at| at.content.is_none() && at.stamp < horizon)
             {
                 self.floor[purged.origin] = self.floor[purged.origin].max(purged.time);
             }
@@ -113,13 +134,20 @@ impl Store {
 }
 
 impl Node {
+    pub(crate) fn load<T: DeserializeOwned + Default>(&self, key: &str) -> T {
+        self.entry(key)
+            .content
+            .map(|at| serde_json::from_slice(&at.data).unwrap())
+            .unwrap_or_default()
+    }
+
     pub(crate) fn entry(&self, key: &str) -> Entry {
         let version = self.versions.get(key);
         let content = version.and_then(|version| version.content.clone());
         Entry {
             key: key.to_owned(),
             content,
-            written: version.map(|version| UnixMillis(version.time)),
+            written: version.map(|version| UnixMillis(version.stamp)),
         }
     }
 

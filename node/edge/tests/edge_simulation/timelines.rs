@@ -1,6 +1,6 @@
 //! Timelines that break simpler mirrors. Those about permissions and expiry are in `node/tests/cluster/edges`.
 
-use kvs_edge::message::Content;
+use kvs_edge::message::{Content, Push, Request};
 use kvs_types::Timestamp;
 
 use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
@@ -68,7 +68,10 @@ fn a_push_that_arrives_after_a_later_one_is_corrected() {
         let first = simulation.world().edges[0].store.nodes[0].entry(STOCK);
         simulation.world().change(STOCK, true);
         simulation.repair();
-        simulation.world().late.push(kvs_edge::message::Request::Write(vec![first]));
+        simulation
+            .world()
+            .late
+            .push((0, Request::Write(Push { entries: vec![first], ticket: None })));
     });
 }
 
@@ -116,8 +119,10 @@ fn a_backup_with_writes_that_were_never_pushed_wins_against_the_hub() {
 }
 
 #[test]
-fn a_clone_is_reported_and_neither_copy_loses_its_value() {
+fn without_receipts_a_clone_is_reported_and_neither_copy_loses_its_value() {
     play(|simulation| {
+        simulation.world().is_hub_old = true;
+        simulation.restart_alone(0, 0);
         let (mut clone, other) = (Edge::new(1, PUSHED[0]), Some(Content::default()));
         clone.store.write(0, STOCK, other.clone(), simulation.world().tick());
         simulation.world().edges.push(clone);
@@ -176,5 +181,68 @@ fn a_node_that_takes_over_does_not_undo_the_pushes_of_one_that_is_away() {
             simulation.world().hub.converge(time);
             assert_eq!(simulation.world().hub.nodes[0].entry(STOCK).content, None);
         }
+    });
+}
+
+#[test]
+fn a_clone_is_reported_and_neither_copy_loses_its_value_or_stops_the_other() {
+    play(|simulation| {
+        let (clone, other) = (simulation.world().edges[0].clone(), Some(Content::default()));
+        simulation.world().edges.push(clone);
+        simulation.boot(2);
+        let time = simulation.world().tick();
+        simulation.world().edges[2].store.write(0, STOCK, other.clone(), time);
+        simulation.settle();
+        simulation.world().change("shops/1/new", true);
+        simulation.settle();
+        simulation.mirrors.remove(&(2, 0));
+        let mut world = simulation.world();
+        assert_eq!(world.edges.pop().unwrap().store.nodes[0].entry(STOCK).content, other);
+        assert_eq!(world.edges[0].store.nodes[0].entry(STOCK).content, world.ledger[STOCK]);
+        assert_eq!(world.hub.nodes[0].entry(STOCK).content, other);
+        assert_eq!(world.hub.nodes[0].entry("shops/1/new").content, world.ledger["shops/1/new"]);
+        assert!(
+            world.edges[0].saved.0.status.error.as_ref().unwrap().contains("write the key again")
+        );
+        world.change(STOCK, true);
+    });
+}
+
+#[test]
+fn a_push_that_timed_out_does_not_revive_a_key_whose_tombstone_is_purged() {
+    play(|simulation| {
+        simulation.world().loss = 1.0;
+        simulation.world().change("shops/1/order", true);
+        simulation.settle();
+        assert_eq!(simulation.world().late.len(), 1);
+        simulation.world().change("shops/1/order", false);
+        simulation.world().loss = 0.0;
+        pass_days(simulation, 2);
+        assert_eq!(simulation.world().edges[0].store.nodes[0].entry("shops/1/order").written, None);
+    });
+}
+
+#[test]
+fn a_restored_hub_does_not_revive_a_key_whose_tombstone_is_purged() {
+    play(|simulation| {
+        let backup = simulation.world().hub.nodes[0].clone();
+        simulation.world().change(STOCK, false);
+        pass_days(simulation, 2);
+        let mut world = simulation.world();
+        assert_eq!(world.edges[0].store.nodes[0].entry(STOCK).written, None);
+        let now = world.tick();
+        world.hub.restore(&backup, now);
+    });
+}
+
+#[test]
+fn a_spare_whose_invitation_is_too_old_to_know_of_a_key_does_not_reset_it() {
+    play(|simulation| {
+        simulation.world().edges[0] = Edge::new(1, PUSHED[0]);
+        simulation.boot(0);
+        let mut world = simulation.world();
+        let time = world.tick();
+        world.edges[0].store.write(0, STOCK, Some(Content::default()), time);
+        world.change("shops/1/new", true);
     });
 }

@@ -6,10 +6,12 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
+use kvs_edge::invitation::Grant;
 use kvs_edge::is_within;
-use kvs_edge::message::{Changes, Contact, Content, Outcome, Request, Response, Welcome};
-use kvs_edge::mirror::{Fault, State};
-use kvs_types::{NodeId, UnixMillis, UserId};
+use kvs_edge::message::{Content, Request};
+use kvs_edge::mirror::State;
+use kvs_edge::receipt::{Run, RunId};
+use kvs_types::{Timestamp, UnixMillis};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -24,15 +26,15 @@ pub(crate) const DAY: u64 = 86_400_000;
 pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) now: u64,
-    /// How far the time of the edges is ahead of their timestamps and of the hub.
-    pub(crate) clock_error: i64,
+    /// Whether the hub is of release 0.2, without assignments and receipts.
+    pub(crate) is_hub_old: bool,
     pub(crate) hub: Store,
     pub(crate) edges: Vec<Edge>,
     /// The share of requests that fail, before or after the hub has them.
     pub(crate) loss: f64,
     pub(crate) is_busy: bool,
-    /// Pushes that have timed out, and still arrive.
-    pub(crate) late: Vec<Request>,
+    /// Pushes that have timed out, and still arrive, each with its edge.
+    pub(crate) late: Vec<(usize, Request)>,
     /// A prefix whose scope was removed.
     pub(crate) forbidden: Option<&'static str>,
     /// The records of a page at an edge.
@@ -41,7 +43,18 @@ pub(crate) struct World {
     pub(crate) ledger: BTreeMap<String, Option<Content>>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Edge {
+    /// How far its time is ahead of the hub's. Its store has the same for its timestamps.
+    pub(crate) clock_error: i64,
+    /// The pulled prefixes of its invitation.
+    pub(crate) invited: &'static [&'static str],
+    /// Whether its invitation says that the hub has pushed keys.
+    pub(crate) is_spare: bool,
+    /// What the hub assigns besides `pushed`.
+    pub(crate) also_pushed: &'static [&'static str],
+    /// The pushed prefixes of the last assignment that it has saved, and of those since.
+    pub(crate) heard: Vec<Vec<String>>,
     pub(crate) store: Store,
     pub(crate) pulled: &'static [&'static str],
     /// A shared edge does not push it.
@@ -58,6 +71,11 @@ impl Edge {
     pub(crate) fn new(nodes: usize, pushed: &'static str) -> Self {
         Self {
             store: Store::new(nodes),
+            clock_error: 0,
+            invited: &[PULLED],
+            is_spare: false,
+            also_pushed: &[],
+            heard: Vec::new(),
             pulled: &[PULLED],
             pushed,
             is_shared: false,
@@ -66,6 +84,17 @@ impl Edge {
             saved: Default::default(),
             copied: BTreeMap::new(),
         }
+    }
+
+    /// What the hub assigns.
+    pub(crate) fn grant(&self) -> Grant {
+        self.grant_of(self.pulled, self.also_pushed)
+    }
+
+    pub(crate) fn grant_of(&self, pulled: &[&str], also_pushed: &[&str]) -> Grant {
+        let pushed = [&self.pushed].into_iter().chain(also_pushed).filter(|_| !self.is_shared);
+        let pull = pulled.iter().map(ToString::to_string).collect();
+        Grant { pull, push: pushed.map(ToString::to_string).collect(), shared: self.is_shared }
     }
 }
 
@@ -96,9 +125,9 @@ impl World {
     }
 
     pub(crate) fn deliver_late(&mut self) {
-        while let Some(request) = self.late.pop() {
+        while let Some((edge, request)) = self.late.pop() {
             let node = self.hub_node();
-            let _nobody_waits = self.answer(node, &request);
+            let _nobody_waits = self.answer(node, edge, &request);
         }
     }
 
@@ -110,79 +139,6 @@ impl World {
             edge.store.converge(self.now);
             edge.store.purge(edge.saved.0.confirmed_up_to.millis().0.saturating_sub(DAY));
         }
-    }
-
-    fn check(&self, key: &str) -> Result<(), Fault> {
-        let is_forbidden = self.forbidden.is_some_and(|prefix| is_within(key, prefix));
-        if is_forbidden { Err(Fault::Refused("a scope is missing".to_owned())) } else { Ok(()) }
-    }
-
-    pub(crate) fn answer(&mut self, at: usize, request: &Request) -> Result<Response, Fault> {
-        let node = &self.hub.nodes[at];
-        Ok(match request {
-            Request::Report(report) => {
-                let node: NodeId = format!("{:032x}", self.hub.restored_at).parse().unwrap();
-                let is_restored = report.contact.is_some_and(|last| last.node != node);
-                let time = UnixMillis(self.now);
-                Response::Report(Welcome {
-                    contact: Contact { user: UserId::new(node.uuid()), node, joined: time },
-                    is_replaced: false,
-                    time,
-                    max_value: 100,
-                    is_restored,
-                    replaces: None,
-                    token: None,
-                })
-            }
-            Request::Changes { prefixes, after, .. } => {
-                Response::Changes(self.changes(at, prefixes, after.as_deref())?)
-            }
-            Request::Compare { .. } if self.is_busy => return Err(Fault::Busy),
-            Request::Compare { range, digest } => {
-                self.check(&range.prefix)?;
-                Response::Compare(node.scan(range, 2 * self.page).differences(digest))
-            }
-            Request::Read(keys) => {
-                self.check(&keys[0])?;
-                Response::Read(keys.iter().take(self.page).map(|key| node.entry(key)).collect())
-            }
-            Request::Write(entries) => {
-                self.check(&entries[0].key)?;
-                let outcomes = entries.iter().map(|entry| {
-                    let time = self.tick();
-                    let is_written = self.hub.write(at, &entry.key, entry.content.clone(), time);
-                    if is_written { Outcome::Written } else { Outcome::Unchanged }
-                });
-                Response::Write(outcomes.collect())
-            }
-        })
-    }
-
-    fn changes(
-        &self,
-        at: usize,
-        prefixes: &[String],
-        after: Option<&str>,
-    ) -> Result<Changes, Fault> {
-        let (keys, cursor) = self.hub.changes(at, after).ok_or(Fault::Reset)?;
-        let mut changes = Changes { cursor, ..Changes::default() };
-        for prefix in prefixes {
-            if let Err(fault) = self.check(prefix) {
-                changes.refused.push((prefix.clone(), fault.to_string()));
-                continue;
-            }
-            for key in keys.iter().filter(|key| is_within(key, prefix)) {
-                let entry = self.hub.nodes[at].entry(key);
-                if self.edges.iter().any(|edge| edge.pushed == prefix) {
-                    changes.echoes.push((key.clone(), entry.hash()));
-                } else if changes.entries.len() < self.page {
-                    changes.entries.push(entry);
-                } else {
-                    changes.keys.push(entry.key);
-                }
-            }
-        }
-        Ok(changes)
     }
 }
 
@@ -199,8 +155,8 @@ impl Simulation {
     pub(crate) fn new(seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let world = World {
-            now: DAY,
-            clock_error: 0,
+            now: 100 * DAY,
+            is_hub_old: false,
             hub: Store::new(random.random_range(1..=3)),
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
@@ -223,7 +179,18 @@ impl Simulation {
 
     /// Kills the mirror on this node, if there is one.
     pub(crate) fn start(&mut self, edge: usize, node: usize) {
-        self.mirrors.insert((edge, node), Box::pin(host::run(self.world.clone(), edge, node)));
+        let id = RunId(self.world().random.random());
+        let after = Timestamp::at(UnixMillis(self.world().edges[edge].store.last_stamp));
+        let mut mirror = Box::pin(host::run(self.world.clone(), edge, node, Run { id, after }));
+        assert!(mirror.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        self.mirrors.insert((edge, node), mirror);
+    }
+
+    /// Starts an edge whose nodes were all down. They sync before they serve.
+    pub(crate) fn boot(&mut self, edge: usize) {
+        let now = self.world().now;
+        self.world().edges[edge].store.converge(now);
+        self.restart_alone(edge, 0);
     }
 
     pub(crate) fn restart_alone(&mut self, edge: usize, node: usize) {
@@ -257,9 +224,11 @@ impl Simulation {
         {
             let mut world = self.world();
             world.deliver_late();
-            world.clock_error = 0;
             (world.loss, world.forbidden, world.is_busy) = (0.0, None, false);
-            world.edges.iter_mut().for_each(|edge| edge.is_offline = false);
+            world
+                .edges
+                .iter_mut()
+                .for_each(|edge| (edge.is_offline, edge.clock_error) = (false, 0));
         }
         // The remaining mirror does not restart, since it would then compare.
         let mut last = None;
@@ -269,7 +238,7 @@ impl Simulation {
         let hub = &world.hub.nodes[0];
         for edge in &world.edges {
             assert_eq!(edge.saved.0.status.error, None);
-            for prefix in edge.pulled.iter().chain([&edge.pushed]) {
+            for prefix in edge.pulled.iter().chain([&edge.pushed]).chain(edge.also_pushed) {
                 assert_eq!(
                     edge.store.nodes[0].values(prefix),
                     hub.values(prefix),

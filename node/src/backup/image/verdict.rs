@@ -3,6 +3,7 @@
 use kvs_config::Settings;
 use kvs_core::account::{AccountPath, Revoked};
 use kvs_core::{UnixMillis, UserId};
+use kvs_edge::invitation::Invitation;
 
 use super::place;
 use crate::auth;
@@ -15,7 +16,7 @@ use crate::storage::store::{Column, Store, StoreError, rows};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is no copy, or its hub already knows it.
+    /// It is no copy, or its hub already knows it under this name.
     Keep,
     /// Its secrets are not this node's to change.
     Warn,
@@ -25,9 +26,10 @@ pub enum Verdict {
 }
 
 /// Which others depend on the identity of a store.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Ties {
-    pub has_reached_hub: bool,
+    /// The name under which it has reached a hub.
+    pub name: Option<String>,
     pub has_other_members: bool,
     /// Edges that have reported to this store.
     pub has_edges: bool,
@@ -40,15 +42,19 @@ impl Ties {
         let exists = |user| !deleted.contains(&user);
         let has_edges = edges.read().is_some_and(|known| known.reports.keys().copied().any(exists));
         Ok(Self {
-            has_reached_hub: edges.own().is_some_and(|own| own.state.contact.is_some()),
+            name: edges
+                .own()
+                .filter(|own| own.state.contact.is_some())
+                .map(|own| own.state.status.name),
             has_other_members: stored_members(store)?.iter().count() > 1 || is_joining(store)?,
             has_edges,
         })
     }
 
     /// The verdict on a copy with these ties.
-    pub fn verdict(self, settings: &Settings) -> Verdict {
-        if self.has_reached_hub {
+    pub fn verdict(self, settings: &Settings, invitation: Option<&Invitation>) -> Verdict {
+        let named = invitation.filter(|invitation| !invitation.is_unnamed());
+        if self.name.is_some_and(|name| named.is_none_or(|invitation| invitation.name == name)) {
             Verdict::Keep
         } else if self.has_other_members || expects_members(settings) || is_file_provided(settings)
         {

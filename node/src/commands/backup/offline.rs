@@ -146,7 +146,8 @@ impl Restore {
         output::line(
             "tokens that were revoked and users that were deleted since the backup are valid again: \
              delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
-             after that command, all clients and edges need new tokens",
+             all clients then need new tokens, while edges log in again by themselves; if \
+             `kvs edge list --release 0.2` shows any, which cannot, revoke single tokens instead",
         )
     }
 }

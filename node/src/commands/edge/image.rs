@@ -3,6 +3,7 @@
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::Client;
 use kvs_config::Settings;
+use kvs_edge::invitation::Invitation;
 use kvs_edge::status::Edge;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock};
@@ -15,12 +16,13 @@ use crate::storage::store::{RocksOptions, RocksStore};
 /// Fails if the node would refuse to start as an edge. `client` is that of a running node.
 pub(super) async fn check(
     settings: &Settings,
+    invitation: &Invitation,
     client: Option<&Client>,
 ) -> Result<Verdict, Failure> {
     let verdict = match (image::is_noted_as_copy(&settings.data_dir), client) {
         (Some(false), _) | (None, Some(_)) => Verdict::Keep,
-        (Some(true), Some(client)) => ties(client).await?.verdict(settings),
-        (_, None) => of_stopped(settings).unwrap_or(Verdict::Keep),
+        (Some(true), Some(client)) => ties(client).await?.verdict(settings, Some(invitation)),
+        (_, None) => of_stopped(settings, invitation).unwrap_or(Verdict::Keep),
     };
     match verdict {
         Verdict::Refuse => return Err(ImageError::HasEdges(settings.data_dir.clone()).into()),
@@ -51,16 +53,16 @@ pub(super) async fn until_renewed(verdict: Verdict, settings: &Settings) -> Comm
 async fn ties(client: &Client) -> Result<Ties, Failure> {
     let edges: Vec<Edge> = client.list_route("api/edges").await?;
     Ok(Ties {
-        has_reached_hub: status::of(client).await.is_ok_and(|own| own.last_contact.is_some()),
+        name: status::known_name(client).await,
         has_other_members: client.members().await?.members.len() > 1,
         has_edges: edges.iter().any(|edge| edge.last_contact.is_some()),
     })
 }
 
 /// `None` if there is no store, or if it cannot be read, which its start reports.
-fn of_stopped(settings: &Settings) -> Option<Verdict> {
+fn of_stopped(settings: &Settings, invitation: &Invitation) -> Option<Verdict> {
     let data_dir = Some(&settings.data_dir).filter(|dir| RocksStore::is_in(dir))?;
     let _lock = DataLock::take(data_dir).ok()?;
     let store = RocksStore::open(data_dir, &RocksOptions::SMALL).ok()?;
-    image::verdict(&store, settings, SystemClock.now()).ok()
+    image::verdict(&store, settings, Some(invitation), SystemClock.now()).ok()
 }

@@ -1,24 +1,24 @@
 //! `kvs edge invite`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use kvs_cli::cluster::file::protect_redirected_output;
-use kvs_cli::remote::{Authorities, Remote};
-use kvs_cli::{CommandResult, Failure, output};
-use kvs_client::{Client, with_scheme};
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure};
+use kvs_client::Client;
+use kvs_edge::fleet::{InvitedEdge, Issued, NewEdge, Route};
 use kvs_edge::invitation::{Grant, Invitation};
-use kvs_edge::status::InvitedEdge;
 use kvs_system::config::Environment;
-use kvs_system::text;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::{Certificate, Method};
+use reqwest::Method;
+
+use super::options::{addresses, authorities, path, prefixes, print_invitation};
 
 /// Print an invitation with which another store becomes an edge of this one.
 ///
 /// This creates a user with access to the given prefixes only. From then on, only the edge can change the pushed ones. For
-/// an existing edge, this replaces its prefixes. `kvs user disable NAME` locks an edge out, and `kvs user delete NAME`
-/// removes it; its keys stay.
+/// an existing edge, this replaces the prefixes and addresses that are given, and the edge follows. `kvs user disable NAME`
+/// locks an edge out, and `kvs user delete NAME` removes it; its keys stay.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -29,14 +29,14 @@ pub(super) struct Invite {
     name: String,
 
     /// Prefix that the edge copies from the hub; can be repeated
-    #[arg(long, value_name = "PREFIX", required_unless_present = "push")]
+    #[arg(long, value_name = "PREFIX")]
     pull: Vec<String>,
 
     /// Prefix that the edge owns, and copies to the hub; can be repeated
     #[arg(long, value_name = "PREFIX")]
     push: Vec<String>,
 
-    /// Address at which the edge reaches the hub; can be repeated [default: --server, or the addresses of the members]
+    /// Address at which the edge reaches the hub; can be repeated [default: its present ones, --server, or the addresses of the members]
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     hub: Vec<String>,
 
@@ -66,75 +66,66 @@ pub(super) struct Invite {
 
 impl Invite {
     pub(super) async fn run(self, environment: &Environment) -> CommandResult {
-        let trimmed = |prefixes: &[String]| {
-            prefixes.iter().map(|at| at.trim_matches('/').to_owned()).collect()
-        };
-        let grant =
-            Grant { pull: trimmed(&self.pull), push: trimmed(&self.push), shared: self.shared };
-        grant.check().map_err(|error| Failure::usage(error.to_string()))?;
-        let given = self.hub_ca.as_deref().map(Authorities::File);
-        let ca = given.or_else(|| self.remote.authorities(environment)).map(read_ca).transpose()?;
-        let mut hub = if self.hub.is_empty() { self.remote.urls(environment)? } else { self.hub };
-        for url in &mut hub {
-            *url = with_scheme(url).into_owned();
-            Client::new(url, None)?;
-        }
+        let mut invitation = self.draft(environment)?;
         let client = self.remote.client(environment).await?;
-        let members = if hub.is_empty() { member_addresses(&client).await? } else { Vec::new() };
-        let path = format!("api/edges/{}", utf8_percent_encode(&self.name, NON_ALPHANUMERIC));
-        let InvitedEdge { token, tls } = client.call_route(Method::PUT, &path, &grant).await?;
-        hub.extend(
-            members
-                .iter()
-                .map(|address| format!("{}://{address}", if tls { "https" } else { "http" })),
-        );
-        let is_plain = hub.iter().any(|url| url.starts_with("http:"));
-        let advice = format!(
-            "run `kvs edge join` with this invitation on a machine that reaches {}{}; keep it secret",
-            hub.join(" or "),
-            if is_plain { ", which has no TLS" } else { "" },
-        );
-        let (token, token_file) =
-            (self.edge_token_file.is_none().then_some(token), self.edge_token_file);
-        let (name, ca_file, url_file) = (self.name, self.edge_ca_file, self.edge_url_file);
-        let filled = Vec::new();
-        let invitation =
-            Invitation { name, hub, ca, ca_file, url_file, grant, filled, token, token_file };
-        protect_redirected_output()?;
-        output::bytes(invitation.to_text().as_bytes())?;
-        output::notice(advice);
-        Ok(())
+        let members =
+            if invitation.hub.is_empty() { member_addresses(&client).await? } else { Vec::new() };
+        let is_unspecified =
+            |at: &String| at.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified());
+        let lacks_address =
+            || Failure::usage("give the address at which the edge reaches this store, with --hub");
+        // Without prefixes, nothing changes for the edge, and the hub may have its addresses.
+        if members.iter().any(is_unspecified) && invitation.grant.prefixes().next().is_some() {
+            return Err(lacks_address());
+        }
+        let InvitedEdge { token, tls, issued } = client
+            .call_route(Method::PUT, &path("edges", &self.name), &self.request(&invitation))
+            .await?;
+        let (scheme, members) =
+            (if tls { "https" } else { "http" }, members.iter().filter(|at| !is_unspecified(at)));
+        invitation.hub.extend(members.map(|address| format!("{scheme}://{address}")));
+        invitation.token = self.edge_token_file.is_none().then_some(token);
+        if let Some(Issued { secret, revision, grant, filled, route }) = issued {
+            let secret = self.edge_token_file.is_none().then_some(secret);
+            invitation =
+                Invitation { grant, secret, revision, filled, ..invitation.with_route(&route) };
+        }
+        if invitation.hub.is_empty() { Err(lacks_address()) } else { print_invitation(&invitation) }
+    }
+
+    /// All that does not come from the hub.
+    fn draft(&self, environment: &Environment) -> Result<Invitation, Failure> {
+        let grant =
+            Grant { pull: prefixes(&self.pull), push: prefixes(&self.push), shared: self.shared };
+        let grant = grant.named(&self.name);
+        if grant.prefixes().next().is_some() {
+            grant.check().map_err(|error| Failure::usage(error.to_string()))?;
+        }
+        let hub = if self.hub.is_empty() { &self.remote.urls(environment)? } else { &self.hub };
+        Ok(Invitation {
+            name: self.name.clone(),
+            hub: addresses(hub)?,
+            ca: authorities(self.hub_ca.as_deref(), &self.remote, environment)?,
+            ca_file: self.edge_ca_file.clone(),
+            url_file: self.edge_url_file.clone(),
+            grant,
+            token_file: self.edge_token_file.clone(),
+            ..Invitation::default()
+        })
+    }
+
+    /// The hub stores only a route that was given: the address of this command must not move a running edge.
+    fn request(&self, draft: &Invitation) -> NewEdge {
+        let route = if self.hub.is_empty() {
+            Route { hub: Vec::new(), ca: self.hub_ca.as_ref().and(draft.ca.clone()) }
+        } else {
+            Route { hub: draft.hub.clone(), ca: Some(draft.ca.clone().unwrap_or_default()) }
+        };
+        let Grant { pull, push, shared } = draft.grant.clone();
+        NewEdge { pull, push, shared, route }
     }
 }
 
 async fn member_addresses(client: &Client) -> Result<Vec<String>, Failure> {
-    let addresses: Vec<String> =
-        client.members().await?.members.into_iter().map(|member| member.address).collect();
-    if addresses
-        .iter()
-        .any(|at| at.parse::<std::net::SocketAddr>().is_ok_and(|at| at.ip().is_unspecified()))
-    {
-        return Err(Failure::usage(
-            "give the address at which the edge reaches this store, with --hub",
-        ));
-    }
-    Ok(addresses)
-}
-
-fn read_ca(authorities: Authorities<'_>) -> Result<String, Failure> {
-    let (source, read) = match authorities {
-        Authorities::File(path) => (path.display().to_string(), text::read(path)),
-        Authorities::Variable(pem) => ("KVS_SECRET_CA".to_owned(), Ok(pem)),
-    };
-    let failed = |reason: &str| {
-        Failure::new(format!("cannot use {source} as the authority of the hub: {reason}"))
-    };
-    let pem = text::pem(read.map_err(|error| failed(&error.to_string()))?.as_bytes());
-    if pem.contains("PRIVATE KEY") {
-        return Err(failed("it has a private key, which edges must not get"));
-    }
-    if Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default().is_empty() {
-        return Err(failed("it has no certificate in PEM"));
-    }
-    Ok(pem)
+    Ok(client.members().await?.members.into_iter().map(|member| member.address).collect())
 }

@@ -12,8 +12,8 @@ use kvs_client::{Client, Convergence};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::is_within;
 use kvs_edge::message::{Request, Response};
+use kvs_edge::mirror::Fault;
 use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
@@ -25,7 +25,9 @@ use super::{image, status};
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
 use crate::database::edges::OwnMirror;
-use crate::node::edge::{HubConnection, load_invitation, read_invitation, with_named_files};
+use crate::node::edge::{
+    HubConnection, device_name, load_invitation, read_invitation, with_named_files,
+};
 
 /// In the data directory.
 const FILE: &str = "edge.json";
@@ -35,19 +37,23 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Make the store of this machine an edge.
 ///
-/// This saves the invitation of `kvs edge invite`, and sets `edge_file` and small caches. A running node restarts, and the
+/// This saves an invitation or an enrolment file, and sets `edge_file` and small caches. A running node restarts, and the
 /// command waits for the first copy. Keys outside the mirrored prefixes stay local. Run this on each node of the edge.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
   sudo kvs edge join shop-17.edge")]
 pub(super) struct Join {
-    /// Invitation, or - for standard input
+    /// Invitation or enrolment file, or - for standard input
     file: PathBuf,
 
     /// Name or configuration file of the node [default: config.yaml, the service of the package, or the only running node]
     #[arg(value_name = "CONFIG")]
     config: Option<PathBuf>,
+
+    /// Name under which the device enrols [default: its `node_id` or host name, up to the first dot]
+    #[arg(long)]
+    name: Option<String>,
 
     /// Keep the default sizes of the caches, for an edge with much data or many clients
     #[arg(long)]
@@ -65,24 +71,54 @@ impl Join {
         let invitation = invitation.map_err(Failure::new)?;
         let node = OwnNode::find_or_create(self.config.as_deref(), environment, Vec::new())?;
         let client = node.client()?;
+        let invitation = self.named(invitation, &node, client.as_ref()).await?;
         // A stopped node may be prepared far from its hub.
         if let Some(client) = &client {
             check_stores(&invitation, client)
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
-        let verdict = image::check(&node.settings, client.as_ref()).await?;
+        let verdict = image::check(&node.settings, &invitation, client.as_ref()).await?;
         self.configure(&node, &invitation)?;
         let Some(client) = client else {
             let (config, name) = (node.config.display(), format::key(&invitation.name));
-            return output::line(format_args!(
-                "the node of {config} is the edge {name} once it starts"
-            ));
+            return output::line(if invitation.is_unnamed() {
+                format!(
+                    "the node of {config} enrols under its `node_id` or host name once it starts"
+                )
+            } else {
+                format!("the node of {config} is the edge {name} once it starts")
+            });
         };
         client.restart().await?;
         let began = SystemClock.now().0;
         image::until_renewed(verdict, &node.settings).await?;
         until_copied(&client, &invitation, began).await
+    }
+
+    /// A stopped node may be that of an image, so it takes its name only when it starts.
+    async fn named(
+        &self,
+        invitation: Invitation,
+        node: &OwnNode,
+        running: Option<&Client>,
+    ) -> Result<Invitation, Failure> {
+        let name = match (&self.name, running) {
+            (Some(name), _) if !invitation.is_unnamed() && *name != invitation.name => {
+                let name = format::key(&invitation.name);
+                return Err(Failure::usage(format!(
+                    "this invitation is for {name}; --name needs an enrolment file"
+                )));
+            }
+            _ if !invitation.is_unnamed() => return Ok(invitation),
+            (Some(name), _) => name.clone(),
+            (None, Some(client)) => match status::known_name(client).await {
+                Some(name) => name,
+                None => device_name(&node.settings).map_err(Failure::usage)?,
+            },
+            (None, None) => return Ok(invitation),
+        };
+        invitation.for_device(&name).map_err(|error| Failure::usage(error.to_string()))
     }
 
     fn configure(&self, node: &OwnNode, invitation: &Invitation) -> CommandResult {
@@ -125,26 +161,32 @@ async fn check_stores(invitation: &Invitation, own: &Client) -> Result<(), Strin
             "this store has invited an edge of this name, and cannot be its own edge".to_owned()
         );
     }
-    let invitation = &with_named_files(invitation.clone())?;
-    let mut hub =
-        HubConnection::new(invitation, &OwnMirror::default()).map_err(|fault| fault.to_string())?;
+    let is_known = status::known_name(own).await.as_ref() == Some(&invitation.name);
+    check_hub(&with_named_files(invitation.clone())?, is_known)
+        .await
+        .map_err(|fault| fault.to_string())
+}
+
+async fn check_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault> {
+    let mut hub = HubConnection::new(invitation, &OwnMirror::default())?;
+    if invitation.enrolment.is_some() {
+        // Only the node can prove that the name is its own.
+        return if is_known { Ok(()) } else { hub.check_enrolment().await };
+    }
     let request = Request::Changes {
         prefixes: invitation.grant.prefixes().cloned().collect(),
         after: None,
         wait: false,
         was_cut_off: false,
+        stamp: Some(0),
     };
-    let mut answer = hub.call(request.clone()).await;
-    for _ in 1..invitation.hub.len() {
-        if answer.is_err() {
-            answer = hub.call(request.clone()).await;
-        }
-    }
-    match answer.map_err(|fault| fault.to_string())? {
+    match hub.call_any(request).await? {
+        // A hub that assigns prefixes replaces those of an older invitation.
+        Response::Changes(changes) if changes.is_reassigned => Ok(()),
         Response::Changes(mut changes) => {
-            changes.refused.pop().map_or(Ok(()), |(_, reason)| Err(reason))
+            changes.refused.pop().map_or(Ok(()), |(_, reason)| Err(Fault::Refused(reason)))
         }
-        _ => Err("the address of the invitation is not that of a hub".to_owned()),
+        _ => Err(Fault::Refused("the address of the invitation is not that of a hub".to_owned())),
     }
 }
 
@@ -153,12 +195,7 @@ async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> C
     while changed.elapsed() < PATIENCE {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Ok(status) = status::of(client).await else { continue };
-        // Behind those of the invitation, the status has narrower prefixes until the wider ones are copied.
-        let invited: Vec<&String> = invitation.grant.prefixes().collect();
-        let shown: Vec<&String> = status.prefixes.iter().map(|at| &at.prefix).collect();
-        let is_mirrored = status.name == invitation.name
-            && shown.starts_with(&invited)
-            && shown.iter().all(|at| invited.iter().any(|wider| is_within(at, wider)));
+        let is_mirrored = status.name == invitation.name && status.invitation == invitation.stamp();
         let is_settled =
             status.prefixes.iter().all(|at| at.state == CopyState::Copied || at.error.is_some());
         let has_cause =

@@ -1,11 +1,11 @@
-//! `kvs edge status` and `kvs edge list`. Their texts may come from a stolen edge, so all are escaped.
+//! `kvs edge status`. Its texts may come from the hub, so all are escaped.
 
 use clap::Args;
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format};
 use kvs_client::{Client, ClientError};
-use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus, Event};
+use kvs_edge::status::{CopyState, Direction, EdgeStatus, Event};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 use reqwest::Method;
@@ -31,6 +31,11 @@ impl Status {
 
 pub(super) async fn of(client: &Client) -> Result<EdgeStatus, ClientError> {
     client.call_route(Method::GET, "api/edge", &()).await
+}
+
+/// The name under which the node has reached a hub.
+pub(super) async fn known_name(own: &Client) -> Option<String> {
+    of(own).await.ok().filter(|status| status.last_contact.is_some()).map(|status| status.name)
 }
 
 /// Fails with the error of the status.
@@ -70,47 +75,7 @@ fn check(status: &EdgeStatus) -> CommandResult {
     status.error.as_ref().map_or(Ok(()), |error| Err(Failure::new(escaped(error).to_string())))
 }
 
-/// List the edges of this hub, by their last reports.
-///
-/// An edge reports every five minutes, and when its error changes. After eleven minutes without a report, it is silent.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  kvs edge list")]
-pub(super) struct List {
-    #[command(flatten)]
-    remote: Remote,
-}
-
-impl List {
-    pub(super) async fn run(self, environment: &Environment) -> CommandResult {
-        let edges: Vec<Edge> =
-            self.remote.client(environment).await?.list_route("api/edges").await?;
-        if self.remote.json {
-            return edges.iter().try_for_each(output::json);
-        }
-        let mut table =
-            Table::new(["EDGE", "STATE", "LAST REPORT", "PENDING", "ERROR OR LAST EVENT"]);
-        for edge in edges {
-            let machine = edge.machine.map(|machine| format!(" on {machine}")).unwrap_or_default();
-            let note = edge
-                .error
-                .map(|error| escaped(&error).to_string())
-                .or_else(|| edge.events.last().map(event));
-            let name = escaped(&(edge.name + &machine)).to_string();
-            table.row([
-                name,
-                edge.state,
-                time(edge.last_contact),
-                edge.pending_writes.to_string(),
-                note.unwrap_or_default(),
-            ]);
-        }
-        table.print()
-    }
-}
-
-fn time(millis: Option<u64>) -> String {
+pub(super) fn time(millis: Option<u64>) -> String {
     millis.map_or_else(|| "never".to_owned(), format::time)
 }
 

@@ -1,15 +1,15 @@
 //! `/api/edges` at a hub and `/api/edge` at an edge, for administrators. [`mirror`] answers the edges themselves.
 
 mod changes;
+pub(crate) mod fleet;
 pub(crate) mod mirror;
 
 use kvs_client::Page;
-use kvs_core::account::Name;
-use kvs_edge::invitation::Grant;
-use kvs_edge::status::{Edge, EdgeStatus, InvitedEdge};
+use kvs_edge::fleet::{InvitedEdge, NewEdge};
+use kvs_edge::status::{Edge, EdgeStatus};
 
 use super::accounts::{self, PageQuery};
-use crate::database::edges::EdgeRecord;
+use crate::database::edges::{EdgeRecord, Routes};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
@@ -33,11 +33,7 @@ pub(crate) fn describe_list(operation: Description) -> Description {
 
 pub(crate) async fn invite(call: Call, name: String) -> HandlerResult {
     call.query.finish()?;
-    let (name, grant): (Name, Grant) = (accounts::new_name(&name)?, json_body::read(&call)?);
-    hub::check_invitation(&call, &name, &grant)?;
-    let scopes = accounts::parse_scopes(&grant.scopes().collect::<Vec<_>>())?;
-    let token = accounts::admin(&call).invite_edge(name, grant, scopes).await?;
-    json(&InvitedEdge { token, tls: call.database().settings().tls.cert_file.is_some() })
+    json(&hub::invite::invite(&call, accounts::new_name(&name)?, json_body::read(&call)?).await?)
 }
 
 pub(crate) fn describe_invite(operation: Description) -> Description {
@@ -46,7 +42,7 @@ pub(crate) fn describe_invite(operation: Description) -> Description {
     operation
         .summary("Invites an edge")
         .details(about)
-        .takes_json::<Grant>()
+        .takes_json::<NewEdge>()
         .answers::<InvitedEdge>(200, "The edge can join.")
         .refuses(&[409, 422])
 }
@@ -72,7 +68,7 @@ pub(crate) async fn leave(call: Call) -> HandlerResult {
     if call.database().settings().edge_file.is_some() {
         return Err(Problem::StillInvited);
     }
-    hub::save(&call, &EdgeRecord::Own(None)).await?;
+    hub::save(&call, &[EdgeRecord::Routes(Routes::default()), EdgeRecord::Own(None)]).await?;
     json(&last)
 }
 

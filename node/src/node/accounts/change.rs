@@ -89,7 +89,7 @@ impl AccountAdmin<'_> {
         Ok(group)
     }
 
-    async fn create(
+    pub(super) async fn create(
         &self,
         record: AccountRecord,
         what: &'static str,

@@ -3,45 +3,61 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::account::{Name, may_change};
+use kvs_core::account::{AccountRecord, Name, User, may_change};
 use kvs_core::token::Lifetimes;
-use kvs_core::{Right, Scope, ScopeSet};
-use kvs_edge::invitation::Grant;
+use kvs_core::{Right, Scope, ScopeSet, UserId};
 
 use super::change::UserChange;
-use super::{AccountAdmin, AccountError, NewToken};
-use crate::database::edges::EdgeRecord;
+use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
 use crate::node::Node;
 use crate::storage::caller::AuthenticatedUser;
 
 /// Whatever `token_max_ttl` says, since an edge may be offline for months.
-const TOKEN_LIFETIME: Duration = Duration::from_hours(365 * 24);
+pub const TOKEN_LIFETIME: Duration = Duration::from_hours(365 * 24);
 /// Every node keeps the record of each token in memory until it expires, so renewals are rare.
 const RENEW_AFTER: Duration = Duration::from_hours(30 * 24);
 
 impl AccountAdmin<'_> {
-    /// Creates the user of an edge or replaces its grant, and returns a token. `scopes` are those of the grant.
-    pub async fn invite_edge(
+    /// Checks that the caller may give an edge these scopes. It must hold those of an `existing` one too, since it could
+    /// send that edge and its token to any address.
+    pub fn check_manages_edge(
         &self,
-        name: Name,
-        grant: Grant,
-        scopes: ScopeSet,
-    ) -> Result<String, AccountError> {
+        existing: Option<&User>,
+        scopes: &ScopeSet,
+    ) -> Result<(), AccountError> {
         // An edge writes its prefixes whatever their modes say.
         let rights = [Right::UpdateUsers, Right::CreateTokens, Right::UpdateResources];
-        may_change(&self.scopes, &scopes, &rights.map(Scope::of).into_iter().collect())?;
+        may_change(&self.scopes, scopes, &rights.map(Scope::of).into_iter().collect())?;
+        let held =
+            existing.map(|user| self.node.database().authenticator().directory().scopes_of(user));
+        Ok(may_change(&self.scopes, &held.unwrap_or(ScopeSet::EMPTY), &ScopeSet::EMPTY)?)
+    }
+
+    /// Creates the user of an edge, or replaces its scopes.
+    pub async fn invite_edge(&self, name: Name, scopes: ScopeSet) -> Result<User, AccountError> {
+        self.check_manages_edge(None, &scopes)?;
         let database = self.node.database();
         let existing = database.authenticator().directory().user(&name, database.now()).cloned();
-        let user = match existing {
-            Some(user) if user.disabled => return Err(AccountError::Disabled(name)),
+        match existing {
+            Some(user) if user.disabled => Err(AccountError::Disabled(name)),
             // Equal scopes are those of an invitation that was interrupted.
             Some(user) if database.edges().is_edge(user.id) || user.scopes == scopes => {
-                self.update_user(&name, UserChange { scopes: Some(scopes), disabled: None }).await?
+                self.update_user(&name, UserChange { scopes: Some(scopes), disabled: None }).await
             }
-            _ => self.create_user(name.clone(), scopes).await?,
-        };
-        self.write(vec![EdgeRecord::Grant(user.id, grant).to_write()?]).await?;
-        AccountAdmin::for_node(self.node).edge_token(name).await
+            _ => self.create_user(name, scopes).await,
+        }
+    }
+
+    /// Creates the user of a device. The creator of its enrolment had these scopes.
+    pub async fn enrol_edge(
+        node: &Arc<Node>,
+        id: UserId,
+        name: Name,
+        scopes: ScopeSet,
+    ) -> Result<(), AccountError> {
+        let created_at = node.database().now();
+        let user = User { id, name: name.clone(), scopes, disabled: false, created_at };
+        AccountAdmin::for_node(node).create(AccountRecord::User(user), "user", name).await
     }
 
     /// A new token for an edge whose present one is due.
@@ -49,24 +65,27 @@ impl AccountAdmin<'_> {
         node: &Arc<Node>,
         edge: &AuthenticatedUser,
     ) -> Result<Option<String>, AccountError> {
-        let (issued, expires) = (edge.claims.iat.millis(), edge.claims.exp.millis());
-        // Other tokens of this user must not become longer or wider.
-        let is_of_edge = edge.external.is_none()
-            && expires.since(issued) == TOKEN_LIFETIME
-            && edge.claims.scopes == token_scopes();
-        // A token with a date that is taken back would lock the edge out.
         let now = node.database().times();
-        if !is_of_edge || !now.doubted_step().is_zero() || now.time.since(issued) < RENEW_AFTER {
+        let is_due = now.time.since(edge.claims.iat.millis()) >= RENEW_AFTER;
+        // A token with a date that is taken back would lock the edge out.
+        if !has_edge_token(edge) || !now.doubted_step().is_zero() || !is_due {
             return Ok(None);
         }
-        AccountAdmin::for_node(node).edge_token(edge.name.clone()).await.map(Some)
+        Ok(Some(Self::edge_token(node, edge.name.clone()).await?.token))
     }
 
-    async fn edge_token(&self, name: Name) -> Result<String, AccountError> {
+    pub async fn edge_token(node: &Arc<Node>, name: Name) -> Result<CreatedToken, AccountError> {
         let new = NewToken { user: Some(name), scopes: Some(token_scopes()), ttl: None };
         let lifetimes = Lifetimes { default: TOKEN_LIFETIME, max: TOKEN_LIFETIME };
-        Ok(self.create_token_within(new, lifetimes).await?.token)
+        AccountAdmin::for_node(node).create_token_within(new, lifetimes).await
     }
+}
+
+/// Other tokens of an edge's user must not become longer or wider.
+pub fn has_edge_token(edge: &AuthenticatedUser) -> bool {
+    edge.external.is_none()
+        && edge.claims.exp.millis().since(edge.claims.iat.millis()) == TOKEN_LIFETIME
+        && edge.claims.scopes == token_scopes()
 }
 
 /// The scopes of the user limit these. Without prefixes, the token is short, and every request has it.

@@ -7,7 +7,7 @@ use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{Request, Response, WAIT_SECONDS, transfer_time};
+use kvs_edge::message::{LoggedIn, Login, Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
 use kvs_system::time::monotonic;
 use reqwest::{Certificate, Method};
@@ -34,6 +34,8 @@ pub struct HubConnection {
     session: Client,
     renewed_token: Option<String>,
     is_disconnected: bool,
+    /// Whether this is a route that the edge only tries, so that the hub can still correct it.
+    is_on_trial: bool,
     /// A request that waits for changes. To cancel it for each push would cost a new connection.
     waiting: Option<(Request, AbortOnDropHandle<Answer>)>,
 }
@@ -60,9 +62,14 @@ impl HubConnection {
             session,
             renewed_token,
             is_disconnected: false,
+            is_on_trial: false,
             waiting: None,
             next_search: monotonic(),
         })
+    }
+
+    pub(super) const fn invitation(&self) -> &Invitation {
+        &self.invitation
     }
 
     /// All that is saved about the connection.
@@ -84,8 +91,71 @@ impl HubConnection {
             // Its answer could have older values than this one.
             self.waiting = None;
         }
-        let answer = self.send_in_time(request).await;
+        // Each failure is followed by a report, so only small requests have to be repeated.
+        let is_small = !matches!(request, Request::Write(_) | Request::Compare { .. });
+        let again = (is_small && self.invitation.token_file.is_none()).then(|| request.clone());
+        let mut answer = self.send_in_time(request).await;
+        if let (Err(Fault::TokenRefused(_)), Some(request)) = (&answer, again) {
+            match self.log_in().await {
+                Ok(()) => answer = self.send_in_time(request).await,
+                Err(fault) if self.invitation.enrolment.is_some() => answer = Err(fault),
+                // The refusal of the token says more, and a hub of release 0.2 has no login.
+                Err(_) => {}
+            }
+        }
         self.finish(answer)
+    }
+
+    /// Tries each address of the hub until one answers.
+    pub async fn call_any(&mut self, request: Request) -> Answer {
+        for _ in 1..self.invitation.hub.len() {
+            if let Ok(response) = self.call(request.clone()).await {
+                return Ok(response);
+            }
+        }
+        self.call(request).await
+    }
+
+    /// Reads no keys. With the saved token and session, this succeeds only at the edge's own hub.
+    pub(super) async fn test(
+        invitation: &Invitation,
+        saved: &OwnMirror,
+        is_on_trial: bool,
+    ) -> Result<(), Fault> {
+        let mut hub = Self { is_on_trial, ..Self::new(invitation, saved)? };
+        match hub.call_any(Request::Read(Vec::new())).await {
+            Ok(_) | Err(Fault::WritesLost) => Ok(()),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// For an enrolment file without a secret: asks whether a device of its name could enrol.
+    pub async fn check_enrolment(&mut self) -> Result<(), Fault> {
+        for _ in 1..self.invitation.hub.len() {
+            if self.log_in().await.is_ok() {
+                return Ok(());
+            }
+            self.change_node()?;
+        }
+        self.log_in().await
+    }
+
+    async fn log_in(&mut self) -> Result<(), Fault> {
+        let Invitation { name, hub, enrolment, .. } = &self.invitation;
+        let login = Login {
+            name: name.clone(),
+            secret: self.invitation.login_secret(),
+            enrolment: enrolment.clone(),
+        };
+        let sending = async {
+            let client = Client::with_http(&hub[self.address], None, self.http.clone())?;
+            client.call_route(Method::POST, "api/mirror/login", &login).await
+        };
+        // Another node of the hub may know the secret already.
+        let LoggedIn { token } =
+            sending.await.map_err(|error| Fault::Unavailable(fault(&error).to_string()))?;
+        self.renewed_token = token;
+        Ok(())
     }
 
     async fn send_in_time(&self, request: Request) -> Answer {
@@ -122,8 +192,11 @@ impl HubConnection {
     }
 
     fn finish(&mut self, mut answer: Answer) -> Answer {
+        if let Err(Fault::TokenRefused(cause)) = answer {
+            answer = Err(Fault::Unavailable(cause));
+        }
         if let Err(Fault::Unavailable(cause)) = &mut answer
-            && let Some(advice) = advice(cause, &self.invitation)
+            && let Some(advice) = advice(cause, &self.invitation, self.is_on_trial)
         {
             *cause = format!("{cause}; {advice}");
         }
@@ -159,11 +232,10 @@ impl HubConnection {
             })?),
             None => self.renewed_token.clone().or_else(|| self.invitation.token.clone()),
         };
-        let client = Client::with_http(
-            &self.invitation.hub[self.address],
-            token.as_deref().map(str::trim),
-            http,
-        );
+        let token = token
+            .ok_or_else(|| Fault::TokenRefused("this device has not enrolled yet".to_owned()))?;
+        let client =
+            Client::with_http(&self.invitation.hub[self.address], Some(token.trim()), http);
         Ok(client
             .map_err(|error| fault(&error))?
             .with_session_of(&self.session)
@@ -175,8 +247,8 @@ impl HubConnection {
 fn time_limit(request: &Request) -> Option<Duration> {
     let bytes = match request {
         Request::Report(_) => 0,
-        Request::Write(entries) => {
-            entries.iter().map(|entry| 80 + entry.key.len() + entry.size() / 3 * 4).sum()
+        Request::Write(push) => {
+            push.entries.iter().map(|entry| 80 + entry.key.len() + entry.size() / 3 * 4).sum()
         }
         Request::Changes { .. } | Request::Compare { .. } | Request::Read(_) => return None,
     };
@@ -218,7 +290,8 @@ pub(in crate::node) fn renewed_token(invitation: &Invitation, saved: &OwnMirror)
 }
 
 fn token_key(invitation: &Invitation) -> Option<CursorKey> {
-    Some(CursorKey::derive(blake3::hash(invitation.token.as_ref()?.as_bytes()).as_bytes()))
+    let secret = invitation.token.as_ref().or(invitation.secret.as_ref())?;
+    Some(CursorKey::derive(blake3::hash(secret.as_bytes()).as_bytes()))
 }
 
 fn fault(error: &ClientError) -> Fault {
@@ -237,11 +310,12 @@ fn fault(error: &ClientError) -> Fault {
                 .to_owned(),
         ),
         (_, ErrorCode::CursorUnknown | ErrorCode::CursorMalformed) => Fault::Reset,
-        (401, ErrorCode::TokenKey | ErrorCode::TokenAudience | ErrorCode::TokenExpired) => {
-            Fault::Unavailable(format!(
+        (401, ErrorCode::TokenKey | ErrorCode::TokenAudience | ErrorCode::TokenExpired | ErrorCode::TokenRevoked) => {
+            Fault::TokenRefused(format!(
                 "{text}; check that this is the hub of the invitation, or invite the edge again"
             ))
         }
+        (401, _) => Fault::TokenRefused(text),
         (_, ErrorCode::HubBusy) => Fault::Busy,
         (403 | 409 | 413 | 422 | 500 | 507, _) | (_, ErrorCode::NotCopied) => Fault::Refused(text),
         _ => Fault::Unavailable(text),
@@ -249,9 +323,10 @@ fn fault(error: &ClientError) -> Fault {
 }
 
 /// What a person can do about a failed connection. The causes are texts of rustls and hyper.
-fn advice(cause: &str, invitation: &Invitation) -> Option<String> {
+fn advice(cause: &str, invitation: &Invitation, is_on_trial: bool) -> Option<String> {
     let change = |what: &str, file: Option<&Path>, option: &str| match file {
         Some(file) => format!("put {what} into {} at the edge", file.display()),
+        None if is_on_trial => format!("give it {what}, with `kvs edge update {option}`"),
         None => {
             format!("give the edge a new invitation, with {what} in `kvs edge invite {option}`")
         }

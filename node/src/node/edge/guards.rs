@@ -92,8 +92,8 @@ impl Node {
         };
         let state = known.own.as_ref().map(|own| &own.state);
         let pulled = || state.iter().flat_map(|state| state.status.in_direction(Direction::Pull));
-        let invited = || known.invited.iter().flat_map(|grant| &grant.pull);
-        let is_cache = known.invited.as_ref().is_some_and(|grant| grant.shared);
+        let invited = || known.invited().into_iter().flat_map(|grant| &grant.pull);
+        let is_cache = known.invited().is_some_and(|grant| grant.shared);
         let is_invited = |path: &str| invited().any(|prefix| is_within(path, prefix));
         if is_cache && !is_invited(top) {
             // The mirror cannot follow the invitation while the disk is full.
@@ -124,7 +124,7 @@ impl Node {
         let Some(known) = self.database.edges().read() else { return false };
         let was_shared = || known.own.as_ref().is_some_and(|own| own.state.is_shared);
         self.database.settings().edge_file.is_some()
-            && known.invited.as_ref().map_or_else(was_shared, |grant| grant.shared)
+            && known.invited().map_or_else(was_shared, |grant| grant.shared)
     }
 
     /// Whether this is a cache with nothing to serve yet. It is not ready, so that a rollout with a wrong invitation stops.

@@ -1,5 +1,6 @@
 //! Finds the keys that the hub hides although they have no value, and passes hidden keys on to the edges of this edge.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kvs_core::{Key, Prefix};
@@ -13,36 +14,44 @@ use crate::storage::caller::Caller;
 /// Many changes of metadata within this time cause one check.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 
-/// A comparison covers only values. So after a change of metadata, the mirror reads the deleted keys from the hub again.
+/// A comparison covers only values. So after a change of metadata or groups, the mirror reads the deleted keys again.
 #[derive(Debug, Default)]
 pub(super) struct Recheck {
-    prefixes: Vec<Prefix>,
+    prefixes: BTreeSet<String>,
     /// The earliest uptime of the next check.
     due: Duration,
 }
 
 impl Recheck {
-    pub(super) fn note(&mut self, response: &Response, pulled: &[Prefix]) {
-        let Response::Changes(changes) = response else { return };
-        for prefix in pulled {
-            let is_changed = changes.metadata.iter().any(|changed| changed == prefix.as_str());
-            if is_changed && !self.prefixes.contains(prefix) {
-                self.prefixes.push(prefix.clone());
+    pub(super) fn note(&mut self, response: &Response) {
+        match response {
+            Response::Changes(changes) => self.prefixes.extend(changes.metadata.iter().cloned()),
+            Response::Report(welcome) => {
+                self.prefixes
+                    .extend(welcome.assignment.iter().flat_map(|new| new.grant.pull.clone()));
             }
+            _ => {}
         }
     }
 
     /// Takes the keys that are to be read now.
-    pub(super) async fn take_due(&mut self, node: &Node) -> Result<Vec<String>, ReadError> {
+    pub(super) async fn take_due(
+        &mut self,
+        node: &Node,
+        pulled: Vec<Prefix>,
+    ) -> Result<Vec<String>, ReadError> {
         let (mut keys, caller, uptime) =
             (Vec::new(), Caller::local_admin(), node.database.uptime());
         if self.due <= uptime {
-            for prefix in std::mem::take(&mut self.prefixes) {
-                self.due = uptime + RECHECK_INTERVAL;
+            let changed = std::mem::take(&mut self.prefixes);
+            for prefix in pulled.into_iter().filter(|prefix| changed.contains(prefix.as_str())) {
                 let finding =
                     node.database.view(&caller, move |view| view.keys_with_only_a_past(&prefix));
                 keys.extend(finding.await?);
             }
+        }
+        if !keys.is_empty() {
+            self.due = uptime + RECHECK_INTERVAL;
         }
         Ok(keys)
     }

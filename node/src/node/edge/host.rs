@@ -4,17 +4,18 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::{Command, ContentType, Key, Prefix, RecordId, UnixMillis, Value};
+use kvs_core::{Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
-use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{Entry, MAX_KEYS, Range, Report, Request, Response};
-use kvs_edge::mirror::{Fault, Host, Incoming, Local, LocalChanges, State};
+use kvs_edge::invitation::{Invitation, hash_secret};
+use kvs_edge::message::{Entry, MAX_KEYS, Profile, Range, Report, Request, Response};
+use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, State};
+use kvs_edge::receipt::Run;
 use kvs_edge::status::Direction;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::hidden::Recheck;
-use super::{HubConnection, status};
+use super::{HubConnection, route, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 use crate::storage::caller::Caller;
@@ -36,8 +37,7 @@ const PUSH_DELAY: Duration = Duration::from_millis(20);
 pub(super) struct MirrorHost {
     node: Arc<Node>,
     hub: HubConnection,
-    pulled: Vec<Prefix>,
-    pushed: Vec<Prefix>,
+    run: Run,
     committed: watch::Receiver<u64>,
     recheck: Recheck,
 }
@@ -45,13 +45,13 @@ pub(super) struct MirrorHost {
 impl MirrorHost {
     pub(super) fn new(
         node: Arc<Node>,
+        run: Run,
         invitation: &Invitation,
         saved: &OwnMirror,
     ) -> Result<Self, Fault> {
         Ok(Self {
             hub: HubConnection::new(invitation, saved)?,
-            pulled: status::prefixes(&saved.state.status, Direction::Pull),
-            pushed: status::prefixes(&saved.state.status, Direction::Push),
+            run,
             committed: node.database.writer().committed(),
             recheck: Recheck::default(),
             node,
@@ -87,6 +87,8 @@ impl MirrorHost {
         Ok(Local {
             entry: mirrored::entry(key, newest.as_ref(), self.passed_time()).map_err(failed)?,
             version: newest.as_ref().map(|version| version.uuid),
+            timestamp: newest.as_ref().map_or(Timestamp::MIN, |version| version.timestamp),
+            lacks_lineage: newest.as_ref().is_some_and(|version| version.lineage.is_none()),
             is_restored: newest.is_some_and(|version| !self.node.knows_member(version.origin.node)),
         })
     }
@@ -125,26 +127,46 @@ impl MirrorHost {
         Ok(mark.transpose().map_err(failed)?.into_iter().chain(write).collect())
     }
 
-    fn is_hint(&self, change: &Change<ChangesCursor>) -> bool {
+    fn is_hint(&self, change: &Change<ChangesCursor>, pushed: &[Prefix]) -> bool {
         let is_of_other_node = change.head.origin.node != self.node.database.identity().node;
         match change.operation {
-            Operation::Put | Operation::Delete => {
-                is_of_other_node || self.pushed.includes(&change.key)
-            }
+            Operation::Put | Operation::Delete => is_of_other_node || pushed.includes(&change.key),
             // The hub may have an earlier value, which does not expire.
-            Operation::Expire => self.pushed.includes(&change.key),
+            Operation::Expire => pushed.includes(&change.key),
             Operation::Metadata | Operation::Conflict => false,
         }
     }
 }
 
 impl Host for MirrorHost {
+    fn node(&self) -> NodeId {
+        self.node.database.identity().node
+    }
+
+    fn run(&self) -> Run {
+        self.run
+    }
+
+    fn journals(&self) -> Journals {
+        let known = self.node.database.edges().read();
+        known.map(|known| known.journals.clone()).unwrap_or_default()
+    }
+
     fn now(&self) -> UnixMillis {
         self.node.database.now()
     }
 
     fn timestamp(&self) -> UnixMillis {
         self.node.database.times().timestamp
+    }
+
+    async fn separate(&mut self) -> Result<UnixMillis, Fault> {
+        let (writer, now) = (self.node.database.writer(), self.timestamp());
+        // This waits for the writes in the queue.
+        writer.advance_clock(Timestamp::at(now)).await.map_err(failed)?;
+        let time = now.max(writer.last_timestamp().millis()).after(Duration::from_millis(1));
+        writer.advance_clock(Timestamp::at(time)).await.map_err(failed)?;
+        Ok(time)
     }
 
     fn uptime(&self) -> Duration {
@@ -158,10 +180,13 @@ impl Host for MirrorHost {
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
         self.check_disk()?;
         let response = self.hub.call(request).await?;
-        self.recheck.note(&response, &self.pulled);
+        self.recheck.note(&response);
         if let Response::Report(hub) = &response {
             let clock = self.node.database.clock();
             clock.with_keeper(|keeper, reading| keeper.note_hub_time(hub.time, reading.uptime));
+            if let Some(assigned) = hub.assignment.as_ref().and_then(|new| new.route.as_ref()) {
+                route::receive(&self.node, self.hub.invitation(), assigned).await?;
+            }
         }
         Ok(response)
     }
@@ -179,30 +204,31 @@ impl Host for MirrorHost {
         tokio::select! {
             biased;
             response = self.hub.poll(request) => {
-                response.inspect(|response| self.recheck.note(response, &self.pulled)).map(Some)
+                response.inspect(|response| self.recheck.note(response)).map(Some)
             }
             _ = tokio::time::timeout(patience, changed) => Ok(None),
         }
     }
 
-    async fn changes(&mut self, after: Option<&str>) -> Result<LocalChanges, Fault> {
+    async fn changes(&mut self, state: &State, after: Option<&str>) -> Result<LocalChanges, Fault> {
         self.committed.mark_unchanged();
         let (latest, present) = (self.node.database.writer().last_timestamp(), self.node.present());
         let others = present.coverage.as_ref().filter(|coverage| !coverage.is_only_member);
         let complete_up_to = others.map_or(latest, |coverage| coverage.seen.complete_up_to());
         let from = after.map_or_else(|| Ok(ChangesCursor::end(&present)), ChangesCursor::from_text);
-        let (from, prefixes) =
-            (from.map_err(failed)?, [self.pulled.as_slice(), &self.pushed].concat());
+        let [pulled, pushed] =
+            [Direction::Pull, Direction::Push].map(|way| status::prefixes(&state.status, way));
+        let (from, prefixes) = (from.map_err(failed)?, [pulled.as_slice(), &pushed].concat());
         let page = self.view(move |view| view.changes_since(&prefixes, &from, MAX_KEYS, &present));
         let page = page.await?.ok_or(Fault::Reset)?;
         let rechecked = match after {
-            Some(_) => self.recheck.take_due(&self.node).await.map_err(failed)?,
+            Some(_) => self.recheck.take_due(&self.node, pulled).await.map_err(failed)?,
             None => Vec::new(),
         };
         let keys = page
             .items
             .iter()
-            .filter(|change| self.is_hint(change))
+            .filter(|change| self.is_hint(change, &pushed))
             .map(|change| change.key.to_string());
         Ok(LocalChanges {
             keys: keys.chain(rechecked).collect(),
@@ -211,6 +237,11 @@ impl Host for MirrorHost {
             latest,
             complete_up_to,
         })
+    }
+
+    async fn has_changed(&mut self, prefix: &str, after: Timestamp) -> Result<bool, Fault> {
+        let prefix = Prefix::Under(Key::client(prefix).map_err(failed)?);
+        Ok(self.view(move |view| view.count_changed(&[prefix], after)).await? > 0)
     }
 
     async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
@@ -238,6 +269,13 @@ impl Host for MirrorHost {
         let runner = Some(self.node.database.identity().node);
         let own = OwnMirror { state: state.clone(), runner, ..self.hub.to_save() };
         let mut writes = vec![EdgeRecord::Own(Some(Box::new(own))).to_write().map_err(failed)?];
+        if self.journals().get(&self.node()) != Some(&state.journal) {
+            writes.push(
+                EdgeRecord::Journal(self.node(), state.journal.clone())
+                    .to_write()
+                    .map_err(failed)?,
+            );
+        }
         for copy in copies {
             writes.extend(self.prepare(copy).await?);
         }
@@ -268,8 +306,24 @@ impl Host for MirrorHost {
             ..Report::default()
         })
     }
+
+    fn profile(&self) -> Profile {
+        let invitation = self.hub.invitation();
+        Profile {
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            hub: invitation.hub.clone(),
+            revision: self.node.database.edges().routes().revision(invitation),
+            secret: invitation.login_secret().as_deref().map(hash_secret),
+            ..Profile::default()
+        }
+    }
+
+    fn route_problem(&self) -> Option<String> {
+        let routes = self.node.database.edges().routes();
+        routes.pending(self.hub.invitation()).and(routes.problem.clone())
+    }
 }
 
-fn failed(error: impl Display) -> Fault {
+pub(super) fn failed(error: impl Display) -> Fault {
     Fault::Refused(format!("at the edge: {error}"))
 }

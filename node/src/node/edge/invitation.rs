@@ -4,9 +4,57 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use kvs_edge::invitation::{Invitation, MAX_BYTES};
+use kvs_config::Settings;
+use kvs_edge::invitation::{Invitation, MAX_BYTES, derive_secret};
 use kvs_system::text;
 use reqwest::Url;
+
+use crate::database::node_name;
+use crate::node::Node;
+
+impl Node {
+    /// Begins with a salt that all enrolment files of this hub share. A device derives its own secret from that and from its
+    /// store, so it keeps its secret with a newer file, and a backup of it alone does not open the hub.
+    pub fn enrolment_secret(&self, random: &str) -> String {
+        format!("{}.{random}", self.with_digest_key(|key| derive_secret(key.bytes())))
+    }
+
+    /// Adds what the file of an invitation lacks: the name and the secret of a device that enrols, and the hub's last route.
+    pub(super) fn complete_invitation(
+        &self,
+        mut invitation: Invitation,
+    ) -> Result<Invitation, String> {
+        if invitation.is_unnamed() {
+            // A device keeps its name, whatever becomes of its host name.
+            let enrolled = self.database.edges().own().filter(|own| own.state.contact.is_some());
+            let name = enrolled.map_or_else(
+                || device_name(self.database.settings()),
+                |own| Ok(own.state.status.name),
+            )?;
+            invitation = invitation
+                .for_device(&name)
+                .map_err(|error| format!("{error}; join with `--name NAME`"))?;
+        }
+        if let Some(salt) =
+            invitation.enrolment.as_ref().and_then(|secret| secret.split('.').next())
+        {
+            // It is the same on all nodes of the store and at each attempt, with no file of its own that could be lost.
+            let material = self.with_digest_key(|key| {
+                [key.bytes(), salt.as_bytes(), invitation.name.as_bytes()].concat()
+            });
+            invitation.secret = Some(derive_secret(&material));
+        }
+        Ok(self.database.edges().routes().apply(invitation))
+    }
+}
+
+/// The name under which a node enrols by default.
+pub fn device_name(settings: &Settings) -> Result<String, String> {
+    if !settings.seed_nodes.is_empty() {
+        return Err("all nodes of an edge need the same name; join with `--name NAME`".to_owned());
+    }
+    Ok(node_name(settings).split('.').next().unwrap_or_default().to_owned())
+}
 
 /// Reads an invitation in any encoding that editors and shells write.
 pub fn read_invitation(from: impl Read) -> io::Result<Invitation> {

@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::mirror::{Fault, Mirror};
+use kvs_edge::mirror::{Fault, Host as _, Mirror};
+use kvs_edge::receipt::{Run, RunId};
 use tokio::time::sleep;
 
 use super::host::MirrorHost;
 use super::standby::Standby;
-use super::{load_invitation, recovery, with_named_files};
+use super::{load_invitation, recovery, route, with_named_files};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
-use crate::storage::writer::SubmitError;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(in crate::node) const STARTING: &str = "the mirror is starting";
@@ -26,27 +26,31 @@ pub(in crate::node) const STARTING: &str = "the mirror is starting";
 pub(in crate::node) fn start(node: &Arc<Node>) {
     let path = node.database.settings().edge_file.clone();
     if let Some(loaded) = path.as_deref().map(load_invitation) {
+        // Pulled prefixes must not look empty, even if the device has no usable name.
+        let loaded = loaded.map(|file| node.complete_invitation(file.clone()).unwrap_or(file));
         let mut known = node.database.edges().write();
-        let unusable = loaded.map(|invitation| known.set_invitation(&invitation)).err();
+        let unusable = loaded.map(|invitation| known.invitation = Some(invitation)).err();
         known.obstacle = unusable
             .or_else(|| Some("this node has not caught up with its cluster yet".to_owned()));
     } else if node.database.edges().own().is_none() {
         return;
     }
     let (database, node) = (node.database.clone(), node.clone());
+    // Before any client writes.
+    let run = Run { id: RunId(rand::random()), after: database.writer().last_timestamp() };
     database.lifecycle().spawn_until_stop(async move {
         node.wait_until_synced().await;
         let Some(path) = path else { return resign(&node).await };
         let invitation = first_invitation(&node, &path).await;
         let (standby, saved) = Default::default();
-        Box::pin(Runner { node, path, invitation, waited: 0, standby, saved }.run()).await;
+        Box::pin(Runner { node, run, path, invitation, waited: 0, standby, saved }.run()).await;
     });
 }
 
 /// Waits until the file can be used. Meanwhile, the node serves the keys that it has.
 async fn first_invitation(node: &Node, path: &Path) -> Invitation {
     loop {
-        match load(path.to_owned()).await {
+        match load(node, path.to_owned()).await {
             Ok(invitation) => return invitation,
             Err(reason) => node.database.edges().write().obstacle = Some(reason),
         }
@@ -55,10 +59,10 @@ async fn first_invitation(node: &Node, path: &Path) -> Invitation {
     }
 }
 
-async fn load(path: PathBuf) -> Result<Invitation, String> {
+async fn load(node: &Node, path: PathBuf) -> Result<Invitation, String> {
     let loading =
         tokio::task::spawn_blocking(move || load_invitation(&path).and_then(with_named_files));
-    loading.await.map_err(|error| error.to_string())?
+    node.complete_invitation(loading.await.map_err(|error| error.to_string())??)
 }
 
 /// Lets another node take over from this one, which no longer has an invitation.
@@ -74,6 +78,7 @@ async fn resign(node: &Node) {
 
 struct Runner {
     node: Arc<Node>,
+    run: Run,
     path: PathBuf,
     invitation: Invitation,
     /// For how many checks no node has run the mirror.
@@ -89,7 +94,8 @@ impl Runner {
             if self.check().await {
                 let (node, invitation) = (self.node.clone(), self.invitation.clone());
                 let fault = tokio::select! {
-                    fault = mirror(&node, &invitation, self.saved.clone()) => Some(fault),
+                    fault = mirror(&node, self.run, &invitation, self.saved.clone()) => Some(fault),
+                    never = route::follow(&node, &invitation) => never,
                     () = self.until_superseded(&invitation) => None,
                 };
                 let mut known = node.database.edges().write();
@@ -118,10 +124,11 @@ impl Runner {
     /// Reads the invitation again, and returns whether this node is to run the mirror.
     async fn check(&mut self) -> bool {
         // The last valid one stays in use.
-        let unreadable = load(self.path.clone()).await.map(|new| self.use_invitation(new)).err();
+        let unreadable =
+            load(&self.node, self.path.clone()).await.map(|new| self.use_invitation(new)).err();
         let has_turn = self.has_turn();
         let mut known = self.node.database.edges().write();
-        known.set_invitation(&self.invitation);
+        known.invitation = Some(self.invitation.clone());
         if let Some(own) = &known.own {
             self.saved.clone_from(own);
         }
@@ -181,8 +188,8 @@ impl Runner {
 }
 
 /// Returns only if the mirror cannot start.
-async fn mirror(node: &Arc<Node>, invitation: &Invitation, own: Box<OwnMirror>) -> Fault {
-    let mut mirror = match take_over(node, invitation, own).await {
+async fn mirror(node: &Arc<Node>, run: Run, invitation: &Invitation, own: Box<OwnMirror>) -> Fault {
+    let mut mirror = match take_over(node, run, invitation, own).await {
         Ok(mirror) => mirror,
         Err(fault) => return fault,
     };
@@ -195,11 +202,12 @@ async fn mirror(node: &Arc<Node>, invitation: &Invitation, own: Box<OwnMirror>) 
 
 async fn take_over(
     node: &Arc<Node>,
+    run: Run,
     invitation: &Invitation,
     mut own: Box<OwnMirror>,
 ) -> Result<Mirror<MirrorHost>, Fault> {
-    let since =
-        separate_writes(node).await.map_err(|error| Fault::Unavailable(error.to_string()))?;
+    let mut host = MirrorHost::new(node.clone(), run, invitation, &own)?;
+    let since = host.separate().await?;
     match recovery::find_copies(node, &own.state, invitation.grant.shared).await {
         Some(found) => own.state.recover(found, invitation, since),
         None => own.state.follow(invitation, since),
@@ -211,19 +219,9 @@ async fn take_over(
             "this edge was restored from a backup: later values of pushed keys return from the hub";
         status.note(node.database.now(), text);
     }
-    let mut mirror = Mirror::new(MirrorHost::new(node.clone(), invitation, &own)?, own.state);
+    let mut mirror = Mirror::new(host, own.state);
     // This also waits for the last writes of an earlier mirror on this node.
     mirror.save().await?;
     node.database.edges().write().obstacle = None;
     Ok(mirror)
-}
-
-/// Returns a time that is after all writes so far and not after any later one, even if the clock is set back.
-async fn separate_writes(node: &Node) -> Result<UnixMillis, SubmitError> {
-    let (writer, now) = (node.database.writer(), node.database.times().timestamp);
-    // This waits for the writes in the queue.
-    writer.advance_clock(Timestamp::at(now)).await?;
-    let time = now.max(writer.last_timestamp().millis()).after(Duration::from_millis(1));
-    writer.advance_clock(Timestamp::at(time)).await?;
-    Ok(time)
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::Request;
 use kvs_edge::mirror::{Fault, LONGEST_RETRY};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -59,15 +58,9 @@ impl Standby {
     }
 }
 
-/// Reads no keys, at each address of the hub until one answers.
 async fn test(invitation: Invitation, saved: OwnMirror) -> Result<(), String> {
-    let mut hub = HubConnection::new(&invitation, &saved).map_err(|fault| fault.to_string())?;
-    let mut result = Ok(());
-    for _ in &invitation.hub {
-        let Err(Fault::Unavailable(error)) = hub.call(Request::Read(Vec::new())).await else {
-            return Ok(());
-        };
-        result = Err(error);
+    match HubConnection::test(&invitation, &saved, false).await {
+        Err(Fault::Unavailable(error)) => Err(error),
+        _ => Ok(()),
     }
-    result
 }

@@ -4,11 +4,13 @@ use kvs_core::account::User;
 use kvs_core::timekeeper::Now;
 use kvs_core::{Key, Prefix, Timestamp, UnixMillis};
 use kvs_edge::invitation::Grant;
+use kvs_edge::message::Profile;
 use kvs_edge::mirror::State;
 use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
 
 use crate::database::ReadError;
 use crate::database::edges::Received;
+use crate::database::edges::terms::Terms;
 use crate::node::Node;
 use crate::storage::caller::Caller;
 
@@ -58,17 +60,17 @@ impl Node {
         let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         let mut edges = Vec::new();
         for user in directory.users(now.time) {
-            let Some(grant) = known.grants.get(&user.id) else { continue };
+            let Some(terms) = known.terms.get(&user.id) else { continue };
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
-                .filter(|(machine, _)| machine.is_some() == grant.shared)
+                .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
                 .map(|(_, last)| last);
             let before = edges.len();
             let valid = reports.clone().filter(|last| last.is_valid(now.time));
-            edges.extend(valid.map(|last| describe(user, grant, Some(last), now)));
+            edges.extend(valid.map(|last| describe(user, terms, Some(last), now)));
             if edges.len() == before {
                 // The last machine of a shared invitation stays silent.
-                edges.push(describe(user, grant, reports.max_by_key(|last| last.at), now));
+                edges.push(describe(user, terms, reports.max_by_key(|last| last.at), now));
             }
         }
         edges
@@ -83,12 +85,19 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
         .collect()
 }
 
-fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: Now) -> Edge {
+fn describe(user: &User, terms: &Terms, last: Option<&Received>, now: Now) -> Edge {
+    let (grant, time) = (&terms.grant, |at| now.time_of(Timestamp::at(at)).0);
+    let profile = last.and_then(|last| last.report.profile.as_ref());
+    let is_outdated =
+        profile.map_or(terms.revision > terms.invited, |profile| !terms.are_followed_by(profile));
+    // No other release omits it.
+    let version = last.filter(|last| last.report.known.is_none()).map(|_| "0.2".to_owned());
     let state = match last {
         _ if user.disabled => "disabled",
         None => "invited",
         Some(last) if now.timestamp.since(last.at) > SILENT_AFTER => "silent",
         Some(last) if last.report.error.is_some() => "failing",
+        Some(_) if is_outdated => "updating",
         Some(_) => "ok",
     };
     let report = last.map(|last| last.report.clone()).unwrap_or_default();
@@ -98,9 +107,22 @@ fn describe(user: &User, grant: &Grant, last: Option<&Received>, now: Now) -> Ed
         state: state.to_owned(),
         pull: grant.pull.clone(),
         push: grant.push.clone(),
-        last_contact: last.map(|last| now.time_of(Timestamp::at(last.at)).0),
+        last_contact: last.map(|last| time(last.at)),
         pending_writes: report.pending_writes,
         error: report.error,
         events: report.events,
+        version: version.or_else(|| profile?.version.clone()),
+        mirrored: profile.map(mirrored),
+        current_at: last.and_then(|last| last.current_at).map(time),
+        hub: profile.map(|profile| profile.hub.clone()).unwrap_or_default(),
+        is_outdated,
     }
+}
+
+fn mirrored(profile: &Profile) -> Grant {
+    let mut grant = profile.grant.clone();
+    for prefixes in [&mut grant.pull, &mut grant.push] {
+        prefixes.retain(|prefix| !profile.paused.contains(prefix));
+    }
+    grant
 }

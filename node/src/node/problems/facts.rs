@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_client::full::ClusterStatus;
-use kvs_config::Settings;
 use kvs_core::NodeId;
 use kvs_core::engine::ReplicationStatus;
+use kvs_edge::invitation::Invitation;
 use tokio::time::Instant;
 
 use super::{Code, Problem};
@@ -66,9 +66,12 @@ async fn read_disk(node: &Node) -> DiskFacts {
     let turn = node.probes.disk_turn.clone().lock_owned().await;
     // A read that hangs must not keep the store open.
     let (settings, mirror) = (node.database.settings().clone(), node.database.edges().own());
+    let invitation = node.database.edges().read().and_then(|known| known.invitation.clone());
     let reading = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        let of_edge = expiries_of_edge(&settings, &mirror.unwrap_or_default()).unwrap_or_default();
+        let of_edge = invitation
+            .map(|it| expiries_of_edge(&it, &mirror.unwrap_or_default()))
+            .unwrap_or_default();
         DiskFacts {
             space: DiskSpace::of(&settings.data_dir, settings.disk_reserve.as_len() as u64).ok(),
             has_kept_store: !kept::list(&settings.data_dir).is_empty(),
@@ -78,11 +81,9 @@ async fn read_disk(node: &Node) -> DiskFacts {
     reading.await.unwrap_or_default()
 }
 
-fn expiries_of_edge(settings: &Settings, mirror: &OwnMirror) -> Option<Vec<Expiry>> {
-    let invitation = edge::load_invitation(settings.edge_file.as_ref()?);
-    let invitation = invitation.and_then(edge::with_named_files).ok()?;
-    let token = edge::renewed_token(&invitation, mirror).or_else(|| invitation.token.clone());
-    Some(expiry::of_edge(&invitation, token))
+fn expiries_of_edge(invitation: &Invitation, mirror: &OwnMirror) -> Vec<Expiry> {
+    let token = edge::renewed_token(invitation, mirror).or_else(|| invitation.token.clone());
+    expiry::of_edge(invitation, token)
 }
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {

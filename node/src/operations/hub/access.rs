@@ -1,11 +1,18 @@
 //! What an edge may read and write at its hub.
 
+use std::sync::Arc;
+
 use kvs_core::access::{AccessDecision, Action};
 use kvs_core::{Key, Right, UserId};
-use kvs_edge::invitation::Grant;
 use kvs_edge::message::Entry;
-use kvs_edge::{is_within, overlap};
+use kvs_edge::receipt::Receipt;
+use kvs_edge::{is_within, overlap, stamp};
+use tokio::sync::OwnedMutexGuard;
 
+use super::terms::known;
+use crate::database::edges::Received;
+use crate::database::edges::terms::Terms;
+use crate::node::accounts::has_edge_token;
 use crate::operations::write::check_disk;
 use crate::operations::{Context, Error, key_access, scopes};
 use crate::storage::caller::Caller;
@@ -15,41 +22,77 @@ use crate::storage::records::mirrored;
 pub(crate) struct InvitedCaller<'a> {
     pub(super) context: &'a Context,
     pub(super) user: UserId,
-    pub(super) grant: Grant,
+    pub(super) terms: Arc<Terms>,
 }
 
 impl<'a> InvitedCaller<'a> {
-    /// Takes the rights and the grant that the caller has now.
+    /// Takes the rights and the terms that the caller has now.
     pub(crate) fn new(context: &'a mut Context) -> Result<Self, Error> {
         // This error makes an edge change to another node.
         check_disk(&context.node)?;
         scopes::update_rights(&context.node, &mut context.caller)?;
         let granted =
-            |user| Some((user, context.database().edges().read()?.grants.get(&user)?.clone()));
-        let (user, grant) = context.caller.user().and_then(granted).ok_or_else(|| {
+            |user| Some((user, context.database().edges().read()?.terms.get(&user)?.clone()));
+        let (user, terms) = context.caller.user().and_then(granted).ok_or_else(|| {
             Error::NotGranted(
                 "the caller is no edge of this store; invite it with `kvs edge invite`".to_owned(),
             )
         })?;
-        Ok(Self { context, user, grant })
+        Ok(Self { context, user, terms })
     }
 
-    pub(super) fn pushes(&self, key: &Key) -> bool {
-        self.grant.push.iter().any(|prefix| is_within(key.as_str(), prefix))
+    pub(super) fn pushes(&self, key: &str) -> bool {
+        self.terms.owned().any(|prefix| is_within(key, prefix))
+    }
+
+    /// [`kvs_edge::message::Assignment::stamp`].
+    pub(crate) fn stamp(&self) -> u32 {
+        let Terms { grant, route, revision, .. } = &*self.terms;
+        let has_authority = known(self.context, |known| {
+            Some(known.authorities.contains_key(route.authority.as_ref()?))
+        });
+        stamp(&(grant, revision, has_authority, self.visibility()))
+    }
+
+    /// Changes with all of the caller that modes depend on.
+    pub(crate) fn visibility(&self) -> u32 {
+        let caller = self.context.caller.authenticated();
+        let mut groups = caller.map(|user| user.rights.groups.clone()).unwrap_or_default();
+        groups.sort_unstable();
+        stamp(&(self.user, groups, caller.map(|user| user.administers)))
+    }
+
+    /// Hold it from reading the last report or receipt until the next one is saved. Shared edges push nothing.
+    pub(super) async fn turn(&self) -> Option<OwnedMutexGuard<()>> {
+        let turn = known(self.context, |known| known.turns.get(&self.user).cloned());
+        Some(turn.filter(|_| !self.terms.grant.shared)?.lock_owned().await)
+    }
+
+    pub(super) fn last_report(&self, machine: Option<&String>) -> Option<Received> {
+        known(self.context, |known| known.reports.get(&self.user)?.get(&machine.cloned()).cloned())
+    }
+
+    pub(super) fn receipt(&self) -> Receipt {
+        known(self.context, |known| known.receipts.get(&self.user).cloned()).unwrap_or_default()
     }
 
     /// Checks that the edge may mirror the whole prefix of a key. It would take what a refusal hides for deleted.
     pub(super) async fn check(&self, key: &str) -> Result<Key, Error> {
         let Context { node, caller, .. } = self.context;
-        let Some(prefix) = self.grant.prefixes().find(|prefix| is_within(key, prefix)) else {
-            return Err(Error::NotGranted(format!(
-                "the last invitation of this edge does not have {key}"
-            )));
+        let mut prefixes = self.terms.owned().chain(&self.terms.grant.pull);
+        let Some(prefix) = prefixes.find(|prefix| is_within(key, prefix)) else {
+            return Err(Error::NotGranted(format!("{key} is not assigned to this edge")));
         };
         node.check_copied(prefix, |pulled| overlap(prefix, pulled))?;
+        // Its scopes ended with the update, so that they do not outlast it.
+        if self.terms.draining.contains(prefix)
+            && caller.authenticated().is_some_and(|user| has_edge_token(user))
+        {
+            return Ok(Key::client(key)?);
+        }
         let prefix = Key::client(prefix)?;
         scopes::check_rights_on(caller, &[Right::Read], &prefix)?;
-        if self.pushes(&prefix) {
+        if self.pushes(prefix.as_str()) {
             scopes::check_rights_on(caller, &[Right::Write, Right::Delete], &prefix)?;
         } else {
             let acl = key_access::acl(self.context, &prefix).await?;
@@ -66,7 +109,7 @@ impl<'a> InvitedCaller<'a> {
 
     /// Modes hide pulled keys, but not those that the edge owns.
     pub(super) fn reader(&self, key: &Key) -> Caller {
-        if self.pushes(key) { Caller::local_admin() } else { self.context.caller.clone() }
+        if self.pushes(key.as_str()) { Caller::local_admin() } else { self.context.caller.clone() }
     }
 
     /// Reads a key. The answer counts only if [`Self::check`] passes afterwards.

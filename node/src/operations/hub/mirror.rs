@@ -6,10 +6,11 @@ use std::time::Duration;
 use kvs_core::{Command, Condition, ContentType, Key};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
-use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Range};
+use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Range, Response};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::InvitedCaller;
+use crate::database::edges::EdgeRecord;
 use crate::operations::write::{self, Change, Checked, Intent, Purpose, check_writable};
 use crate::operations::{Error, values};
 use crate::storage::records::Operation;
@@ -63,21 +64,26 @@ pub(crate) async fn read(edge: &InvitedCaller<'_>, keys: &[String]) -> Result<Ve
 
 pub(crate) async fn write(
     edge: &InvitedCaller<'_>,
-    entries: Vec<Entry>,
-) -> Result<Vec<Outcome>, Error> {
+    Push { entries, ticket }: Push,
+) -> Result<Response, Error> {
     let context = edge.context;
     check_writable(&context.node)?;
     if entries.len() > MAX_KEYS {
         return Err(Error::Content(format!("at most {MAX_KEYS} keys can be written at once")));
     }
     context.count_items(0, entries.len())?;
+    let _turn = edge.turn().await;
+    let reported = edge.last_report(None).map(|last| last.at).unwrap_or_default();
+    let receipt = match ticket.map(|ticket| edge.receipt().next(&ticket, reported)) {
+        Some(None) => return Ok(Response::Outdated),
+        Some(Some(receipt)) => Some(EdgeRecord::Receipt(edge.user, receipt).to_write()?),
+        None => None,
+    };
     let (mut outcomes, mut writes) = (Vec::new(), Vec::new());
     for entry in entries {
         let key = edge.check(&entry.key).await?;
-        if !edge.pushes(&key) {
-            return Err(Error::NotGranted(format!(
-                "the last invitation of this edge does not let it push {key}"
-            )));
+        if !edge.pushes(key.as_str()) {
+            return Err(Error::NotGranted(format!("this edge is not assigned to push {key}")));
         }
         context.node.check_not_pulled(|prefix| is_within(key.as_str(), prefix))?;
         outcomes.push(match prepare(edge, &key, entry).await {
@@ -90,9 +96,11 @@ pub(crate) async fn write(
             Err(error) => Outcome::Refused(error.to_string()),
         });
     }
+    let has_receipt = receipt.is_some();
     // Only the delete of a key that is gone already is rejected.
-    write::submit(context, writes).await?;
-    Ok(outcomes)
+    write::submit_after(context, receipt, writes).await?;
+    let now = context.database().writer().last_timestamp().millis();
+    Ok(if has_receipt { Response::Received(outcomes, now) } else { Response::Write(outcomes) })
 }
 
 async fn prepare(
@@ -141,7 +149,9 @@ pub(crate) async fn changes(
                 // It is hidden.
                 None => {}
                 Some(_) if !listed.insert(key) => {}
-                Some(_) if edge.pushes(key) => changes.echoes.push((key.to_string(), entry.hash())),
+                Some(_) if edge.pushes(key.as_str()) => {
+                    changes.echoes.push((key.to_string(), entry.hash()));
+                }
                 Some(_) if bytes >= ANSWER_BYTES => changes.keys.push(entry.key),
                 Some(_) => {
                     bytes += entry.size();

@@ -1,67 +1,166 @@
-//! Keeps the last report of each edge, and renews its token.
+//! Keeps the last report of each edge, and answers with what is new for that edge.
 
-use kvs_edge::message::{Contact, Report, Welcome};
+use kvs_edge::invitation::Grant;
+use kvs_edge::message::{Assignment, Contact, Known, Profile, Report, Welcome};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::MAX_EVENTS;
 
-use super::InvitedCaller;
-use crate::database::edges::EdgeRecord;
+use super::terms::{self, known};
+use super::{InvitedCaller, login};
+use crate::database::edges::{EdgeRecord, Received, StoredReport};
 use crate::node::accounts::AccountAdmin;
 use crate::operations::Error;
 
 /// An edge may be stolen, and every node keeps the reports in memory.
 const MAX_TEXT: usize = 400;
 const MAX_MACHINES: usize = 10_000;
+/// What a profile may have beyond the prefixes and addresses that the hub has assigned.
+const MAX_PROFILE_BYTES: usize = 4 << 10;
 
 pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Result<Welcome, Error> {
-    shorten(&mut report);
-    let (node, database) = (&edge.context.node, edge.context.database());
-    let machine = edge.grant.shared.then(|| report.machine.clone());
-    let earlier = report.contact;
-    let joined = earlier.map_or(database.times().timestamp, |earlier| earlier.joined);
-    let contact =
-        *report.contact.insert(Contact { user: edge.user, node: database.identity().node, joined });
-    let (other, has_room) = {
-        let known = database.edges().read();
-        let known = known
-            .filter(|known| earlier.is_none_or(|earlier| known.grants.contains_key(&earlier.user)));
-        let known = known.ok_or_else(|| Error::NotGranted(Fault::OtherStore.to_string()))?;
-        let reports = known.reports.get(&edge.user);
-        let last = reports.and_then(|reports| reports.get(&machine)).map(|last| &last.report);
-        let others =
-            reports.into_iter().flatten().filter(|(_, other)| other.is_valid(database.now()));
-        let has_room = last.is_some() || others.count() < MAX_MACHINES;
-        (last.filter(|last| !edge.grant.shared && last.store != report.store).cloned(), has_room)
-    };
-    let is_replaced =
-        other.as_ref().and_then(|other| other.contact).is_some_and(|other| other.joined > joined);
-    let limits = &database.settings().limits;
-    let mut welcome = Welcome {
-        contact,
-        time: database.now(),
-        // The request has the value in base64.
-        max_value: limits.value_size.as_len().min(limits.batch_size.as_len() / 3 * 2),
-        is_restored: earlier.is_some_and(|earlier| !node.knows_member(earlier.node)),
-        replaces: other.filter(|_| !is_replaced).map(|other| other.machine),
-        is_replaced,
-        token: None,
-    };
+    shorten(edge, &mut report);
+    let (context, database) = (edge.context, edge.context.database());
+    let _turn = edge.turn().await;
+    let (machine, known) = (edge.terms.grant.shared.then(|| report.machine.clone()), report.known);
+    let last = edge.last_report(machine.as_ref());
+    let mut welcome = greet(edge, &report, last.as_ref().map(|last| &last.report))?;
+    report.contact = Some(welcome.contact);
     // Edges can still pull from a node whose writes others would refuse.
-    if node.check_writable().is_ok() {
-        if has_room && !is_replaced {
-            super::save(edge.context, &EdgeRecord::Report(edge.user, machine, report)).await?;
+    if context.node.check_writable().is_ok() {
+        if !welcome.is_replaced && (last.is_some() || has_room(edge)) {
+            let stored = complete(edge, report, last);
+            welcome.lacks_profile = known.is_some() && stored.report.profile.is_none();
+            let mut records = consequences(edge, &stored.report);
+            records.push(EdgeRecord::Report(edge.user, machine.clone(), stored.into()));
+            super::save(context, &records).await?;
         }
-        if let Some(user) = edge.context.caller.authenticated() {
-            welcome.token = AccountAdmin::renew_edge_token(node, user).await?;
+        if let Some(user) = context.caller.authenticated() {
+            welcome.token = AccountAdmin::renew_edge_token(&context.node, user).await?;
+        }
+    }
+    if let Some(Known(stamp, _, receipt)) = known {
+        let received = edge.last_report(machine.as_ref()).map(|last| last.at);
+        welcome.received = Some(received.unwrap_or_else(|| database.times().timestamp));
+        welcome.receipt = Some(edge.receipt()).filter(|last| last.number() != receipt);
+        if stamp != edge.stamp() {
+            welcome.assignment = Some(assignment(edge).await?);
         }
     }
     Ok(welcome)
 }
 
-fn shorten(report: &mut Report) {
+/// Finds what has happened to either store since the last contact.
+fn greet(
+    edge: &InvitedCaller<'_>,
+    report: &Report,
+    last: Option<&Report>,
+) -> Result<Welcome, Error> {
+    let (node, database, earlier) = (&edge.context.node, edge.context.database(), report.contact);
+    if earlier.is_some_and(|earlier| !database.edges().is_edge(earlier.user)) {
+        return Err(Error::NotGranted(Fault::OtherStore.to_string()));
+    }
+    let under_this_name = earlier.filter(|earlier| earlier.user == edge.user);
+    let joined = under_this_name.map_or(database.times().timestamp, |earlier| earlier.joined);
+    let other = last.filter(|last| !edge.terms.grant.shared && last.store != report.store);
+    let is_replaced =
+        other.and_then(|other| other.contact).is_some_and(|other| other.joined > joined);
+    let limits = &database.settings().limits;
+    Ok(Welcome {
+        contact: Contact { user: edge.user, node: database.identity().node, joined },
+        time: database.now(),
+        // The request has the value in base64.
+        max_value: limits.value_size.as_len().min(limits.batch_size.as_len() / 3 * 2),
+        is_restored: earlier.is_some_and(|earlier| !node.knows_member(earlier.node)),
+        replaces: other.filter(|_| !is_replaced).map(|other| other.machine.clone()),
+        is_replaced,
+        token: None,
+        received: None,
+        assignment: None,
+        receipt: None,
+        lacks_profile: false,
+    })
+}
+
+fn has_room(edge: &InvitedCaller<'_>) -> bool {
+    let now = edge.context.database().now();
+    let machines = known(edge.context, |known| {
+        Some(known.reports.get(&edge.user)?.values().filter(|last| last.is_valid(now)).count())
+    });
+    machines < Some(MAX_MACHINES)
+}
+
+/// Adds what still holds of the last report.
+fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>) -> StoredReport {
+    let last = last.filter(|last| last.report.store == report.store);
+    let is_current = report.error.is_none() || report.is_current;
+    let current_at = is_current.then(|| edge.context.database().times().timestamp);
+    let current_at = current_at.or(last.as_ref().and_then(|last| last.current_at));
+    let profile_stamp = |report: &Report| report.known.map(|Known(_, profile, _)| profile);
+    let unchanged = last.filter(|last| profile_stamp(&last.report) == profile_stamp(&report));
+    report.profile = report.profile.or(unchanged.and_then(|last| last.report.profile));
+    StoredReport { report, current_at }
+}
+
+/// The other records that a report changes.
+fn consequences(edge: &InvitedCaller<'_>, report: &Report) -> Vec<EdgeRecord> {
+    let (Some(Known(stamp, ..)), Some(profile)) = (report.known, &report.profile) else {
+        return Vec::new();
+    };
+    let is_drained = !edge.terms.draining.is_empty()
+        && stamp == edge.stamp()
+        && profile.grant.push.iter().all(|prefix| edge.terms.grants_push(prefix));
+    let drained = is_drained.then(|| EdgeRecord::Drained(edge.user, edge.terms.revision));
+    let secret = profile.secret.as_ref().and_then(|hash| login::register(edge, hash));
+    drained.into_iter().chain(secret).collect()
+}
+
+async fn assignment(edge: &InvitedCaller<'_>) -> Result<Assignment, Error> {
+    let (context, terms, stamp) = (edge.context, &edge.terms, edge.stamp());
+    // No node that lags behind may take it back.
+    if let Some(version) = context.database().version(&EdgeRecord::id_of_terms(edge.user)?).await? {
+        context.session.show(&version);
+    }
+    Ok(Assignment {
+        stamp,
+        visibility: edge.visibility(),
+        grant: terms.grant.clone(),
+        filled: terms::filled(context, &terms.grant).await?,
+        route: known(context, |known| known.route(terms))
+            .map(|route| (route, terms.route.revision)),
+    })
+}
+
+/// Release 0.2 reports no prefixes, but names those that it follows when it waits for changes.
+pub(crate) async fn note_followed(
+    edge: &InvitedCaller<'_>,
+    prefixes: &[String],
+) -> Result<(), Error> {
+    let _turn = edge.turn().await;
+    let last = edge.last_report(None).filter(|last| last.report.known.is_none());
+    let Some(Received { mut report, current_at, .. }) = last else { return Ok(()) };
+    let (push, pull) = prefixes.iter().cloned().partition(|prefix| edge.pushes(prefix));
+    let profile = Profile {
+        grant: Grant { pull, push, shared: false },
+        // Its route is that of its invitation, which is at best the newest.
+        revision: edge.terms.invited,
+        ..Profile::default()
+    };
+    if report.profile.as_ref() == Some(&profile) || edge.context.node.check_writable().is_err() {
+        return Ok(());
+    }
+    report.profile = Some(profile);
+    let stored = StoredReport { report, current_at };
+    super::save(edge.context, &[EdgeRecord::Report(edge.user, None, stored.into())]).await
+}
+
+fn shorten(edge: &InvitedCaller<'_>, report: &mut Report) {
     report.events.truncate(MAX_EVENTS);
     let events = report.events.iter_mut().map(|event| &mut event.text);
     for text in events.chain([&mut report.store, &mut report.machine]).chain(&mut report.error) {
         text.truncate(text.floor_char_boundary(MAX_TEXT));
     }
+    let size = |json: serde_json::Result<Vec<u8>>| json.map_or(0, |json| json.len());
+    // Paused prefixes are listed twice.
+    let limit = || MAX_PROFILE_BYTES + 2 * size(serde_json::to_vec(&*edge.terms));
+    report.profile.take_if(|profile| size(serde_json::to_vec(profile)) > limit());
 }

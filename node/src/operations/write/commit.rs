@@ -108,7 +108,18 @@ async fn commit_pending(
 /// Makes one attempt, with one flush, for callers that have their own rule for a key that has changed. Returns for each
 /// write whether it was written.
 pub(crate) async fn submit(context: &Context, writes: Vec<Checked>) -> Result<Vec<bool>, Error> {
-    let writes = writes.into_iter().map(|write| write.into_parts().0).collect();
+    submit_after(context, None, writes).await
+}
+
+/// As [`submit`], after a system record that must not reach the disk later than the writes.
+pub(crate) async fn submit_after(
+    context: &Context,
+    record: Option<Write>,
+    writes: Vec<Checked>,
+) -> Result<Vec<bool>, Error> {
+    debug_assert!(record.iter().all(|write| write.record.key.is_system()));
+    let writes =
+        record.into_iter().chain(writes.into_iter().map(|write| write.into_parts().0)).collect();
     let results = send(context, &context.database().attempts(), writes).await?;
     results.into_iter().map(is_written).collect()
 }

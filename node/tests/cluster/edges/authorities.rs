@@ -8,20 +8,32 @@ use super::{Hub, start_edge, until_error};
 use crate::cli::accounts::pem;
 use crate::support::text;
 
-/// Restarts the hub with a new self-signed certificate, and returns that. The hub may not serve yet.
-async fn restart_with_new_authority(mut hub: Hub) -> (Hub, String) {
+/// A self-signed certificate and its key.
+pub(super) fn new_authority(hub: &Hub) -> (String, String) {
     let names = [hub.proxy.address().ip().to_string()];
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
     let (cert, key) =
         (pem("CERTIFICATE", cert.der()), pem("PRIVATE KEY", signing_key.serialized_der()));
     // As an editor on Windows saves them.
-    let (cert, key) = (format!("\u{feff}{cert}"), format!("\u{feff}{key}"));
-    fs::write(hub.home.folder().join("tls.crt"), &cert).unwrap();
+    (format!("\u{feff}{cert}"), format!("\u{feff}{key}"))
+}
+
+async fn restart_with_new_authority(hub: Hub) -> (Hub, String) {
+    let authority = new_authority(&hub);
+    (restart_with(hub, &authority).await, authority.0)
+}
+
+/// The hub may not serve yet.
+pub(super) async fn restart_with(mut hub: Hub, (cert, key): &(String, String)) -> Hub {
+    fs::write(hub.home.folder().join("tls.crt"), cert).unwrap();
     fs::write(hub.home.folder().join("tls.key"), key).unwrap();
     hub.process.stop().await;
-    let home = hub.home.with_settings("tls: { cert_file: tls.crt, key_file: tls.key }\n");
-    hub.process = home.start();
-    (hub, cert)
+    hub.home = hub
+        .home
+        .without_setting("tls")
+        .with_settings("tls: { cert_file: tls.crt, key_file: tls.key }\n");
+    hub.process = hub.home.start();
+    hub
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,10 +9,10 @@ use super::{
     Hub, SHOP, administrator, start_edge, until_error, until_mirrored, until_status, until_value,
 };
 use crate::cluster::backups;
-use crate::support::{Home, Site, all_connected, all_converged, wait};
+use crate::support::{Home, Site, TestClock, all_connected, all_converged, wait};
 
 /// Moves a new backup and the cluster file out of the data directory.
-fn back_up(home: &Home) -> PathBuf {
+pub(super) fn back_up(home: &Home) -> PathBuf {
     home.run(["backup", "create"]);
     let folder = home.folder().join("backups");
     fs::rename(home.data().join("backups"), &folder).unwrap();
@@ -21,7 +21,7 @@ fn back_up(home: &Home) -> PathBuf {
     files.find(|path| path.extension().is_some_and(|end| end == "zst")).unwrap()
 }
 
-fn restore(backup: &Path, home: &Home) {
+pub(super) fn restore(backup: &Path, home: &Home) {
     home.wipe();
     backups::restore(backup, home, Some(&backup.with_file_name("cluster.kvs")));
 }
@@ -179,5 +179,76 @@ async fn an_edge_whose_invitation_is_empty_starts_and_mirrors_once_that_is_back(
     assert!(cause.contains(path.to_str().unwrap()), "{cause}");
     fs::write(&path, invitation).unwrap();
     until_value(&hub.root, "state/a", None).await;
+    until_mirrored(&edge.client()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_that_goes_back_to_a_snapshot_undoes_nothing_and_keeps_its_new_writes() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    for key in ["state/deleted", "state/created"] {
+        edge.put(key, "1").await;
+    }
+    edge.delete("state/created").await;
+    edge.stop().await;
+    let snapshot = home.copied("snapshot", home.address());
+    let edge = start_edge(&home).await;
+    edge.delete("state/deleted").await;
+    for key in ["state/a", "state/created", "state/again"] {
+        edge.put(key, "2").await;
+    }
+    until_mirrored(&edge.client()).await;
+    edge.stop().await;
+
+    // It boots twice without its line, and with a clock that is behind.
+    home.restore(&snapshot);
+    let clock = TestClock::new(home);
+    clock.set(-120_000);
+    hub.proxy.cut();
+    let edge = clock.home.start_ready().await;
+    edge.put("state/again", "3").await;
+    until_error(&edge, "/api/mirror").await;
+    edge.stop().await;
+    hub.proxy.repair();
+    let edge = start_edge(&clock.home).await;
+    until_event(&hub, "went back to an earlier state").await;
+    for (key, text) in
+        [("a", Some("2")), ("created", Some("2")), ("again", Some("3")), ("deleted", None)]
+    {
+        until_value(&edge.client(), &format!("state/{key}"), text).await;
+        until_value(&hub.root, &format!("state/{key}"), text).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spare_with_the_first_invitation_of_its_shop_resets_no_key() {
+    let hub = Hub::start("").await;
+    let (home, broken) = hub.shop("").await;
+    broken.kill();
+    home.wipe();
+    hub.proxy.cut();
+    let spare = home.start_ready().await;
+    spare.put("state/a", "4242").await;
+    spare.put("state/b", "2").await;
+    hub.proxy.repair();
+    spare.wait_for_value("state/a", "1").await;
+    until_value(&hub.root, "state/b", Some("2")).await;
+    until_event(&hub, "theirs are in the history").await;
+    assert_eq!(hub.run("get state/a"), "1\n");
+    assert_eq!(home.run(["history", "state/a", "--json"]).lines().count(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_outlasts_revoked_keys_but_not_a_revoked_invitation() {
+    let hub = Hub::start("").await;
+    let (_, edge) = hub.shop("").await;
+    let first = hub.root.tokens(Some("shop")).await.unwrap()[0].id;
+    hub.run("token rotate-key --revoke-old");
+    hub.put("catalog/a", "2").await;
+    edge.wait_for_value("catalog/a", "2").await;
+    hub.run(&format!("token revoke {first}"));
+    hub.run("token rotate-key --revoke-old");
+    until_error(&edge, "invite the edge again").await;
+    hub.invite("shop");
     until_mirrored(&edge.client()).await;
 }

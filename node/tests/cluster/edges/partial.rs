@@ -1,8 +1,6 @@
 //! An edge has some keys of a prefix, and its hub may have others: it serves what exists, and calls no key absent.
 
-use std::fs;
-
-use serde_json::{Value, json as object};
+use serde_json::Value;
 
 use super::{
     AUTH, Hub, administrator, invite, start_edge, until_error, until_mirrored, until_value,
@@ -40,12 +38,7 @@ async fn check(edge: &Process, requests: &[(u64, &str)]) {
 async fn spare(hub: &Hub) -> Home {
     hub.put("state/a", "4711").await;
     hub.proxy.cut();
-    let home = hub.site.home(2, &hub.invite("shop --push state --push fresh"));
-    let path = hub.home.folder().join("invitation");
-    let mut invitation: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-    invitation["filled"] = object!(["state"]);
-    fs::write(path, invitation.to_string()).unwrap();
-    home
+    hub.site.home(2, &hub.invite("shop --push state --push fresh"))
 }
 
 const AT_OCCUPIED: &[(u64, &str)] = &[

@@ -24,6 +24,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         .replace("users/{name}", "users/bob")
         .replace("groups/{name}", "groups/team")
         .replace("edges/{name}", "edges/shop")
+        .replace("enrolments/{name}", "enrolments/shops")
         .replace("{user}", "bob")
         .replace("{file}", "style.css")
         .replace("{token}", token);
@@ -39,7 +40,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
         | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade"
-        | "cluster_store" => (nothing(), 200),
+        | "list_enrolments" | "cluster_store" => (nothing(), 200),
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -53,6 +54,11 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
         "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
         "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
+        "update_edges" => (("", r#"{"pattern":"*","add_pull":["home"]}"#.to_owned()), 200),
+        "create_enrolment" => {
+            (("", r#"{"names":"*","grant":{"pull":["home"]},"uses":1,"ttl":"1h"}"#.to_owned()), 200)
+        }
+        "mirror_login" => (("", r#"{"name":"shop","secret":"x"}"#.to_owned()), 409),
         "mirror" => (("", r#"{"read":["home/x"]}"#.to_owned()), 409),
         "parse_file" => (("?from=env", "A=1".to_owned()), 200),
         "console_root" | "console_without_slash" => (nothing(), 302),

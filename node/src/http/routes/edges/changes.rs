@@ -12,8 +12,8 @@ use crate::http::routes::changes::{After, Bounds, Selection, Watcher};
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
-use crate::operations::hub::InvitedCaller;
 use crate::operations::hub::mirror::{self, ANSWER_BYTES};
+use crate::operations::hub::{InvitedCaller, report};
 use crate::storage::records::Cursor as _;
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
@@ -26,6 +26,7 @@ pub(super) async fn answer(
     after: Option<String>,
     wait: bool,
     was_cut_off: bool,
+    stamp: Option<u32>,
 ) -> HandlerResult {
     if prefixes.len() > MAX_PREFIXES {
         let reason = format!("an edge follows at most {MAX_PREFIXES} prefixes");
@@ -40,6 +41,12 @@ pub(super) async fn answer(
         Watcher::new(&call, selection, from.ok_or(Problem::CursorUnknown)?)?.unrestricted();
     let mut accounts = node.database().authenticator().changes();
     let mut disk = node.database().disk_changes();
+    let mut assignments = node.database().edges().assignments();
+    let edge = InvitedCaller::new(&mut call.context)?;
+    let visibility = edge.visibility();
+    if wait && stamp.is_none() {
+        Box::pin(report::note_followed(&edge, &prefixes)).await?;
+    }
     let (deadline, mut held) = (Instant::now() + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
     loop {
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
@@ -47,7 +54,12 @@ pub(super) async fn answer(
         let logged: Vec<_> =
             batch.items.iter().map(|item| (&item.change.key, item.change.operation)).collect();
         let changes = Box::pin(mirror::changes(&edge, &prefixes, &logged)).await?;
-        let changes = Changes { cursor: batch.next.to_text(), more: batch.more, ..changes };
+        let mut changes = Changes { cursor: batch.next.to_text(), more: batch.more, ..changes };
+        changes.is_reassigned = stamp.is_some_and(|stamp| stamp != edge.stamp());
+        // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
+        if stamp.is_none() && visibility != edge.visibility() {
+            changes.metadata.clone_from(&prefixes);
+        }
         // Thousands of requests wait at the same time, and would otherwise keep their batches.
         drop(batch);
         let now = Instant::now();
@@ -57,7 +69,9 @@ pub(super) async fn answer(
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            let mut response = json(&Response::Changes(changes))?;
+            let (is_idle, answer) =
+                (stamp.is_some() && changes.is_empty(), Response::Changes(changes));
+            let mut response = if is_idle { json(&answer.abridged()) } else { json(&answer) }?;
             response.extensions_mut().insert(HeldTime(held));
             return Ok(response);
         }
@@ -66,6 +80,7 @@ pub(super) async fn answer(
             tokio::select! {
                 () = watcher.wait(until) => {}
                 Ok(()) = accounts.changed() => {}
+                Ok(()) = assignments.changed() => {}
                 Ok(()) = disk.changed() => {}
             }
             held += now.elapsed();

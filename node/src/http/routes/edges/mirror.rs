@@ -9,7 +9,7 @@ use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
-use crate::operations::hub::{InvitedCaller, mirror, report};
+use crate::operations::hub::{InvitedCaller, login, mirror, report};
 
 pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     call.query.finish()?;
@@ -20,24 +20,43 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     }
     let edge = InvitedCaller::new(&mut call.context)?;
     json(&match request {
-        Request::Changes { prefixes, after, wait, was_cut_off } => {
-            return changes::answer(call, prefixes, after, wait, was_cut_off).await;
+        Request::Changes { prefixes, after, wait, was_cut_off, stamp } => {
+            return changes::answer(call, prefixes, after, wait, was_cut_off, stamp).await;
         }
         // Boxed: thousands of waiting requests would otherwise keep the memory for these.
-        Request::Report(report) => Response::Report(Box::pin(report::accept(&edge, report)).await?),
+        Request::Report(report) => {
+            let knows_defaults = report.known.is_some();
+            let welcome = Response::Report(Box::pin(report::accept(&edge, *report)).await?.into());
+            return if knows_defaults { json(&welcome.abridged()) } else { json(&welcome) };
+        }
         Request::Compare { range, digest } => {
             let comparing = mirror::compare(&edge, &range, digest, &call.shared.comparisons);
             Response::Compare(Box::pin(comparing).await?)
         }
         Request::Read(keys) => Response::Read(Box::pin(mirror::read(&edge, &keys)).await?),
-        Request::Write(entries) => Response::Write(Box::pin(mirror::write(&edge, entries)).await?),
+        Request::Write(push) => Box::pin(mirror::write(&edge, push)).await?,
     })
 }
 
+/// `POST /api/mirror/login`. Its secrets have 256 bits and cost one hash, so wrong ones do not count against their address,
+/// which a whole fleet may share.
+pub(crate) async fn log_in(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    json(&login::log_in(&call, json_body::read(&call)?).await?)
+}
+
 pub(crate) fn describe(operation: Description) -> Description {
+    describe_internal(operation.summary("Answers an edge"))
+}
+
+pub(crate) fn describe_log_in(operation: Description) -> Description {
+    describe_internal(operation.summary("Gives an edge a token for its secret, or enrols a device"))
+        .refuses(&[503])
+}
+
+fn describe_internal(operation: Description) -> Description {
     let bodies = [(JSON_CONTENT_TYPE, Object::new().into())];
     operation
-        .summary("Answers an edge")
         .details("Only the program `kvs` uses this route. Other clients follow `_changes`.")
         .takes(&bodies, "")
         .answers_with(200, response_with("The answer.", &bodies))

@@ -1,0 +1,126 @@
+//! What an edge remembers of its own past, and what it concludes when the hub has a push from another one.
+
+use std::collections::BTreeMap;
+
+use kvs_types::{NodeId, Timestamp, UnixMillis};
+use serde::{Deserialize, Serialize};
+
+use super::Local;
+use crate::message::Entry;
+use crate::receipt::{MAX_RUNS, PushId, Receipt, Run, RunId, append};
+
+/// The hub has pushes that this store lacks. It lasts until the pushed prefixes are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Fork {
+    /// A push of another node of the edge, whose writes may only be on their way. `None` if the fork is certain.
+    pub(super) unconfirmed: Option<PushId>,
+    /// Later versions were written after the fork.
+    pub(super) at: Timestamp,
+    /// The hub had the versions up to here. `None` if it may have lost them.
+    pub(super) delivered_up_to: Option<Timestamp>,
+    /// The hub's timestamp of the last report or push before the fork.
+    pub(super) agreed: UnixMillis,
+}
+
+/// What a node of an edge keeps of its pushes. Only that node changes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Journal {
+    /// The last push of each run, which may not have arrived.
+    pushes: Vec<(RunId, u64)>,
+    /// Those at the last push. Its receipt has replaced the evidence of them, so other nodes learn of them here.
+    pub(super) forks: Vec<Fork>,
+    runs: Vec<RunId>,
+}
+
+pub type Journals = BTreeMap<NodeId, Journal>;
+
+/// The runs of the edge's nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Runs {
+    /// Those since the last report. Each may have begun with a snapshot.
+    unchecked: Vec<Run>,
+    /// The last one of each node that a receipt has.
+    sent: Vec<RunId>,
+}
+
+impl Fork {
+    pub(super) fn concerns(&self, local: &Local) -> bool {
+        local.timestamp <= self.at
+    }
+
+    /// A version that may never have been pushed stays, unless its key has changed at the hub.
+    pub(super) fn has_replaced(&self, local: &Local, hub: &Entry, is_returned: bool) -> bool {
+        let was_at_hub =
+            self.delivered_up_to.is_some_and(|up_to| is_returned || local.timestamp <= up_to);
+        (is_returned || self.concerns(local)) && (was_at_hub || hub.written > Some(self.agreed))
+    }
+
+    /// Joins it with a fork of the same origin, so that a busy second writer does not make the list grow.
+    pub(super) fn add_to(self, forks: &mut Vec<Self>) {
+        let origin = |fork: &Self| fork.unconfirmed.map(|push| push.run);
+        let Some(known) = forks.iter_mut().find(|known| origin(known) == origin(&self)) else {
+            return append(forks, [self]);
+        };
+        *known = Self {
+            unconfirmed: known
+                .unconfirmed
+                .into_iter()
+                .chain(self.unconfirmed)
+                .max_by_key(|push| push.number),
+            at: known.at.max(self.at),
+            delivered_up_to: known.delivered_up_to.max(self.delivered_up_to),
+            agreed: known.agreed.min(self.agreed),
+        };
+    }
+}
+
+impl Journal {
+    pub(super) fn has(&self, push: PushId) -> bool {
+        self.pushes.iter().any(|(run, last)| *run == push.run && push.number <= *last)
+    }
+
+    pub(super) fn last_number(&self) -> u64 {
+        self.pushes.last().map_or(0, |(_, number)| *number)
+    }
+
+    /// Notes a push that is about to be sent.
+    pub(super) fn note(&mut self, push: PushId, forks: &[Fork]) {
+        self.pushes.retain(|(run, _)| *run != push.run);
+        append(&mut self.pushes, [(push.run, push.number)]);
+        self.forks = forks.to_vec();
+    }
+}
+
+impl Runs {
+    pub(super) fn begin(&mut self, run: Run, journal: &mut Journal) {
+        if journal.runs.last() == Some(&run.id) {
+            return;
+        }
+        append(&mut journal.runs, [run.id]);
+        // The first ones stay: writes after an earlier start are pushed, and so are never lost.
+        self.unchecked.truncate(MAX_RUNS - 1);
+        self.unchecked.push(run);
+    }
+
+    /// The run that began with the snapshot: the first one that the sender of the receipt's push did not have.
+    pub(super) fn first_apart_from(&self, receipt: &Receipt) -> Option<Run> {
+        let common = self.unchecked.iter().rposition(|run| receipt.runs.contains(&run.id));
+        self.unchecked.get(common.map_or(0, |at| at + 1)).copied()
+    }
+
+    pub(super) fn note_checked(&mut self) {
+        self.unchecked.clear();
+    }
+
+    /// For the next ticket.
+    pub(super) fn unsent(&self, journals: &Journals) -> Vec<RunId> {
+        let unsent = journals
+            .values()
+            .filter_map(|journal| journal.runs.rsplit(|run| self.sent.contains(run)).next());
+        unsent.flatten().copied().collect()
+    }
+
+    pub(super) fn note_sent(&mut self, journals: &Journals) {
+        self.sent = journals.values().filter_map(|journal| journal.runs.last().copied()).collect();
+    }
+}

@@ -1,0 +1,176 @@
+//! Numbers the pushes, and learns from the hub's [receipt](crate::receipt) whether either store went back.
+//!
+//! | the receipt is of a push that | what happened | what follows |
+//! | --- | --- | --- |
+//! | is before the last one | the hub went back | keys that only the hub has were deleted, and are deleted again |
+//! | is unknown, at the first contact of a run | the edge went back | the hub's later values return; writes since the start are pushed |
+//! | is unknown, later in a run | a clone runs | both keep their values, and only new writes are pushed |
+
+use kvs_types::{Timestamp, UnixMillis};
+use serde::{Deserialize, Serialize};
+
+use super::fork::{Fork, Journals, Runs};
+use super::{Fault, Host, Mirror, unexpected};
+use crate::message::{Entry, Outcome, Push, Request, Response, Welcome};
+use crate::receipt::{PushId, Receipt, Ticket};
+use crate::status::Direction;
+
+const WENT_BACK: &str = "this edge went back to an earlier state of its disk: later values of pushed keys return from the hub";
+const CLONED: &str = "a second writer, such as a clone of this edge, pushes under its name";
+
+/// What an edge knows of its pushes at the hub.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Pushes {
+    /// The number of the hub's last receipt.
+    pub(super) receipt: u64,
+    /// The greatest number that is accounted for.
+    known: u64,
+    /// The hub's timestamp of the last report or push.
+    agreed: UnixMillis,
+    /// Whether receipts account for all that the hub has: it keeps them, and this store has been its edge before.
+    #[serde(skip)]
+    pub(super) are_traced: bool,
+    pub(super) runs: Runs,
+    pub(super) forks: Vec<Fork>,
+    /// The hub's timestamp when it was found to have gone back, until the pushed prefixes are compared.
+    pub(super) hub_went_back: Option<UnixMillis>,
+}
+
+impl<H: Host> Mirror<H> {
+    pub(super) async fn send(&mut self, entries: Vec<Entry>) -> Result<Vec<Outcome>, Fault> {
+        let (count, unsent) = (entries.len(), self.state.journal.clone());
+        let journals = self.journals();
+        let ticket = self.next_ticket(&journals);
+        let number = ticket.as_ref().map_or(0, |ticket| ticket.id.number);
+        if ticket.is_some() {
+            self.save().await?;
+        }
+        match self.host.call(Request::Write(Push { entries, ticket })).await? {
+            Response::Write(outcomes) if outcomes.len() == count => Ok(outcomes),
+            Response::Received(outcomes, now) if outcomes.len() == count => {
+                let pushes = &mut self.state.pushes;
+                (pushes.receipt, pushes.known, pushes.agreed) = (number, number, now);
+                pushes.runs.note_sent(&journals);
+                Ok(outcomes)
+            }
+            Response::Outdated => {
+                // After a snapshot of the memory, the hub may have another push with this number.
+                self.state.journal = unsent;
+                Err(Fault::Outdated)
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn journals(&self) -> Journals {
+        let mut journals = self.host.journals();
+        journals.insert(self.host.node(), self.state.journal.clone());
+        journals
+    }
+
+    /// `None` for a hub of an earlier release.
+    fn next_ticket(&mut self, journals: &Journals) -> Option<Ticket> {
+        let (reported, after) = (self.reported.as_ref()?.at?, self.state.pushes.known);
+        // With the hub's time, no number is used twice even if both stores go back.
+        let number = after.max(self.state.journal.last_number()).max(reported.0).saturating_add(1);
+        let id = PushId { node: self.host.node(), run: self.host.run().id, number };
+        self.state.journal.note(id, &self.state.pushes.forks);
+        Some(Ticket { id, after, reported, runs: self.state.pushes.runs.unsent(journals) })
+    }
+
+    /// Call it before the state has the new contact.
+    pub(super) fn check_receipt(&mut self, hub: &Welcome) {
+        let Some(now) = hub.received.filter(|_| !hub.is_replaced) else { return };
+        let has_history = self.state.contact.is_some_and(|last| last.user == hub.contact.user);
+        let is_copied = !self.state.has_new_pushed_prefix();
+        self.state.pushes.are_traced = has_history && is_copied && self.state.pushes.known > 0;
+        let Pushes { receipt: last, known, .. } = self.state.pushes;
+        let is_behind =
+            hub.is_restored || hub.receipt.as_ref().is_some_and(|receipt| receipt.number() < last);
+        if has_history && is_behind && known > 0 {
+            self.note_hub_behind(now);
+        }
+        if let Some(receipt) = &hub.receipt {
+            let news = receipt.last.filter(|push| has_history && push.number > known);
+            if let Some(push) = news
+                && !self.recognize(push)
+            {
+                self.note_fork(push, receipt);
+            }
+            if news.is_some() && !self.state.pushes.forks.is_empty() {
+                self.compare_pushed();
+            }
+            let pushes = &mut self.state.pushes;
+            (pushes.receipt, pushes.known) = (receipt.number(), pushes.known.max(receipt.number()));
+        }
+        self.state.pushes.agreed = now;
+        self.state.pushes.runs.note_checked();
+    }
+
+    /// Whether a node of this store has sent a push. If so, takes over the forks that it knew of.
+    fn recognize(&mut self, push: PushId) -> bool {
+        let journal = self.journals().remove(&push.node).unwrap_or_default();
+        let is_known = journal.has(push);
+        for fork in journal.forks.iter().filter(|_| is_known) {
+            fork.add_to(&mut self.state.pushes.forks);
+        }
+        is_known
+    }
+
+    fn note_hub_behind(&mut self, now: UnixMillis) {
+        self.state.note_loss_at_hub();
+        self.state.pushes.hub_went_back = Some(now);
+        self.compare_pushed();
+    }
+
+    fn note_fork(&mut self, push: PushId, receipt: &Receipt) {
+        let (state, is_certain) = (&mut self.state, push.node == self.host.node());
+        let start = state.pushes.runs.first_apart_from(receipt);
+        let at = start.map_or(state.pushed_up_to.max(self.host.run().after), |run| run.after);
+        let fork = Fork {
+            unconfirmed: (!is_certain).then_some(push),
+            at: at.max(state.delivered_up_to),
+            delivered_up_to: Some(state.delivered_up_to).filter(|up_to| *up_to != Timestamp::MIN),
+            agreed: state.pushes.agreed,
+        };
+        fork.add_to(&mut state.pushes.forks);
+        if is_certain {
+            self.has_clone = start.is_none();
+            state.status.note(self.host.now(), if self.has_clone { CLONED } else { WENT_BACK });
+        }
+    }
+
+    fn compare_pushed(&mut self) {
+        let phases = self.state.status.prefixes.iter().zip(&mut self.phases);
+        phases.filter(|(at, _)| at.direction == Direction::Push).for_each(|(_, at)| at.restart());
+        self.is_catching_up = true;
+    }
+
+    /// Decides whether the unknown push of another node was a fork, once the writes of that node have arrived.
+    pub(super) fn confirm_forks(&mut self) {
+        // Journals can name the pushes of each other.
+        let (mut decided, mut waiting) = (Vec::new(), Vec::new());
+        while let Some((push, fork)) = self.take_unconfirmed() {
+            if decided.contains(&push) {
+                continue;
+            }
+            decided.push(push);
+            if self.recognize(push) {
+                continue;
+            }
+            if self.host.is_in_sync() {
+                Fork { unconfirmed: None, ..fork }.add_to(&mut self.state.pushes.forks);
+                self.state.status.note(self.host.now(), WENT_BACK);
+            } else {
+                waiting.push(fork);
+            }
+        }
+        self.state.pushes.forks.extend(waiting);
+    }
+
+    fn take_unconfirmed(&mut self) -> Option<(PushId, Fork)> {
+        let forks = &mut self.state.pushes.forks;
+        let fork = forks.remove(forks.iter().position(|fork| fork.unconfirmed.is_some())?);
+        Some((fork.unconfirmed?, fork))
+    }
+}

@@ -1,0 +1,81 @@
+//! An edge that takes over a pushed prefix in which the hub has keys, such as a spare device.
+//!
+//! Until its first copy, it must not tell clients that such a key is absent: they would create it anew. A new shop, though,
+//! must work offline from its first minute. So the invitation says which prefixes are filled. If it is too old to know, and
+//! clients have written meanwhile, the values of the hub win over theirs.
+
+use std::ops::Range;
+
+use kvs_types::{Timestamp, UnixMillis};
+use serde::{Deserialize, Serialize};
+
+use super::{Fault, Host, Local, Mirror, State};
+use crate::is_within;
+use crate::status::{CopyState, Direction};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Takeover {
+    /// The pushed prefixes in which the hub has keys.
+    filled: Vec<String>,
+    /// Since when only the invitation says so.
+    assumed_since: Option<Timestamp>,
+    /// The prefixes that were taken for empty by mistake, and for how long.
+    mistaken: Vec<(String, Range<Timestamp>)>,
+}
+
+impl Takeover {
+    /// A new edge serves its clients a moment before its mirror starts.
+    pub(super) fn backdate(&mut self, start: Timestamp) {
+        self.assumed_since = self.assumed_since.map(|since| since.min(start.next()));
+    }
+
+    pub(super) fn end(&mut self, prefix: &str) {
+        self.mistaken.retain(|(mistaken, _)| !is_within(mistaken, prefix));
+    }
+
+    /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
+    pub(super) fn is_blind(&self, local: &Local) -> bool {
+        self.mistaken.iter().any(|(prefix, period)| {
+            is_within(&local.entry.key, prefix) && period.contains(&local.timestamp)
+        })
+    }
+}
+
+impl State {
+    pub(super) fn expect_keys_in(&mut self, filled: &[String], now: UnixMillis) {
+        self.takeover.assumed_since.get_or_insert(Timestamp::at(now));
+        self.note_filled(filled, Timestamp::at(now));
+    }
+
+    fn note_filled(&mut self, filled: &[String], now: Timestamp) {
+        if let Some(since) = self.takeover.assumed_since.filter(|since| *since < now) {
+            let news = filled.iter().filter(|at| !self.takeover.filled.contains(at));
+            let news: Vec<_> = news.filter(|at| self.is_taking_over(at)).cloned().collect();
+            self.takeover.mistaken.extend(news.into_iter().map(|prefix| (prefix, since..now)));
+        }
+        self.takeover.filled = filled.to_vec();
+    }
+
+    fn is_taking_over(&self, prefix: &str) -> bool {
+        let mut pushed = self.status.in_direction(Direction::Push);
+        pushed.any(|at| at.prefix == prefix && at.state != CopyState::Copied)
+            && !self.widened.iter().any(|(narrower, _)| is_within(narrower, prefix))
+    }
+
+    /// The pushed prefixes in which the hub has keys that the edge may lack.
+    pub fn awaited(&self) -> impl Iterator<Item = &String> {
+        self.takeover.filled.iter().filter(|prefix| self.is_taking_over(prefix))
+    }
+}
+
+impl<H: Host> Mirror<H> {
+    /// `filled` is `None` if the hub has no news of them, or is of an earlier release.
+    pub(super) async fn learn_filled(&mut self, filled: Option<&[String]>) -> Result<(), Fault> {
+        if let Some(filled) = filled {
+            let now = self.host.separate().await?;
+            self.state.note_filled(filled, Timestamp::at(now));
+        }
+        self.state.takeover.assumed_since = None;
+        Ok(())
+    }
+}

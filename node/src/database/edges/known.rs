@@ -1,0 +1,165 @@
+//! The records of edges and hubs in memory, with what this node knows besides.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use foldhash::HashMap;
+use kvs_core::{UnixMillis, UserId, Version};
+use kvs_edge::fleet::Route;
+use kvs_edge::invitation::{Grant, Invitation};
+use kvs_edge::message::{Profile, Report};
+use kvs_edge::mirror::{Journals, State};
+use kvs_edge::receipt::Receipt;
+use kvs_edge::status::Direction;
+use tokio::sync::Mutex;
+
+use super::record::SHARED_REPORT_LIFETIME;
+use super::terms::{EnrolmentTerms, Secret, Terms, authority_id};
+use super::{EdgeRecord, OwnMirror, Routes, StoredReport};
+
+#[derive(Debug, Default)]
+pub struct KnownEdges {
+    pub own: Option<Box<OwnMirror>>,
+    /// For reads of the history: the state of `own` if it has evicted copies, or else an empty one.
+    pub(super) evicting: Option<Arc<State>>,
+    /// This node's last valid invitation, which `own` may not have yet.
+    pub invitation: Option<Invitation>,
+    pub journals: Journals,
+    pub(super) routes: Arc<Routes>,
+    /// On the node that runs the mirror, a later state than the saved one.
+    pub running: Option<State>,
+    /// Why this node cannot run the mirror.
+    pub obstacle: Option<String>,
+    /// Without the prefixes that are drained.
+    pub terms: BTreeMap<UserId, Arc<Terms>>,
+    pub enrolments: BTreeMap<UserId, EnrolmentTerms>,
+    /// By [`authority_id`].
+    pub authorities: HashMap<String, String>,
+    pub receipts: BTreeMap<UserId, Receipt>,
+    pub secrets: BTreeMap<UserId, Secret>,
+    drained: BTreeMap<UserId, u64>,
+    /// Lets one report or push of each edge through at a time.
+    pub turns: BTreeMap<UserId, Arc<Mutex<()>>>,
+    /// The users that were granted each pushed prefix, deleted ones included.
+    pub pushers: HashMap<String, Vec<UserId>>,
+    pub reports: BTreeMap<UserId, BTreeMap<Option<String>, Received>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Received {
+    pub report: Report,
+    pub current_at: Option<UnixMillis>,
+    pub at: UnixMillis,
+    expires: Option<UnixMillis>,
+}
+
+impl Received {
+    pub fn is_valid(&self, now: UnixMillis) -> bool {
+        self.expires.is_none_or(|expires| now < expires)
+    }
+}
+
+impl KnownEdges {
+    /// The prefixes that this node is to mirror, if it has an invitation.
+    pub fn invited(&self) -> Option<&Grant> {
+        let invitation = self.invitation.as_ref()?;
+        Some(self.own.as_ref().map_or(&invitation.grant, |own| own.state.grant(invitation)))
+    }
+
+    /// The pushed prefixes whose keys have yet to return from the hub.
+    pub fn awaited(&self) -> impl Iterator<Item = &str> {
+        let state = self.own.as_ref().map(|own| &own.state);
+        let is_new = move |prefix: &&String| {
+            let mut pushed =
+                state.into_iter().flat_map(|state| state.status.in_direction(Direction::Push));
+            self.invited().is_some_and(|grant| grant.push.contains(prefix))
+                && !pushed.any(|at| kvs_edge::overlap(prefix, &at.prefix))
+        };
+        let invited =
+            self.invitation.iter().flat_map(|invitation| &invitation.filled).filter(is_new);
+        invited.chain(state.into_iter().flat_map(State::awaited)).map(String::as_str)
+    }
+
+    pub fn has_authority(&self, pem: &str) -> bool {
+        self.authorities.contains_key(&authority_id(pem))
+    }
+
+    /// `None` until the authorities have reached this node.
+    pub fn route(&self, terms: &Terms) -> Option<Route> {
+        let ca = match &terms.route.authority {
+            Some(id) => Some(self.authorities.get(id)?.clone()),
+            None => None,
+        };
+        Some(Route { hub: terms.route.hub.clone(), ca })
+    }
+
+    /// One for each machine of the edge.
+    pub fn profiles(&self, user: UserId) -> impl Iterator<Item = &Profile> {
+        let reports = self.reports.get(&user).into_iter().flat_map(BTreeMap::values);
+        reports.filter_map(|last| last.report.profile.as_ref())
+    }
+
+    pub(super) fn apply(&mut self, record: EdgeRecord, version: &Version) {
+        match record {
+            EdgeRecord::Own(own) => {
+                let state = own.as_ref().map(|own| &own.state);
+                let state = state.filter(|state| state.evicted_prefixes().next().is_some());
+                self.evicting = Some(Arc::new(state.cloned().unwrap_or_default()));
+                self.own = own;
+            }
+            EdgeRecord::Journal(node, journal) => drop(self.journals.insert(node, journal)),
+            EdgeRecord::Routes(routes) => self.routes = routes.into(),
+            EdgeRecord::Grant(user, terms) => {
+                self.set_terms(user, terms);
+            }
+            EdgeRecord::Enrolment(user, file) => drop(self.enrolments.insert(user, file)),
+            EdgeRecord::Authority(pem) => {
+                self.authorities.insert(authority_id(&pem), pem);
+            }
+            EdgeRecord::Report(user, machine, stored) => {
+                self.add_report(user, machine, *stored, version);
+            }
+            EdgeRecord::Receipt(user, receipt) => drop(self.receipts.insert(user, receipt)),
+            EdgeRecord::Secret(user, secret) => drop(self.secrets.insert(user, secret)),
+            EdgeRecord::Drained(user, revision) => {
+                self.drained.insert(user, revision);
+                if let Some(terms) = self.terms.get(&user) {
+                    self.set_terms(user, Terms::clone(terms));
+                }
+            }
+        }
+    }
+
+    fn set_terms(&mut self, user: UserId, mut terms: Terms) {
+        if self.drained.get(&user) == Some(&terms.revision) {
+            terms.draining.clear();
+        }
+        for prefix in self.terms.remove(&user).unwrap_or_default().owned() {
+            self.pushers.entry(prefix.clone()).or_default().retain(|other| *other != user);
+        }
+        for prefix in terms.owned() {
+            self.pushers.entry(prefix.clone()).or_default().push(user);
+        }
+        self.terms.insert(user, terms.into());
+        self.turns.entry(user).or_default();
+    }
+
+    fn add_report(
+        &mut self,
+        user: UserId,
+        machine: Option<String>,
+        stored: StoredReport,
+        version: &Version,
+    ) {
+        let (StoredReport { report, current_at }, at) = (stored, version.timestamp.millis());
+        // Release 0.2 has not stored it.
+        let current_at = current_at.or(report.error.is_none().then_some(at));
+        let received = Received { report, current_at, at, expires: version.expires_at };
+        let reports = self.reports.entry(user).or_default();
+        if reports.insert(machine, received).is_none() {
+            reports.retain(|machine, other| {
+                machine.is_none() || at.since(other.at) < SHARED_REPORT_LIFETIME
+            });
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! What the administrators of a hub have decided about an edge or an enrolment.
+
+use kvs_core::{TokenId, UnixMillis};
+use kvs_edge::fleet::Route;
+use kvs_edge::invitation::Grant;
+use kvs_edge::is_within;
+use kvs_edge::message::Profile;
+use serde::{Deserialize, Serialize};
+
+/// An edge can still register the secrets of so many invitations.
+const MAX_SECRETS: usize = 5;
+
+/// Release 0.2 reads and writes only the grant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Terms {
+    #[serde(flatten)]
+    pub grant: Grant,
+    /// Pushed prefixes that an update has removed. The edge owns them until it has sent their last writes.
+    pub draining: Vec<String>,
+    pub route: StoredRoute,
+    /// Grows with each change.
+    pub revision: u64,
+    /// The revision of the last invitation.
+    pub invited: u64,
+    /// Those of the last invitations, the newest last.
+    pub secrets: Vec<Secret>,
+    /// The hash of the enrolment file's secret, if the edge has enrolled.
+    pub enrolled_with: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredRoute {
+    pub hub: Vec<String>,
+    /// The [`authority_id`]: thousands of edges share a bundle, which is a record of its own.
+    pub authority: Option<String>,
+    /// That of its last change, or 0.
+    pub revision: u64,
+}
+
+/// A secret with which an edge logs in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret {
+    pub hash: String,
+    /// The token of the same invitation. Revoking that revokes the secret too.
+    pub token: Option<TokenId>,
+    pub created: UnixMillis,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnrolmentTerms {
+    /// What each device starts with.
+    pub terms: Terms,
+    pub names: String,
+    pub secret_hash: String,
+    pub uses: u32,
+    pub expires: UnixMillis,
+}
+
+impl Terms {
+    /// The prefixes that the edge may write.
+    pub fn owned(&self) -> impl Iterator<Item = &String> {
+        self.grant.push.iter().chain(&self.draining)
+    }
+
+    pub fn grants_push(&self, key: &str) -> bool {
+        self.grant.push.iter().any(|prefix| is_within(key, prefix))
+    }
+
+    /// Begins a change. Revisions follow the time, so that they still grow after the hub was restored.
+    pub fn revise(&mut self, at_least: u64) {
+        self.revision = at_least.max(self.revision.saturating_add(1));
+    }
+
+    /// Keeps what the edge pushed so far until it is drained.
+    pub fn set_grant(&mut self, grant: Grant) {
+        let owned: Vec<String> = self.owned().cloned().collect();
+        self.grant = grant;
+        self.draining = owned.into_iter().filter(|prefix| !self.grants_push(prefix)).collect();
+    }
+
+    /// Takes the parts that `route` has. Returns what has changed.
+    pub fn set_route(&mut self, route: &Route) -> Vec<String> {
+        let (mut changes, authority) = (Vec::new(), route.ca.as_deref().map(authority_id));
+        if !route.hub.is_empty() && route.hub != self.route.hub {
+            self.route.hub.clone_from(&route.hub);
+            changes.push(format!("hub {}", route.hub.join(" ")));
+        }
+        if authority.is_some() && authority != self.route.authority {
+            self.route.authority = authority;
+            changes.push("new authorities".to_owned());
+        }
+        if !changes.is_empty() {
+            self.route.revision = self.revision;
+        }
+        changes
+    }
+
+    pub fn add_secret(&mut self, secret: Secret) {
+        self.secrets.push(secret);
+        self.secrets.drain(..self.secrets.len().saturating_sub(MAX_SECRETS));
+    }
+
+    pub fn are_followed_by(&self, profile: &Profile) -> bool {
+        profile.grant.changes_to(&self.grant).is_empty() && profile.revision >= self.route.revision
+    }
+}
+
+pub fn authority_id(pem: &str) -> String {
+    blake3::hash(pem.as_bytes()).to_hex()[..32].to_owned()
+}

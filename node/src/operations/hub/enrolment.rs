@@ -1,0 +1,184 @@
+//! One file with which many devices become edges. It belongs to a user without scopes, so that it is disabled and deleted
+//! as an edge is.
+
+use std::time::Duration;
+
+use kvs_core::account::{Name, Revoked, User};
+use kvs_core::{ScopeSet, UnixMillis, UserId};
+use kvs_edge::fleet::{Enrolment, Issued, NewEnrolment, matches};
+use kvs_edge::invitation::{Grant, NAME_PLACEHOLDER, hash_secret};
+use uuid::Uuid;
+
+use super::terms::{self, invalid, known};
+use crate::database::edges::terms::{EnrolmentTerms, Secret, Terms};
+use crate::database::edges::{EdgeRecord, KnownEdges};
+use crate::node::accounts::{AccountAdmin, AccountError};
+use crate::operations::{Context, Error};
+
+const OPEN: &str = "open";
+const NEW_FILE: &str =
+    "create a new one with `kvs edge enrolment create` at the hub, and join with that";
+
+/// An earlier file of this name stops working. The edges that it has enrolled stay.
+pub(crate) async fn create(
+    context: &Context,
+    name: Name,
+    new: NewEnrolment,
+    ttl: Duration,
+) -> Result<Issued, Error> {
+    let NewEnrolment { names, grant, route, uses, .. } = new;
+    if uses == 0 || ttl.is_zero() || grant.shared {
+        return Err(invalid(
+            "an enrolment needs at least one use and a lifetime, and is not shared",
+        ));
+    }
+    grant.check_template().map_err(invalid)?;
+    grant
+        .for_device(&names.replace('*', "x"))
+        .map_err(|error| invalid(format!("names: {error}")))?;
+    terms::check_route(&route)?;
+    terms::check_format(context)?;
+    let admin = AccountAdmin::for_caller(&context.node, &context.caller);
+    admin.check_manages_edge(None, &widest_scopes(&grant)?)?;
+
+    let _turn = context.database().edges().turn_of_administrators().await;
+    let is_enrolment =
+        |user: &User| known(context, |known| known.enrolments.get(&user.id).map(|_| ())).is_some();
+    let user = match terms::user(context, &name).filter(is_enrolment) {
+        Some(user) if user.disabled => return Err(AccountError::Disabled(name).into()),
+        Some(user) => user,
+        None => admin.create_user(name, ScopeSet::EMPTY).await?,
+    };
+    let (mut terms, secret) =
+        (Terms { grant, ..Terms::default() }, context.node.enrolment_secret(&terms::new_secret()));
+    terms::revise(context, &mut terms, user.id);
+    terms.set_route(&route);
+    terms::save_authorities(context, &route).await?;
+    let (secret_hash, expires) = (hash_secret(&secret), context.database().now().after(ttl));
+    let issued = terms::issued(context, &terms, secret);
+    let enrolment = EnrolmentTerms { terms, names, secret_hash, uses, expires };
+    super::save(context, &[EdgeRecord::Enrolment(user.id, enrolment)]).await?;
+    Ok(issued)
+}
+
+/// The scopes that cover those of any device: each ends before the part of its prefix that has the name.
+pub(super) fn widest_scopes(template: &Grant) -> Result<ScopeSet, Error> {
+    let widen = |mut scope: String| {
+        if let Some((before, _)) = scope.split_once(NAME_PLACEHOLDER) {
+            scope.truncate(before.rfind('/').or_else(|| before.find(':')).unwrap_or(0));
+        }
+        scope
+    };
+    ScopeSet::parse(template.scopes().map(widen)).map_err(invalid)
+}
+
+/// Sorted by name.
+pub(crate) fn list(context: &Context) -> Vec<Enrolment> {
+    let (database, now) = (context.database(), context.database().now());
+    let Some(known) = database.edges().read() else { return Vec::new() };
+    let described =
+        |user: &User| Some(describe(&known, user, known.enrolments.get(&user.id)?, now));
+    database.authenticator().directory().users(now).filter_map(described).collect()
+}
+
+fn describe(known: &KnownEdges, user: &User, file: &EnrolmentTerms, now: UnixMillis) -> Enrolment {
+    let enrolled =
+        known.terms.values().filter(|edge| edge.enrolled_with.as_ref() == Some(&file.secret_hash));
+    let used = u32::try_from(enrolled.count()).unwrap_or(u32::MAX);
+    let obstacles = [
+        (user.disabled, "disabled"),
+        (file.expires <= now, "expired"),
+        (used >= file.uses, "used up"),
+    ];
+    Enrolment {
+        name: user.name.to_string(),
+        names: file.names.clone(),
+        grant: file.terms.grant.clone(),
+        uses: file.uses,
+        used,
+        expires: file.expires.0,
+        state: obstacles
+            .iter()
+            .find(|(holds, _)| *holds)
+            .map_or(OPEN, |(_, state)| state)
+            .to_owned(),
+    }
+}
+
+/// Creates the edge of a device that has a file. Without the hash of the device's secret, only checks that it could.
+pub(super) async fn enrol(
+    context: &Context,
+    file: &str,
+    name: &Name,
+    hash: Option<&str>,
+) -> Result<(), Error> {
+    // Before the turn too, so that callers without a file hold up nothing.
+    find(context, file)?;
+    let _turn = context.database().edges().turn_of_administrators().await;
+    let (file, state) = find(context, file)?;
+    let id = hash.map(|hash| user_id(name, hash));
+    check_name(context, name, id, &file.names)?;
+    let is_resumed = known(context, |known| Some(known.terms.contains_key(&id?))) == Some(true);
+    if state != OPEN && !(is_resumed && state == "used up") {
+        return Err(Error::NotGranted(format!("this enrolment file is {state}; {NEW_FILE}")));
+    }
+    let grant = file.terms.grant.for_device(name.as_str()).map_err(invalid)?;
+    terms::check_owners(context, &[(name, &grant)])?;
+    let (Some(id), Some(hash), scopes) = (id, hash, terms::scopes(&grant)?) else { return Ok(()) };
+    let secret = Secret { hash: hash.to_owned(), token: None, created: context.database().now() };
+    let terms =
+        Terms { grant, secrets: vec![secret], enrolled_with: Some(file.secret_hash), ..file.terms };
+    // Terms count only with their user, so an enrolment that is interrupted here can be repeated.
+    super::save(context, &[EdgeRecord::Grant(id, terms)]).await?;
+    Ok(AccountAdmin::enrol_edge(&context.node, id, name.clone(), scopes).await?)
+}
+
+/// The terms and the state of the file with this secret.
+fn find(context: &Context, secret: &str) -> Result<(EnrolmentTerms, String), Error> {
+    let (database, hash) = (context.database(), hash_secret(secret));
+    let found = known(context, |known| {
+        let (id, file) = known.enrolments.iter().find(|(_, file)| file.secret_hash == hash)?;
+        let (directory, now) = (database.authenticator().directory(), database.now());
+        Some((file.clone(), describe(known, directory.user_by_id(*id, now)?, file, now).state))
+    });
+    found.ok_or_else(|| {
+        Error::NotGranted(format!(
+            "this enrolment file was deleted or replaced, or is of another store; {NEW_FILE}"
+        ))
+    })
+}
+
+fn check_name(
+    context: &Context,
+    name: &Name,
+    id: Option<UserId>,
+    names: &str,
+) -> Result<(), Error> {
+    let database = context.database();
+    let is_deleted =
+        |id| database.authenticator().directory().is_revoked(&Revoked::User(id), database.now());
+    let reason = if !matches(names, name.as_str()) {
+        format!(
+            "this enrolment file is for names like {names}, not for {name}; join with `--name NAME`"
+        )
+    } else if terms::user(context, name).is_some() {
+        format!(
+            "the name {name} is taken; join with another `--name`, or replace that edge by joining with the output of \
+             `kvs edge invite {name}`"
+        )
+    } else if id.is_some_and(is_deleted) {
+        format!(
+            "the edge {name} was deleted, and cannot enrol again; invite it with `kvs edge invite`"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Error::NotGranted(reason))
+}
+
+/// The same at each attempt of a device. So a deleted edge stays locked out, and one that a restored hub has lost becomes
+/// what it was.
+fn user_id(name: &Name, secret_hash: &str) -> UserId {
+    let hash = blake3::hash(format!("{name} {secret_hash}").as_bytes());
+    UserId::new(Uuid::from_bytes(std::array::from_fn(|at| hash.as_bytes()[at])))
+}

@@ -1,0 +1,51 @@
+//! Invites one edge.
+
+use kvs_core::account::Name;
+use kvs_edge::fleet::{InvitedEdge, Issued, NewEdge};
+use kvs_edge::invitation::{Grant, hash_secret};
+
+use super::terms::{self, invalid, known};
+use crate::database::edges::EdgeRecord;
+use crate::database::edges::terms::{Secret, Terms};
+use crate::node::accounts::AccountAdmin;
+use crate::operations::{Context, Error};
+
+/// Creates the edge, or replaces its prefixes. Unlike an update, this takes a pushed prefix away at once, which is the way
+/// to free it if its device is gone.
+pub(crate) async fn invite(
+    context: &Context,
+    name: Name,
+    new: NewEdge,
+) -> Result<InvitedEdge, Error> {
+    let (NewEdge { pull, push, shared, route }, database) = (new, context.database());
+    let _turn = database.edges().turn_of_administrators().await;
+    let existing = terms::user(context, &name)
+        .and_then(|user| known(context, |known| Some(Terms::clone(known.terms.get(&user.id)?))));
+    let mut terms = existing.unwrap_or_default();
+    if !pull.is_empty() || !push.is_empty() {
+        (terms.grant, terms.draining) = (Grant { pull, push, shared }, Vec::new());
+    }
+    terms.grant.check().map_err(invalid)?;
+    terms::check_route(&route)?;
+    terms::check_format(context)?;
+    terms::check_owners(context, &[(&name, &terms.grant)])?;
+
+    let admin = AccountAdmin::for_caller(&context.node, &context.caller);
+    let user = admin.invite_edge(name.clone(), terms::scopes(&terms.grant)?).await?;
+    let (created, secret) =
+        (AccountAdmin::edge_token(&context.node, name).await?, terms::new_secret());
+    terms::revise(context, &mut terms, user.id);
+    terms.invited = terms.revision;
+    terms.set_route(&route);
+    let (hash, token) = (hash_secret(&secret), Some(created.record.id));
+    terms.add_secret(Secret { hash, token, created: database.now() });
+    terms::save_authorities(context, &route).await?;
+    super::save(context, &[EdgeRecord::Grant(user.id, terms.clone())]).await?;
+
+    let filled = terms::filled(context, &terms.grant).await?;
+    Ok(InvitedEdge {
+        token: created.token,
+        tls: database.settings().tls.cert_file.is_some(),
+        issued: Some(Issued { filled, ..terms::issued(context, &terms, secret) }),
+    })
+}

@@ -1,0 +1,65 @@
+//! Gives an edge a token for its secret. A fleet thus outlasts signing keys that were revoked, or lost in a restore.
+//!
+//! Two secrets of an edge are valid: that of its newest invitation, and the one that it has reported to use.
+
+use kvs_core::account::{Name, Revoked, User};
+use kvs_edge::invitation::hash_secret;
+use kvs_edge::message::{LoggedIn, Login};
+
+use super::terms::{self, invalid, known};
+use super::{InvitedCaller, enrolment};
+use crate::database::edges::EdgeRecord;
+use crate::database::edges::terms::Secret;
+use crate::node::accounts::{AccountAdmin, EDGE_TOKEN_LIFETIME, has_edge_token};
+use crate::operations::write::check_writable;
+use crate::operations::{Context, Error};
+
+pub(crate) async fn log_in(context: &Context, login: Login) -> Result<LoggedIn, Error> {
+    if !context.node.is_synced() {
+        return Err(Error::Syncing);
+    }
+    check_writable(&context.node)?;
+    let name: Name = login.name.parse().map_err(|error| invalid(format!("name: {error}")))?;
+    let hash = login.secret.as_deref().map(hash_secret);
+    let claimed = terms::user(context, &name).zip(hash.as_deref());
+    if claimed.and_then(|(user, hash)| is_valid(context, &user, hash)) != Some(true) {
+        let refused = "this secret is of no edge, or no longer valid; invite the edge again";
+        let file = login.enrolment.ok_or_else(|| Error::NotGranted(refused.to_owned()))?;
+        enrolment::enrol(context, &file, &name, hash.as_deref()).await?;
+    }
+    if hash.is_none() {
+        return Ok(LoggedIn { token: None });
+    }
+    let token = AccountAdmin::edge_token(&context.node, name).await?.token;
+    // This caches it, so that the refused tokens of other edges at the same address do not hold it up.
+    let _ = context.database().authenticator().authenticate(&token, context.database().now());
+    Ok(LoggedIn { token: Some(token) })
+}
+
+/// A secret expires as a token does, counted from the edge's last report if the edge uses it.
+fn is_valid(context: &Context, user: &User, hash: &str) -> Option<bool> {
+    let (secret, last_used) = known(context, |known| {
+        let reports = known.reports.get(&user.id).into_iter().flat_map(|all| all.values());
+        let in_use = known.secrets.get(&user.id).zip(Some(reports.map(|last| last.at).max()));
+        let newest = known.terms.get(&user.id)?.secrets.last().zip(Some(None));
+        let (secret, reported) =
+            in_use.into_iter().chain(newest).find(|(at, _)| at.hash == hash)?;
+        Some((secret.clone(), secret.created.max(reported.unwrap_or_default())))
+    })?;
+    let (directory, now) =
+        (context.database().authenticator().directory(), context.database().now());
+    let is_revoked = secret.token.is_some_and(|id| directory.is_revoked(&Revoked::Token(id), now));
+    Some(!is_revoked && now.since(last_used) < EDGE_TOKEN_LIFETIME)
+}
+
+/// Notes the secret that an edge uses. One that the hub has not issued counts only if it is the edge's first, so that a
+/// stolen token does not become a secret.
+pub(super) fn register(edge: &InvitedCaller<'_>, hash: &str) -> Option<EdgeRecord> {
+    let caller = edge.context.caller.authenticated().filter(|user| has_edge_token(user))?;
+    let in_use = known(edge.context, |known| known.secrets.get(&edge.user).cloned());
+    let (token, created) = (Some(caller.claims.jti), edge.context.database().now());
+    let first = in_use.is_none().then(|| Secret { hash: hash.to_owned(), token, created });
+    let issued = edge.terms.secrets.iter().find(|secret| secret.hash == hash).cloned();
+    let secret = issued.or(first).filter(|secret| Some(secret) != in_use.as_ref())?;
+    Some(EdgeRecord::Secret(edge.user, secret))
+}

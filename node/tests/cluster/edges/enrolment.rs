@@ -1,0 +1,74 @@
+//! Devices exchange one file for credentials of their own.
+
+use std::fs;
+
+use super::losses::{back_up, restore};
+use super::{DAY, Hub, start_edge, until_error, until_mirrored, until_value};
+use crate::support::Home;
+
+/// Returns the setting for the devices.
+pub(super) fn create(hub: &Hub, options: &str) -> String {
+    let path = hub.site.path("shops.edge");
+    let command = "edge enrolment create shops --names shop-* --pull catalog --push shops/{name}";
+    fs::write(&path, hub.run(&format!("{command} {options}"))).unwrap();
+    format!("edge_file: {}\n", path.display())
+}
+
+fn create_for(hub: &Hub, uses: u32) -> String {
+    create(hub, &format!("--uses {uses} --hub {}", hub.proxy.address()))
+}
+
+fn device(hub: &Hub, number: u8, name: &str, file: &str) -> Home {
+    hub.site
+        .home(number, file)
+        .without_setting("node_id")
+        .with_settings(&format!("node_id: {name}\n"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_enrols_only_free_names_of_its_pattern_and_only_within_its_limits() {
+    let hub = Hub::start("").await;
+    let file = create_for(&hub, 2);
+    hub.run("edge update shop-* --add-push logs/{name}");
+    let first = start_edge(&device(&hub, 2, "shop-1.example.org", &file)).await;
+    first.put("logs/shop-1/a", "1").await;
+    until_value(&hub.root, "logs/shop-1/a", Some("1")).await;
+    let is_refused = async |number, name, cause| {
+        until_error(&device(&hub, number, name, &file).start_ready().await, cause).await;
+    };
+    is_refused(3, "shop-1", "the name shop-1 is taken").await;
+    is_refused(4, "root", "for names like shop-*").await;
+    is_refused(5, "shop-1/a", "cannot be the name of a device").await;
+    let second = start_edge(&device(&hub, 6, "shop-2", &file)).await;
+    is_refused(7, "shop-3", "used up").await;
+    assert!(hub.run("edge enrolment list").contains("2 of 2"));
+
+    create_for(&hub, 5);
+    hub.run("user delete shop-2");
+    until_error(&second, "was deleted, and cannot enrol again").await;
+    hub.clock.pass(31 * DAY);
+    is_refused(8, "shop-3", "expired").await;
+    hub.run("user delete shops");
+    is_refused(9, "shop-3", "deleted or replaced").await;
+
+    hub.run("token rotate-key --revoke-old");
+    hub.put("catalog/a", "1").await;
+    first.wait_for_value("catalog/a", "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_keeps_its_name_and_enrols_again_at_a_hub_that_has_lost_it() {
+    let mut hub = Hub::start("").await;
+    let home = device(&hub, 2, "shop-1", &create_for(&hub, 1));
+    let backup = back_up(&hub.home);
+    let edge = start_edge(&home).await;
+    edge.put("shops/shop-1/a", "1").await;
+    until_mirrored(&edge.client()).await;
+    edge.stop().await;
+    hub.process.kill();
+    restore(&backup, &hub.home);
+    hub.process = hub.home.start_ready().await;
+    let _edge =
+        start_edge(&home.without_setting("node_id").with_settings("node_id: renamed\n")).await;
+    until_value(&hub.root, "shops/shop-1/a", Some("1")).await;
+}
