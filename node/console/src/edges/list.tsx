@@ -1,48 +1,53 @@
-// The edges of a hub. An edge may be stolen, so its texts are never formatted as commands or links.
+// The edges of a hub.
 import { useState } from "preact/hooks";
 import type { Edge } from "../api/types";
+import { curlPages } from "../commands";
+import { usePage } from "../ui/context";
 import { PAGE } from "../ui/pages";
-import { Empty, Name, Time } from "../ui/parts";
+import { Command, count, Empty } from "../ui/parts";
 import { Table } from "../ui/table";
-import { Events } from "./events";
-
-/** The badge of each state, in the order of the list. */
-const BADGES: Record<Edge["state"], string> = { failing: "bad", silent: "warn", invited: "", ok: "good", disabled: "" };
-const HEAD = ["Edge", "State", "Last contact", "Pending writes", "Pulls", "Pushes", "Reported by the edge"];
-
-const matches = ({ name, machine, state, error, pull, push }: Edge, search: string) =>
-  [name, machine, state, error, ...pull, ...push].join(" ").toLowerCase().includes(search.trim().toLowerCase());
+import { type Filter, listCommand, NO_FILTER, select } from "./filter";
+import { FilterFields } from "./filter_fields";
+import { HEAD, Row } from "./row";
+import { STATES } from "./states";
 
 export function EdgeList({ edges }: { edges: Edge[] }) {
-  const [search, setSearch] = useState("");
+  const { server, who } = usePage().identity;
+  const [filter, setFilter] = useState(NO_FILTER);
   const [most, setMost] = useState(PAGE);
-  const groups = Object.entries(BADGES)
-    .map(([state, badge]) => ({ state, badge, members: edges.filter((edge) => edge.state === state) }))
-    .filter(({ members }) => members.length > 0);
-  const found = groups.flatMap(({ members }) => members).filter((edge) => matches(edge, search));
+  const found = select(edges, filter).sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
+  const changeFilter = (change: Partial<Filter>) => {
+    setFilter({ ...filter, ...change });
+    setMost(PAGE);
+  };
+  const lines = () => ({
+    kvs: listCommand(server, filter),
+    curl: curlPages({ url: `${server}/api/edges`, authenticated: who !== null }),
+  });
   return (
     <section class="card" aria-labelledby="edge-list">
+      <h2 id="edge-list">Edges of this store</h2>
+      <p class="soft">
+        Edges report every 5 minutes. An edge is silent after 11 minutes without a report, and outdated until it
+        confirms its prefixes and the hub's addresses and authorities.
+      </p>
+      <FilterFields edges={edges} filter={filter} onChange={changeFilter} />
       <div class="row">
-        <h2 id="edge-list">Edges of this store</h2>
-        {groups.map(({ state, badge, members }) => (
-          <span key={state} class={`badge ${badge}`}>
-            {members.length.toLocaleString("en")} {state}
-          </span>
-        ))}
-        <input
-          type="search"
-          class="end"
-          aria-label="Filter edges"
-          placeholder="Name, state, prefix or error"
-          value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)}
-        />
+        <span role="status">
+          {found.length.toLocaleString("en")} of {count(edges.length, "edge")}
+        </span>
+        <button type="button" class="quiet" onClick={() => changeFilter(NO_FILTER)}>
+          Clear filters
+        </button>
+        <Command lines={lines} />
+        <small class="soft command-note">
+          {filter.error !== "" && "kvs does not filter by error. "}curl lists all edges.
+        </small>
       </div>
-      <p class="soft">Edges report every 5 minutes. An edge is silent after 11 minutes without a report.</p>
       {found.length === 0 ? (
         <Empty>No edge matches the filter.</Empty>
       ) : (
-        <Table class="stack" head={HEAD}>
+        <Table class="stack fleet" head={HEAD}>
           {found.slice(0, most).map((edge) => (
             <Row key={`${edge.name} ${edge.machine}`} edge={edge} />
           ))}
@@ -56,33 +61,3 @@ export function EdgeList({ edges }: { edges: Edge[] }) {
     </section>
   );
 }
-
-const Row = ({ edge }: { edge: Edge }) => (
-  <tr>
-    <td>
-      <Name>{edge.name}</Name>
-      {edge.machine && (
-        <div class="soft">
-          <Name>{edge.machine}</Name>
-        </div>
-      )}
-    </td>
-    <td data-label="State">
-      <span class={`badge ${BADGES[edge.state]}`}>{edge.state}</span>
-    </td>
-    <td data-label="Last contact">
-      <Time at={edge.last_contact} />
-    </td>
-    <td data-label="Pending writes">{edge.pending_writes.toLocaleString("en")}</td>
-    <td data-label="Pulls">
-      <Name>{edge.pull.join(", ")}</Name>
-    </td>
-    <td data-label="Pushes">
-      <Name>{edge.push.join(", ")}</Name>
-    </td>
-    <td class="report">
-      {edge.error && <Name>{edge.error}</Name>}
-      <Events events={edge.events} />
-    </td>
-  </tr>
-);
