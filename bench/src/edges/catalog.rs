@@ -81,7 +81,7 @@ impl Page {
 
 fn fingerprint((key, value): (&String, &Bytes)) -> Option<(String, u64)> {
     let content = Some(Content { data: value.clone(), ..Content::default() });
-    let entry = Entry { key: key.clone(), content, written: None };
+    let entry = Entry { key: key.clone(), content, ..Entry::default() };
     entry.hash().map(|hash| (entry.key, hash))
 }
 

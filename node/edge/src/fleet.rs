@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::invitation::{Grant, NAME_PLACEHOLDER};
-use crate::is_within;
+use crate::invitation::{Grant, InvitationError, NAME_PLACEHOLDER, check_placeholders};
+use crate::{is_within, overlap};
 
 /// How edges reach their hub. What is missing stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -137,7 +137,8 @@ pub struct UpdatedEdge {
 
 impl EdgeUpdate {
     /// The prefixes of an edge after the update. They may be invalid.
-    pub fn apply(&self, name: &str, mut grant: Grant) -> Grant {
+    pub fn apply(&self, name: &str, mut grant: Grant) -> Result<Grant, InvitationError> {
+        check_placeholders(self.add_pull.iter().chain(&self.add_push))?;
         let named = |prefix: &String| prefix.replace(NAME_PLACEHOLDER, name);
         for (prefixes, added) in
             [(&mut grant.pull, &self.add_pull), (&mut grant.push, &self.add_push)]
@@ -150,7 +151,15 @@ impl EdgeUpdate {
                 }
             }
         }
-        grant
+        let is_added = |prefix: &String| {
+            self.add_pull.iter().chain(&self.add_push).any(|at| named(at) == *prefix)
+        };
+        for removed in self.remove.iter().map(named) {
+            if let Some(kept) = grant.prefixes().find(|at| overlap(at, &removed) && !is_added(at)) {
+                return Err(InvitationError::PartlyRemoved(removed, kept.clone()));
+            }
+        }
+        Ok(grant)
     }
 }
 
@@ -207,7 +216,6 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::overlap;
 
     fn matches_slowly(pattern: &[u8], name: &[u8]) -> bool {
         match pattern {

@@ -65,6 +65,9 @@ pub struct Invitation {
     /// Grows with each invitation and update of the edge.
     #[serde(default, skip_serializing_if = "is_default")]
     pub revision: u64,
+    /// Whether no person has chosen the prefixes for this file. An existing edge then gets them from the hub, with its checks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub defers_prefixes: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -95,6 +98,10 @@ pub enum InvitationError {
         "{0:?} cannot be the name of a device: it needs 1 to 63 letters, digits, dots, dashes or underscores, and begins with a letter or digit"
     )]
     DeviceName(String),
+    #[error("{0:?} has braces, and the only placeholder is {{name}}")]
+    Placeholder(String),
+    #[error("{0} cannot be removed, since the mirrored prefix is {1}")]
+    PartlyRemoved(String, String),
 }
 
 impl Grant {
@@ -120,6 +127,7 @@ impl Grant {
 
     /// As [`Self::check`], for the prefixes of an enrolment.
     pub fn check_template(&self) -> Result<(), InvitationError> {
+        check_placeholders(self.prefixes())?;
         match self.push.iter().find(|prefix| !prefix.contains(NAME_PLACEHOLDER)) {
             Some(prefix) => Err(InvitationError::SamePush(prefix.clone())),
             None => self.named("NAME").check(),
@@ -208,6 +216,14 @@ impl Invitation {
     pub fn to_text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
+}
+
+pub(crate) fn check_placeholders<'a>(
+    mut prefixes: impl Iterator<Item = &'a String>,
+) -> Result<(), InvitationError> {
+    let mistyped =
+        prefixes.find(|prefix| prefix.replace(NAME_PLACEHOLDER, "").contains(['{', '}']));
+    mistyped.map_or(Ok(()), |prefix| Err(InvitationError::Placeholder(prefix.clone())))
 }
 
 pub fn derive_secret(material: &[u8]) -> String {

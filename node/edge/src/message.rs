@@ -243,13 +243,16 @@ pub struct Differences {
 }
 
 /// A key as one store has it now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     pub key: String,
     /// `None` if it has no value.
     pub content: Option<Content>,
     /// When it was last written or deleted. `None` if the store knows nothing of it.
     pub written: Option<UnixMillis>,
+    /// Whether another user has written this pushed key at the hub, while the edge did not own it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_foreign: bool,
 }
 
 /// Everything that is copied of a value.

@@ -103,10 +103,8 @@ impl<H: Host> Mirror<H> {
         }
         // The state does not name all refused keys, so only a comparison finds them again.
         let had_refusals = std::mem::take(&mut state.status.pending_writes) > 0;
-        if state.has_new_pushed_prefix() {
+        if state.has_new_pushed_prefix() || had_refusals {
             state.mark_all_pending();
-        } else if had_refusals {
-            state.pushed_up_to = Timestamp::MIN;
         }
         Self {
             started: host.timestamp(),
@@ -322,6 +320,7 @@ impl<H: Host> Mirror<H> {
         status.refused =
             shown.map(|(key, why)| RefusedKey { key: key.clone(), reason: why.clone() }).collect();
         status.pending_writes = self.refused.len() as u64;
+        status.is_change_held = self.transition.needs_person;
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
@@ -330,7 +329,7 @@ impl<H: Host> Mirror<H> {
         let kept =
             kept.map(|fault| format!("cannot delete keys that are no longer pulled: {fault}"));
         fault
-            .or(self.transition.obstacle.clone())
+            .or(self.transition.problem(&status.name))
             .or(status.problem())
             .or(kept)
             .or(cut_off)

@@ -30,6 +30,9 @@ pub struct EdgeStatus {
     pub pending_writes: u64,
     /// The most important problem, if there is one.
     pub error: Option<String>,
+    /// Whether a change of its prefixes waits for a person, as the error explains.
+    #[serde(default)]
+    pub is_change_held: bool,
     /// The mirrored prefixes.
     pub prefixes: Vec<MirroredPrefix>,
     /// The first of the keys that cannot be copied. They are tried again.

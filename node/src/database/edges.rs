@@ -54,6 +54,11 @@ impl Edges {
         self.read().is_some_and(|known| known.terms.contains_key(&user))
     }
 
+    /// Whether this store was an edge, and is none now.
+    pub fn has_left(&self) -> bool {
+        self.read().is_some_and(|known| known.own.is_none() && known.evicting.is_some())
+    }
+
     pub fn routes(&self) -> Arc<Routes> {
         self.read().map(|known| known.routes.clone()).unwrap_or_default()
     }

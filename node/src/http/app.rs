@@ -16,6 +16,7 @@ use super::routes::consul::Watches;
 use super::routes::node::metrics::Metrics;
 use crate::node::Node;
 use crate::operations::ClientAddress;
+use crate::operations::hub::login::Logins;
 use crate::storage::caller::Certificate;
 
 /// What all requests to a node share.
@@ -27,6 +28,7 @@ pub struct SharedState {
     pub(crate) lingering: Lingering,
     /// Turns for the comparisons of edges.
     pub(crate) comparisons: Semaphore,
+    pub(crate) logins: Logins,
     pub metrics: Metrics,
     trusted_proxies: Vec<Network>,
     /// The address that the server listens on, once it does.
@@ -44,6 +46,7 @@ impl SharedState {
             blocking_queries: Watches::new(limits.blocking_queries, limits.answer_size.as_len()),
             lingering: Lingering::default(),
             comparisons: Semaphore::new(available_parallelism().map_or(1, usize::from).div_ceil(2)),
+            logins: Logins::default(),
             metrics: Metrics::default(),
             trusted_proxies: trusted_proxies.collect(),
             address: OnceLock::new(),

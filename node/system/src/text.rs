@@ -45,10 +45,13 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     read_all(TextReader::new(bytes)?, MAX_LENGTH)
 }
 
-/// Decodes a PEM file without its byte-order marks. Joined files have one before each part, which a parser would then skip.
+/// Decodes a PEM file so that each part begins a line, or a parser would skip it. In joined files, a part can follow a
+/// byte-order mark, an indentation, or the end of the last part.
 pub fn pem(bytes: &[u8]) -> String {
     // The comments between the parts may have any encoding.
-    decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into()).replace('\u{feff}', "")
+    let text = decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into());
+    let text = text.replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
+    text.split_inclusive('\n').map(|line| line.trim_start_matches([' ', '\t'])).collect()
 }
 
 fn read_all(mut reader: TextReader<'_>, max_length: u64) -> io::Result<String> {

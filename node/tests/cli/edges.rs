@@ -91,3 +91,24 @@ fn an_edge_joins_and_leaves_from_any_folder() {
         assert_eq!(std::fs::read_to_string(&unrelated).unwrap(), "edge_file: other.json\n");
     }
 }
+
+#[test]
+fn a_repeated_invitation_uploads_local_keys_only_by_force() {
+    let (hub, shop) = (Machine::new(), Machine::new());
+    start(&hub, "hub", "");
+    start(&shop, "shop", "");
+    shop.file("shop.edge", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
+    shop.run(["edge", "join", "shop.edge"]);
+    for key in ["one/a", "two/a"] {
+        shop.run(["put", key, "1"]);
+    }
+    hub.run(["edge", "update", "shop", "--add-push", "one", "--add-push", "two"]);
+    shop.file("shop.edge", &hub.run(["edge", "invite", "shop"]));
+    let refusal = stderr(&shop.kvs(["edge", "join", "shop.edge"]).assert().code(1));
+    for words in ["one is not pushed", "two is not pushed", "--force"] {
+        assert!(refusal.contains(words), "{refusal}");
+    }
+    hub.kvs(["get", "one/a"]).assert().failure();
+    shop.run(["edge", "join", "shop.edge", "--force"]);
+    assert_eq!(hub.run(["get", "two/a"]), "1\n");
+}

@@ -3,7 +3,7 @@
 //! - A prefix is not pushed while it has keys that were local.
 //! - A prefix stays pushed while it has writes that the hub lacks.
 //!
-//! That person allows both by joining with a new invitation, whose prefixes apply at once.
+//! That person allows both with `kvs edge join --force`, or with an invitation for which the prefixes were named.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Backoff, Fault, Host, LONGEST_RETRY, Mirror, State};
 use crate::invitation::{Grant, Invitation, MAX_PREFIXES};
 use crate::message::Assignment;
-use crate::status::Direction;
+use crate::status::{Direction, MirroredPrefix};
 use crate::{is_within, overlap};
 
 /// A move to another group takes two commands, which then cause one comparison.
@@ -40,26 +40,37 @@ pub(super) struct Transition {
     /// Earlier writes must reach the hub. Waiting for later ones too might never end.
     began: Option<UnixMillis>,
     retry: Backoff,
-    pub(super) obstacle: Option<String>,
+    obstacles: Vec<String>,
+    /// Whether one of them lasts until a person acts.
+    pub(super) needs_person: bool,
+}
+
+impl Transition {
+    /// It names all obstacles, since the advice overrides all.
+    pub(super) fn problem(&self, name: &str) -> Option<String> {
+        let advice = format!(
+            "to apply the change anyway, run `kvs edge join --force` with the output of `kvs edge invite {name}`"
+        );
+        let parts: Vec<String> =
+            self.obstacles.iter().cloned().chain(self.needs_person.then_some(advice)).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
 }
 
 impl Grants {
     fn in_force(&self) -> &Grant {
         self.followed.as_ref().unwrap_or(&self.invited.0)
     }
-
-    fn is_new(&self, invitation: &Invitation) -> bool {
-        invitation.grant != self.invited.0 || invitation.revision > self.invited.1
-    }
 }
 
 impl State {
     /// Takes over the prefixes of an invitation if it is new. All copies must be dated before `now`, and no later write.
     pub fn follow(&mut self, invitation: &Invitation, now: UnixMillis) {
+        let is_new = self.is_new(invitation);
         self.status.name.clone_from(&invitation.name);
         self.status.hub.clone_from(&invitation.hub);
         self.status.invitation = invitation.stamp();
-        if !self.grants.is_new(invitation) {
+        if !is_new {
             return self.change_prefixes(&self.grants.in_force().clone(), now);
         }
         let invited = (invitation.grant.clone(), invitation.revision);
@@ -70,9 +81,22 @@ impl State {
         self.expect_keys_in(&invitation.filled, now);
     }
 
+    /// An enrolment file or an earlier invitation knows less than an edge that has been in contact.
+    fn is_new(&self, invitation: &Invitation) -> bool {
+        let (grant, revision) = &self.grants.invited;
+        let is_assigned = self.contact.is_some()
+            && *grant != Grant::default()
+            && self.status.name == invitation.name;
+        let is_stale = invitation.defers_prefixes
+            || invitation.enrolment.is_some()
+            || self.grants.stamp != 0 && (1..*revision).contains(&invitation.revision);
+        !(is_assigned && is_stale)
+            && (invitation.grant != *grant || invitation.revision > *revision)
+    }
+
     /// The prefixes that a node with this invitation mirrors.
     pub fn grant<'a>(&'a self, invitation: &'a Invitation) -> &'a Grant {
-        if self.grants.is_new(invitation) { &invitation.grant } else { self.grants.in_force() }
+        if self.is_new(invitation) { &invitation.grant } else { self.grants.in_force() }
     }
 }
 
@@ -106,7 +130,7 @@ impl<H: Host> Mirror<H> {
         };
         self.transition.retry.increase(LONGEST_RETRY, &mut self.host);
         let now = self.host.separate().await?;
-        self.transition.obstacle = None;
+        (self.transition.obstacles, self.transition.needs_person) = (Vec::new(), false);
         let (held, released) = self.release(&assigned, now).await?;
         let next = self.admit(&assigned, held).await?;
         if next != *self.state.grants.in_force() {
@@ -125,19 +149,24 @@ impl<H: Host> Mirror<H> {
         assigned: &Grant,
         now: UnixMillis,
     ) -> Result<(Vec<String>, Vec<(String, UnixMillis)>), Fault> {
-        let (began, delivered) =
-            (*self.transition.began.get_or_insert(now), self.state.delivered_up_to);
+        let began = *self.transition.began.get_or_insert(now);
         let (mut held, mut released) = (Vec::new(), Vec::new());
-        for prefix in self.state.grants.in_force().push.clone() {
+        for MirroredPrefix { prefix, since, .. } in
+            self.state.status.in_direction(Direction::Push).cloned()
+        {
             if assigned.push.iter().any(|new| is_within(&prefix, new)) {
                 continue;
             }
+            let delivered =
+                Some(self.state.delivered_up_to).filter(|up_to| up_to.millis().0 >= since);
+            let delivered = delivered.unwrap_or(Timestamp::MIN);
             if self.host.is_in_sync() && !self.host.has_changed(&prefix, delivered).await? {
                 released.push((prefix, now));
             } else if delivered >= Timestamp::at(began) {
                 released.push((prefix, delivered.millis().min(now)));
             } else {
-                self.transition.obstacle = Some(self.why_held(&prefix));
+                self.transition.obstacles.push(self.why_held(&prefix));
+                self.transition.needs_person |= self.followed(&prefix).is_none();
                 held.push(prefix);
             }
         }
@@ -153,7 +182,7 @@ impl<H: Host> Mirror<H> {
         let name = &self.state.status.name;
         format!(
             "{prefix} is no longer assigned, but the hub may lack writes there; to send them, run `kvs edge update \
-             {name} --add-push {prefix}` at the hub; to keep them local, join with the output of `kvs edge invite {name}`"
+             {name} --remove {prefix} --add-push {prefix}` at the hub"
         )
     }
 
@@ -165,7 +194,8 @@ impl<H: Host> Mirror<H> {
         for prefix in &assigned.push {
             let is_pushed = old.push.iter().any(|old| is_within(prefix, old));
             if !is_pushed && let Some(obstacle) = self.why_not_pushed(prefix).await? {
-                self.transition.obstacle = Some(obstacle);
+                self.transition.obstacles.push(obstacle);
+                self.transition.needs_person |= self.host.is_in_sync();
                 next.push.extend(old.push.iter().filter(|old| is_within(old, prefix)).cloned());
             } else if fits(&next, prefix) {
                 next.push.push(prefix.clone());
@@ -187,9 +217,7 @@ impl<H: Host> Mirror<H> {
         }
         Ok(self.has_own_keys(prefix).await?.then(|| {
             format!(
-                "{prefix} is not pushed, since that would upload keys that are local to this edge; move or delete \
-                 them, or allow it by joining with the output of `kvs edge invite {}`",
-                self.state.status.name
+                "{prefix} is not pushed, since that would upload keys that are local to this edge; move or delete them"
             )
         }))
     }

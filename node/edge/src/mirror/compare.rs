@@ -13,6 +13,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_hours(24);
 pub(super) const COMPARE_SOON: Duration = Duration::from_mins(1);
 const OCCUPIED: &str = "it is not pulled, since that would delete the keys that this store has there; \
                         move or delete them";
+const PUSHED_HERE: &str = "it is not pulled, since an edge of this store pushes keys there; `kvs edge list` here shows it";
 
 #[derive(Debug, Default)]
 pub(super) struct Phase {
@@ -85,8 +86,11 @@ impl<H: Host> Mirror<H> {
             if matches!(progress, Progress::Comparing { .. }) || next.due > self.host.uptime() {
                 continue;
             }
-            if self.state.status.prefixes[at].state != CopyState::Occupied || self.claim(at).await?
-            {
+            let mirrored = &self.state.status.prefixes[at];
+            let is_claimed = mirrored.state != CopyState::Occupied;
+            if !is_claimed && self.host.has_pusher(&mirrored.prefix) {
+                self.suspend(at, PUSHED_HERE.to_owned());
+            } else if is_claimed || self.claim(at).await? {
                 self.phases[at].progress = Progress::Comparing { after: None };
                 self.phases[at].next.due = self.host.uptime() + self.host.jitter(COMPARE_INTERVAL);
             } else {

@@ -48,10 +48,16 @@ impl Fork {
         local.timestamp <= self.at
     }
 
-    /// A version that may never have been pushed stays, unless its key has changed at the hub.
-    pub(super) fn has_replaced(&self, local: &Local, hub: &Entry, is_returned: bool) -> bool {
-        let was_at_hub =
-            self.delivered_up_to.is_some_and(|up_to| is_returned || local.timestamp <= up_to);
+    /// A version that may never have been pushed stays, unless its key has changed at the hub. The key is pushed `since`.
+    pub(super) fn has_replaced(
+        &self,
+        local: &Local,
+        hub: &Entry,
+        since: Timestamp,
+        is_returned: bool,
+    ) -> bool {
+        let delivered = self.delivered_up_to.filter(|up_to| *up_to >= since);
+        let was_at_hub = delivered.is_some_and(|up_to| is_returned || local.timestamp <= up_to);
         (is_returned || self.concerns(local)) && (was_at_hub || hub.written > Some(self.agreed))
     }
 

@@ -74,6 +74,9 @@ pub trait Host {
     /// Whether this node has the writes of all nodes of the edge.
     fn is_in_sync(&self) -> bool;
 
+    /// Whether an edge of this edge pushes keys of a prefix.
+    fn has_pusher(&self, prefix: &str) -> bool;
+
     /// A report with the store, the machine and the pending writes.
     async fn report(&mut self, state: &State) -> Result<Report, Fault>;
 
@@ -96,7 +99,7 @@ pub struct State {
     pub pushed_up_to: Timestamp,
     /// The hub has the deletes of all nodes up to here. The edge's purge stays `tombstone_retention` behind this.
     pub confirmed_up_to: Timestamp,
-    /// The hub has the writes of all nodes up to here, and has refused none.
+    /// The hub has the writes of all nodes up to here, and has refused none. It says nothing of prefixes that began later.
     #[serde(default)]
     pub delivered_up_to: Timestamp,
     #[serde(default)]
@@ -131,12 +134,13 @@ pub struct State {
 impl State {
     /// The hub may lack old writes too. All keys of the pushed prefixes count as pending until those are compared.
     pub(super) const fn mark_all_pending(&mut self) {
-        (self.pushed_up_to, self.delivered_up_to) = (Timestamp::MIN, Timestamp::MIN);
+        self.pushed_up_to = Timestamp::MIN;
     }
 
     /// A key that the hub lacks now proves no delete.
     pub(super) fn note_loss_at_hub(&mut self) {
         self.mark_all_pending();
+        self.delivered_up_to = Timestamp::MIN;
         for fork in &mut self.pushes.forks {
             fork.delivered_up_to = None;
         }

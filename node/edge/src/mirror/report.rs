@@ -16,7 +16,8 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// The least time between reports that ask for an assignment, since nodes of the hub may disagree about it.
 const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 const REPLACED: &str = "another store has joined under this name, so this one only pulls; give each store a \
-                        name of its own, or run `kvs edge leave` and join again to take the name back";
+                        name of its own, or run `kvs edge leave`, empty the pulled prefixes, and join again to \
+                        take the name back";
 
 /// The last report that the hub has accepted.
 #[derive(Debug)]
@@ -105,7 +106,7 @@ impl<H: Host> Mirror<H> {
     }
 
     async fn learn_from(&mut self, hub: &Welcome) -> Result<(), Fault> {
-        self.learn_filled(hub.assignment.as_ref().map(|new| new.filled.as_slice())).await?;
+        self.learn_filled(hub).await?;
         if hub.is_restored || hub.is_replaced {
             self.state.note_loss_at_hub();
         }

@@ -2,7 +2,8 @@
 //!
 //! Until its first copy, it must not tell clients that such a key is absent: they would create it anew. A new shop, though,
 //! must work offline from its first minute. So the invitation says which prefixes are filled. If it is too old to know, and
-//! clients have written meanwhile, the values of the hub win over theirs.
+//! clients have written meanwhile, the values of the hub win over theirs. What another device has pushed also wins over all that
+//! this one had before it joined, such as the defaults of its applications.
 
 use std::ops::Range;
 
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fault, Host, Local, Mirror, State};
 use crate::is_within;
+use crate::message::Welcome;
 use crate::status::{CopyState, Direction};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +21,8 @@ pub(super) struct Takeover {
     filled: Vec<String>,
     /// Since when only the invitation says so.
     assumed_since: Option<Timestamp>,
+    /// Whether the store has left a hub before, and so has shown its clients what it had pushed.
+    has_left: bool,
     /// The prefixes that were taken for empty by mistake, and for how long.
     mistaken: Vec<(String, Range<Timestamp>)>,
 }
@@ -42,16 +46,29 @@ impl Takeover {
 }
 
 impl State {
-    pub(super) fn expect_keys_in(&mut self, filled: &[String], now: UnixMillis) {
-        self.takeover.assumed_since.get_or_insert(Timestamp::at(now));
-        self.note_filled(filled, Timestamp::at(now));
+    pub const fn note_has_left(&mut self) {
+        self.takeover.has_left = true;
     }
 
-    fn note_filled(&mut self, filled: &[String], now: Timestamp) {
-        if let Some(since) = self.takeover.assumed_since.filter(|since| *since < now) {
-            let news = filled.iter().filter(|at| !self.takeover.filled.contains(at));
-            let news: Vec<_> = news.filter(|at| self.is_taking_over(at)).cloned().collect();
-            self.takeover.mistaken.extend(news.into_iter().map(|prefix| (prefix, since..now)));
+    pub(super) fn expect_keys_in(&mut self, filled: &[String], now: UnixMillis) {
+        self.takeover.assumed_since.get_or_insert(Timestamp::at(now));
+        self.note_filled(filled, Timestamp::at(now), false);
+    }
+
+    fn note_filled(&mut self, filled: &[String], now: Timestamp, is_replacement: bool) {
+        for prefix in filled {
+            let Some(since) = self.takeover.assumed_since.filter(|_| self.is_taking_over(prefix))
+            else {
+                continue;
+            };
+            let was_guarded =
+                self.takeover.filled.contains(prefix) || self.takeover.has_left && !is_replacement;
+            let period = if is_replacement { Timestamp::MIN } else { since }..if was_guarded {
+                since
+            } else {
+                now
+            };
+            self.takeover.mistaken.extend((!period.is_empty()).then(|| (prefix.clone(), period)));
         }
         self.takeover.filled = filled.to_vec();
     }
@@ -69,11 +86,10 @@ impl State {
 }
 
 impl<H: Host> Mirror<H> {
-    /// `filled` is `None` if the hub has no news of them, or is of an earlier release.
-    pub(super) async fn learn_filled(&mut self, filled: Option<&[String]>) -> Result<(), Fault> {
-        if let Some(filled) = filled {
-            let now = self.host.separate().await?;
-            self.state.note_filled(filled, Timestamp::at(now));
+    pub(super) async fn learn_filled(&mut self, hub: &Welcome) -> Result<(), Fault> {
+        if let Some(assignment) = &hub.assignment {
+            let now = Timestamp::at(self.host.separate().await?);
+            self.state.note_filled(&assignment.filled, now, hub.replaces.is_some());
         }
         self.state.takeover.assumed_since = None;
         Ok(())

@@ -6,13 +6,14 @@
 //! | nothing, or a tombstone or copy from before it pushed the prefix | the hub's value returns, since the edge may be an empty replacement |
 //! | a version that a client wrote without seeing the hub's value (`spare.rs`) | the hub's value returns |
 //! | a version that an unknown push has replaced (`pushes.rs`) | the hub's value returns; beside a clone, both keep theirs |
+//! | a delivered version that another owner has replaced | the hub's value returns |
 //! | a version from a backup | the later one wins, by the clocks of both stores |
 //! | any other value or tombstone | it is pushed |
 //!
 //! Clocks decide only where the hub has no receipts. While a node of the edge is away, keys that are later at the hub wait:
 //! that node may have pushed them.
 
-use kvs_types::UnixMillis;
+use kvs_types::{Timestamp, UnixMillis};
 
 use super::{Host, Local, Mirror};
 use crate::is_within;
@@ -39,6 +40,7 @@ impl<H: Host> Mirror<H> {
             || self.state.takeover.is_blind(local)
             || self.state.pushes.forks.iter().any(|fork| fork.concerns(local))
             || self.is_returned(at, local)
+            || self.is_delivered(at, local)
             || self.is_restored(local)
             || self.may_be_outdated(local)
     }
@@ -47,22 +49,27 @@ impl<H: Host> Mirror<H> {
         let in_sync =
             |verdict| if self.host.is_in_sync() { verdict } else { Verdict::Wait(NOT_IN_SYNC) };
         let (pushes, is_hub_later) = (&self.state.pushes, hub.written >= local.entry.written);
-        let is_returned = self.is_returned(at, local);
+        let (since, is_returned) = (self.since(at, &hub.key), self.is_returned(at, local));
+        // A client that found a deleted key absent was right, but a value from before the join is outdated.
+        let is_at_hub = hub.content.is_some() || hub.written.is_some() && local.timestamp < since;
         if local.entry.content == hub.content {
             Verdict::Equal
         } else if self.is_unknown(at, local) {
             let is_revived =
                 self.is_copied(at) && pushes.forks.is_empty() && hub.written < pushes.hub_went_back;
             in_sync(if is_revived { Verdict::Push } else { Verdict::Return })
-        } else if self.state.takeover.is_blind(local) && hub.content.is_some() {
+        } else if self.state.takeover.is_blind(local) && is_at_hub {
             in_sync(Verdict::Return)
-        } else if pushes.forks.iter().any(|fork| fork.has_replaced(local, hub, is_returned)) {
+        } else if pushes.forks.iter().any(|fork| fork.has_replaced(local, hub, since, is_returned))
+        {
             in_sync(if self.has_clone && !is_returned {
                 Verdict::Wait(CONTESTED)
             } else {
                 Verdict::Return
             })
-        } else if is_hub_later && (self.is_restored(local) || self.may_be_outdated(local)) {
+        } else if hub.is_foreign && self.is_delivered(at, local)
+            || is_hub_later && (self.is_restored(local) || self.may_be_outdated(local))
+        {
             in_sync(Verdict::Return)
         } else {
             Verdict::Push
@@ -71,16 +78,28 @@ impl<H: Host> Mirror<H> {
 
     /// Whether no client has written the key while the edge owned it, as far as the edge knows.
     fn is_unknown(&self, at: usize, Local { entry, .. }: &Local) -> bool {
-        let narrower = self.state.widened.iter().filter(|(at, _)| is_within(&entry.key, at));
-        let earlier = narrower.map(|(_, since)| *since).min();
-        let since = earlier.unwrap_or(self.state.status.prefixes[at].since);
-        let is_copy = earlier.is_none() && !self.is_copied(at) && self.state.is_copy(entry);
-        is_copy || entry.content.is_none() && entry.written < Some(UnixMillis(since))
+        let is_widened =
+            self.state.widened.iter().any(|(narrower, _)| is_within(&entry.key, narrower));
+        let is_copy = !is_widened && !self.is_copied(at) && self.state.is_copy(entry);
+        is_copy
+            || entry.content.is_none() && entry.written < Some(self.since(at, &entry.key).millis())
+    }
+
+    /// Since when a key is pushed.
+    fn since(&self, at: usize, key: &str) -> Timestamp {
+        let narrower = self.state.widened.iter().filter(|(narrower, _)| is_within(key, narrower));
+        let since =
+            narrower.map(|(_, since)| *since).fold(self.state.status.prefixes[at].since, u64::min);
+        Timestamp::at(UnixMillis(since))
+    }
+
+    fn is_delivered(&self, at: usize, local: &Local) -> bool {
+        local.timestamp.max(self.since(at, &local.entry.key)) <= self.state.delivered_up_to
     }
 
     /// A value that came from the hub is no new write, although its timestamp is.
     fn is_returned(&self, at: usize, local: &Local) -> bool {
-        local.lacks_lineage && local.timestamp.millis().0 >= self.state.status.prefixes[at].since
+        local.lacks_lineage && local.timestamp >= self.since(at, &local.entry.key)
     }
 
     fn is_copied(&self, at: usize) -> bool {

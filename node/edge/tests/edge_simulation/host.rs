@@ -122,7 +122,7 @@ impl SimulatedHost {
                 return;
             }
             Incoming::Returned(entry, _) => entry,
-            Incoming::Evicted(key, _) => Entry { key, content: None, written: None },
+            Incoming::Evicted(key, _) => Entry { key, ..Entry::default() },
             Incoming::Pulled(entry) => {
                 let edge = &mut world.edges[self.edge];
                 if let Some(time) = entry
@@ -276,6 +276,10 @@ impl Host for SimulatedHost {
             .nodes
             .iter()
             .all(|node| covers(self.seen(), node.seen))
+    }
+
+    fn has_pusher(&self, _: &str) -> bool {
+        false
     }
 
     async fn report(&mut self, _: &State) -> Result<Report, Fault> {

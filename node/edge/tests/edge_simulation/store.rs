@@ -148,6 +148,7 @@ impl Node {
             key: key.to_owned(),
             content,
             written: version.map(|version| UnixMillis(version.stamp)),
+            is_foreign: false,
         }
     }
 

@@ -146,7 +146,8 @@ impl Restore {
         output::line(
             "tokens that were revoked and users that were deleted since the backup are valid again: \
              delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
-             all clients then need new tokens, while edges log in again by themselves; if \
+             all clients then need new tokens, and so do edges that were invited after the backup; other edges \
+             log in again by themselves, but if \
              `kvs edge list --release 0.2` shows any, which cannot, revoke single tokens instead",
         )
     }

@@ -75,7 +75,7 @@ impl Invite {
         let lacks_address =
             || Failure::usage("give the address at which the edge reaches this store, with --hub");
         // Without prefixes, nothing changes for the edge, and the hub may have its addresses.
-        if members.iter().any(is_unspecified) && invitation.grant.prefixes().next().is_some() {
+        if members.iter().any(is_unspecified) && !invitation.defers_prefixes {
             return Err(lacks_address());
         }
         let InvitedEdge { token, tls, issued } = client
@@ -98,7 +98,8 @@ impl Invite {
         let grant =
             Grant { pull: prefixes(&self.pull), push: prefixes(&self.push), shared: self.shared };
         let grant = grant.named(&self.name);
-        if grant.prefixes().next().is_some() {
+        let defers_prefixes = grant.prefixes().next().is_none();
+        if !defers_prefixes {
             grant.check().map_err(|error| Failure::usage(error.to_string()))?;
         }
         let hub = if self.hub.is_empty() { &self.remote.urls(environment)? } else { &self.hub };
@@ -108,6 +109,7 @@ impl Invite {
             ca: authorities(self.hub_ca.as_deref(), &self.remote, environment)?,
             ca_file: self.edge_ca_file.clone(),
             url_file: self.edge_url_file.clone(),
+            defers_prefixes,
             grant,
             token_file: self.edge_token_file.clone(),
             ..Invitation::default()

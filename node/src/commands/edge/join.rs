@@ -55,6 +55,10 @@ pub(super) struct Join {
     #[arg(long)]
     name: Option<String>,
 
+    /// Apply the prefixes of an invitation even if that uploads local keys or leaves writes unsent
+    #[arg(long)]
+    force: bool,
+
     /// Keep the default sizes of the caches, for an edge with much data or many clients
     #[arg(long)]
     keep_caches: bool,
@@ -68,7 +72,8 @@ impl Join {
         } else {
             load_invitation(&self.file)
         };
-        let invitation = invitation.map_err(Failure::new)?;
+        let mut invitation = invitation.map_err(Failure::new)?;
+        invitation.defers_prefixes &= !self.force;
         let node = OwnNode::find_or_create(self.config.as_deref(), environment, Vec::new())?;
         let client = node.client()?;
         let invitation = self.named(invitation, &node, client.as_ref()).await?;
@@ -198,8 +203,9 @@ async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> C
         let is_mirrored = status.name == invitation.name && status.invitation == invitation.stamp();
         let is_settled =
             status.prefixes.iter().all(|at| at.state == CopyState::Copied || at.error.is_some());
-        let has_cause =
-            !status.refused.is_empty() || status.prefixes.iter().any(|at| at.error.is_some());
+        let has_cause = status.is_change_held
+            || !status.refused.is_empty()
+            || status.prefixes.iter().any(|at| at.error.is_some());
         // At first, the node shows the errors from before its restart.
         let has_failed = has_cause && status.last_contact > Some(began);
         if is_mirrored && is_settled && (status.error.is_none() || has_failed) {

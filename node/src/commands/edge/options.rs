@@ -47,7 +47,7 @@ pub(super) fn read_ca(authorities: Authorities<'_>) -> Result<String, Failure> {
         return Err(failed("it has a private key, which edges must not get"));
     }
     if Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default().is_empty() {
-        return Err(failed("it has no certificate in PEM"));
+        return Err(failed("it has no certificate in PEM, or one that is incomplete"));
     }
     Ok(pem)
 }

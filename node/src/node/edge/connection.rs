@@ -346,6 +346,16 @@ fn advice(cause: &str, invitation: &Invitation, is_on_trial: bool) -> Option<Str
         Some(format!("if the hub uses TLS, {}", address("its address with https://")))
     } else if has(&["InvalidContentType"]) {
         Some(format!("if the hub does not use TLS, {}", address("its address with http://")))
+    } else if has(&["cannot connect"]) {
+        let own =
+            if invitation.hub[0].starts_with("https:") { "HTTPS_PROXY" } else { "HTTP_PROXY" };
+        let mut names =
+            [own, "ALL_PROXY"].into_iter().flat_map(|name| [name.to_owned(), name.to_lowercase()]);
+        let set =
+            names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))?;
+        Some(format!(
+            "also check the proxy in {set}, which the edge uses unless NO_PROXY names the hub"
+        ))
     } else {
         None
     }

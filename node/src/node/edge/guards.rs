@@ -16,6 +16,10 @@ pub enum OwnedElsewhere {
     Hub { prefix: String, hub: String },
     #[error("{prefix} is pushed by the edge {edge}; change it there")]
     Edge { prefix: String, edge: Name },
+    #[error(
+        "{prefix} is pushed by the edge {edge} until that has sent its last writes; to give those up, run `kvs edge invite {edge}` with its other prefixes"
+    )]
+    Draining { prefix: String, edge: Name },
 }
 
 /// Missing configuration must not look like empty configuration.
@@ -48,9 +52,13 @@ impl Node {
             for user in known.pushers.get(prefix).into_iter().flatten() {
                 let directory = self.database.authenticator().directory();
                 if let Some(user) = directory.user_by_id(*user, self.database.now()) {
-                    return Err(OwnedElsewhere::Edge {
-                        prefix: prefix.to_owned(),
-                        edge: user.name.clone(),
+                    let is_granted =
+                        known.terms.get(&user.id).is_some_and(|terms| terms.grants_push(prefix));
+                    let (prefix, edge) = (prefix.to_owned(), user.name.clone());
+                    return Err(if is_granted {
+                        OwnedElsewhere::Edge { prefix, edge }
+                    } else {
+                        OwnedElsewhere::Draining { prefix, edge }
                     });
                 }
             }

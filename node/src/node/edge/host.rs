@@ -100,9 +100,7 @@ impl MirrorHost {
         let (entry, expected) = match copy {
             Incoming::Pulled(entry) => (entry, None),
             Incoming::Returned(entry, version) => (entry, Some(version)),
-            Incoming::Evicted(key, version) => {
-                (Entry { key, content: None, written: None }, Some(version))
-            }
+            Incoming::Evicted(key, version) => (Entry { key, ..Entry::default() }, Some(version)),
         };
         let (key, settings) =
             (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
@@ -295,6 +293,16 @@ impl Host for MirrorHost {
                 && coverage.impaired.is_empty()
                 && coverage.site_members.iter().all(|node| coverage.confirming.contains(node))
         })
+    }
+
+    fn has_pusher(&self, prefix: &str) -> bool {
+        let database = &self.node.database;
+        let Some(known) = database.edges().read() else { return false };
+        let pushers = known.pushers.iter().filter(|(pushed, _)| kvs_edge::overlap(pushed, prefix));
+        let directory = database.authenticator().directory();
+        pushers
+            .flat_map(|(_, users)| users)
+            .any(|user| directory.user_by_id(*user, database.now()).is_some())
     }
 
     async fn report(&mut self, state: &State) -> Result<Report, Fault> {

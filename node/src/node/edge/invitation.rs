@@ -9,6 +9,7 @@ use kvs_edge::invitation::{Invitation, MAX_BYTES, derive_secret};
 use kvs_system::text;
 use reqwest::Url;
 
+use crate::auth::jwt::Unverified;
 use crate::database::node_name;
 use crate::node::Node;
 
@@ -43,6 +44,14 @@ impl Node {
                 [key.bytes(), salt.as_bytes(), invitation.name.as_bytes()].concat()
             });
             invitation.secret = Some(derive_secret(&material));
+        }
+        if invitation.revision == 0 {
+            // Release 0.2 writes none. Revisions follow the time, so the date of the token does as well.
+            let lifetime = invitation
+                .token
+                .as_ref()
+                .and_then(|token| Unverified::parse(token).ok()?.lifetime());
+            invitation.revision = lifetime.map_or(0, |(issued, _)| issued.0);
         }
         Ok(self.database.edges().routes().apply(invitation))
     }

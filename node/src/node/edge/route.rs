@@ -36,11 +36,18 @@ pub(super) async fn follow(node: &Node, invitation: &Invitation) -> ! {
             continue;
         }
         let moved = invitation.clone().with_route(route);
-        let result = HubConnection::test(&moved, &own, true).await;
+        let result = HubConnection::test(&only_added(&moved, invitation), &own, true).await;
         (delay, waited) = ((delay * 2).clamp(CHECK_INTERVAL, REPORT_INTERVAL), Duration::ZERO);
         // A failure to save is the mirror's too, which reports it.
         let _ = change(node, |routes| note_result(routes, &moved, tried, result)).await;
     }
+}
+
+/// An address that stays proves nothing about those that are added.
+fn only_added(moved: &Invitation, old: &Invitation) -> Invitation {
+    let added: Vec<String> =
+        moved.hub.iter().filter(|url| !old.hub.contains(url)).cloned().collect();
+    moved.clone().with_route(&Route { hub: added, ca: None })
 }
 
 fn note_result(routes: &mut Routes, moved: &Invitation, revision: u64, result: Result<(), Fault>) {
@@ -50,7 +57,8 @@ fn note_result(routes: &mut Routes, moved: &Invitation, revision: u64, result: R
     let route = Route { hub: moved.hub.clone(), ca: Some(moved.ca.clone().unwrap_or_default()) };
     match result {
         Ok(()) => {
-            *routes = Routes { working: Some((route, revision)), assigned: None, problem: None }
+            (routes.working, routes.assigned, routes.problem) =
+                (Some((route, revision)), None, None);
         }
         Err(fault) => {
             let problem =

@@ -207,6 +207,9 @@ async fn take_over(
     mut own: Box<OwnMirror>,
 ) -> Result<Mirror<MirrorHost>, Fault> {
     let mut host = MirrorHost::new(node.clone(), run, invitation, &own)?;
+    if node.database.edges().has_left() {
+        own.state.note_has_left();
+    }
     let since = host.separate().await?;
     match recovery::find_copies(node, &own.state, invitation.grant.shared).await {
         Some(found) => own.state.recover(found, invitation, since),

@@ -119,6 +119,9 @@ impl<'a> InvitedCaller<'a> {
         if let Some(version) = &newest {
             self.context.session.show(version);
         }
-        Ok(mirrored::entry(key, newest.as_ref(), database.safe_time())?)
+        let lineage = newest.as_ref().and_then(|version| version.lineage);
+        let is_foreign =
+            lineage.is_some_and(|it| it.author != Some(self.user)) && self.pushes(key.as_str());
+        Ok(Entry { is_foreign, ..mirrored::entry(key, newest.as_ref(), database.safe_time())? })
     }
 }

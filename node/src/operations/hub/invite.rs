@@ -19,10 +19,12 @@ pub(crate) async fn invite(
 ) -> Result<InvitedEdge, Error> {
     let (NewEdge { pull, push, shared, route }, database) = (new, context.database());
     let _turn = database.edges().turn_of_administrators().await;
-    let existing = terms::user(context, &name)
+    let (user, keeps_prefixes) = (terms::user(context, &name), pull.is_empty() && push.is_empty());
+    let existing = user
+        .as_ref()
         .and_then(|user| known(context, |known| Some(Terms::clone(known.terms.get(&user.id)?))));
     let mut terms = existing.unwrap_or_default();
-    if !pull.is_empty() || !push.is_empty() {
+    if !keeps_prefixes {
         (terms.grant, terms.draining) = (Grant { pull, push, shared }, Vec::new());
     }
     terms.grant.check().map_err(invalid)?;
@@ -31,7 +33,9 @@ pub(crate) async fn invite(
     terms::check_owners(context, &[(&name, &terms.grant)])?;
 
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
-    let user = admin.invite_edge(name.clone(), terms::scopes(&terms.grant)?).await?;
+    let kept = user.filter(|_| keeps_prefixes).map(|user| user.scopes);
+    let user =
+        admin.invite_edge(name.clone(), kept.unwrap_or(terms::scopes(&terms.grant)?)).await?;
     let (created, secret) =
         (AccountAdmin::edge_token(&context.node, name).await?, terms::new_secret());
     terms::revise(context, &mut terms, user.id);

@@ -2,6 +2,10 @@
 //!
 //! Two secrets of an edge are valid: that of its newest invitation, and the one that it has reported to use.
 
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
 use kvs_core::account::{Name, Revoked, User};
 use kvs_edge::invitation::hash_secret;
 use kvs_edge::message::{LoggedIn, Login};
@@ -10,11 +14,42 @@ use super::terms::{self, invalid, known};
 use super::{InvitedCaller, enrolment};
 use crate::database::edges::EdgeRecord;
 use crate::database::edges::terms::Secret;
-use crate::node::accounts::{AccountAdmin, EDGE_TOKEN_LIFETIME, has_edge_token};
+use crate::node::accounts::{AccountAdmin, CreatedToken, EDGE_TOKEN_LIFETIME, has_edge_token};
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
 
-pub(crate) async fn log_in(context: &Context, login: Login) -> Result<LoggedIn, Error> {
+const REUSE_FOR: Duration = Duration::from_hours(10 * 24);
+
+/// The token of each edge's last login at this node. Every node keeps the record of a token for a year, so an edge that
+/// logs in again and again gets the same one.
+#[derive(Debug, Default)]
+pub(crate) struct Logins(Mutex<HashMap<Name, CreatedToken>>);
+
+impl Logins {
+    async fn token(&self, context: &Context, name: Name) -> Result<String, Error> {
+        let (database, tokens) =
+            (context.database(), || self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let is_usable = |last: &&CreatedToken| {
+            database.now().since(last.record.issued_at.millis()) < REUSE_FOR
+                && database.authenticator().authenticate(&last.token, database.now()).is_ok()
+        };
+        if let Some(last) = tokens().get(&name).filter(is_usable) {
+            return Ok(last.token.clone());
+        }
+        let created = AccountAdmin::edge_token(&context.node, name.clone()).await?;
+        let token = created.token.clone();
+        // This caches it, so that the refused tokens of other edges at the same address do not hold it up.
+        let _ = database.authenticator().authenticate(&token, database.now());
+        tokens().insert(name, created);
+        Ok(token)
+    }
+}
+
+pub(crate) async fn log_in(
+    context: &Context,
+    login: Login,
+    logins: &Logins,
+) -> Result<LoggedIn, Error> {
     if !context.node.is_synced() {
         return Err(Error::Syncing);
     }
@@ -30,10 +65,7 @@ pub(crate) async fn log_in(context: &Context, login: Login) -> Result<LoggedIn, 
     if hash.is_none() {
         return Ok(LoggedIn { token: None });
     }
-    let token = AccountAdmin::edge_token(&context.node, name).await?.token;
-    // This caches it, so that the refused tokens of other edges at the same address do not hold it up.
-    let _ = context.database().authenticator().authenticate(&token, context.database().now());
-    Ok(LoggedIn { token: Some(token) })
+    Ok(LoggedIn { token: Some(logins.token(context, name).await?) })
 }
 
 /// A secret expires as a token does, counted from the edge's last report if the edge uses it.
@@ -52,14 +84,17 @@ fn is_valid(context: &Context, user: &User, hash: &str) -> Option<bool> {
     Some(!is_revoked && now.since(last_used) < EDGE_TOKEN_LIFETIME)
 }
 
-/// Notes the secret that an edge uses. One that the hub has not issued counts only if it is the edge's first, so that a
-/// stolen token does not become a secret.
+/// Notes the secret that an edge uses. Only that of a later invitation replaces the first, so a stolen token does not become
+/// a secret. If release 0.2 has written the invitation, the edge has derived its secret, and the token identifies it.
 pub(super) fn register(edge: &InvitedCaller<'_>, hash: &str) -> Option<EdgeRecord> {
     let caller = edge.context.caller.authenticated().filter(|user| has_edge_token(user))?;
     let in_use = known(edge.context, |known| known.secrets.get(&edge.user).cloned());
     let (token, created) = (Some(caller.claims.jti), edge.context.database().now());
-    let first = in_use.is_none().then(|| Secret { hash: hash.to_owned(), token, created });
-    let issued = edge.terms.secrets.iter().find(|secret| secret.hash == hash).cloned();
-    let secret = issued.or(first).filter(|secret| Some(secret) != in_use.as_ref())?;
+    let is_in_use =
+        |secret: &Secret| in_use.as_ref().is_some_and(|used| used.token == secret.token);
+    let later = edge.terms.secrets.rsplit(is_in_use).next()?;
+    let issued = later.iter().find(|secret| secret.hash == hash || secret.token == token);
+    let token = issued.map(|secret| secret.token).or(in_use.is_none().then_some(token))?;
+    let secret = Secret { hash: hash.to_owned(), token, created };
     Some(EdgeRecord::Secret(edge.user, secret))
 }

@@ -7,7 +7,10 @@ use kvs_edge::fleet::{Issued, Owners, Route};
 use kvs_edge::invitation::{Grant, MAX_BYTES, derive_secret};
 use kvs_edge::message::Range;
 use kvs_edge::overlap;
-use reqwest::{Certificate, Url};
+use reqwest::Url;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 
 use crate::database::edges::terms::Terms;
 use crate::database::edges::{EdgeRecord, KnownEdges};
@@ -74,12 +77,21 @@ pub(super) fn check_route(route: &Route) -> Result<(), Error> {
         )));
     }
     let Some(pem) = route.ca.as_ref().filter(|pem| !pem.is_empty()) else { return Ok(()) };
-    let is_usable = pem.len() <= MAX_BYTES
-        && !pem.contains("PRIVATE KEY")
-        && Certificate::from_pem_bundle(pem.as_bytes()).is_ok_and(|all| !all.is_empty());
-    let expected =
-        "the authorities must be at most 1 MiB of certificates in PEM, without a private key";
-    if is_usable { Ok(()) } else { Err(invalid(expected)) }
+    if pem.len() > MAX_BYTES || pem.contains("PRIVATE KEY") {
+        return Err(invalid(
+            "the authorities must be at most 1 MiB of certificates, without a private key",
+        ));
+    }
+    // Readers of PEM skip what they do not know, and edges would lack that authority only once it is needed.
+    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
+    let (usable, _) = RootCertStore::empty().add_parsable_certificates(certificates);
+    let given = pem.matches("CERTIFICATE-----").count().div_ceil(2).max(1);
+    if usable < given {
+        return Err(invalid(format!(
+            "only {usable} of {given} authorities can be read; write each with `openssl x509`, and join those files"
+        )));
+    }
+    Ok(())
 }
 
 /// Call it before terms refer to the authorities of this route.

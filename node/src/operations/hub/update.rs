@@ -90,16 +90,17 @@ async fn save(context: &Context, plans: &[&Plan]) -> Result<(), Error> {
 
 impl Plan {
     fn apply(&mut self, context: &Context, update: &EdgeUpdate) -> Result<(), Error> {
-        let (name, old) = (self.user.name.as_str(), self.terms.grant.clone());
+        let (name, old) = (&self.user.name.to_string(), self.terms.grant.clone());
         let admin = AccountAdmin::for_caller(&context.node, &context.caller);
         let refused = |error| invalid(format!("{name}: {error}; nothing was changed"));
         if self.enrolment.is_some() {
-            self.terms.grant = update.apply(NAME_PLACEHOLDER, old.clone());
+            self.terms.grant = update.apply(NAME_PLACEHOLDER, old.clone()).map_err(refused)?;
             self.terms.grant.check_template().map_err(refused)?;
             admin.check_manages_edge(None, &widest_scopes(&old)?)?;
             admin.check_manages_edge(None, &widest_scopes(&self.terms.grant)?)?;
         } else {
-            self.terms.set_grant(update.apply(name, old.clone()));
+            self.terms.set_grant(update.apply(name, old.clone()).map_err(refused)?);
+            self.end_blocked_pushes(context, &old);
             self.terms.grant.check().map_err(refused)?;
             admin.check_manages_edge(Some(&self.user), &terms::scopes(&self.terms.grant)?)?;
             self.scopes = (old != self.terms.grant).then(|| self.new_scopes(&old)).transpose()?;
@@ -115,6 +116,16 @@ impl Plan {
         self.changes = old.changes_to(&self.terms.grant);
         self.changes.extend(self.terms.set_route(&update.route));
         Ok(())
+    }
+
+    /// Draining needs no scopes, and must not reopen a prefix whose scopes a person has removed.
+    fn end_blocked_pushes(&mut self, context: &Context, old: &Grant) {
+        let held = context.database().authenticator().directory().scopes_of(&self.user);
+        let is_open = |prefix: &String| {
+            let needed = terms::scopes(&Grant { push: vec![prefix.clone()], ..Grant::default() });
+            needed.is_ok_and(|needed| needed.iter().all(|scope| held.covers(scope)))
+        };
+        self.terms.draining.retain(|prefix| !old.push.contains(prefix) || is_open(prefix));
     }
 
     /// Whether the edge has a revision that the hub does not know, or other addresses.

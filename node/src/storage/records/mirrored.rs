@@ -114,6 +114,7 @@ pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Ent
         key: key.to_string(),
         content,
         written: newest.map(|version| version.timestamp.millis()),
+        is_foreign: false,
     })
 }
 

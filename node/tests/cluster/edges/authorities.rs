@@ -67,3 +67,16 @@ async fn an_edge_follows_the_authority_and_the_address_in_the_files_that_its_inv
     hub.put("catalog/a", "3").await;
     edge.wait_for_value("catalog/a", "3").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_announced_authority_is_skipped_silently() {
+    let hub = Hub::start("").await;
+    hub.invite("shop --pull catalog");
+    let [old, new] = [(); 2].map(|()| new_authority(&hub).0.replace('\u{feff}', ""));
+    let path = hub.site.path("both.pem");
+    let update = format!("edge update shop --hub-ca {}", text(&path));
+    fs::write(&path, old.clone() + &new.replace("CERTIFICATE", "TRUSTED CERTIFICATE")).unwrap();
+    assert!(hub.refusal(&update).contains("only 1 of 2"));
+    fs::write(&path, old.trim_end().to_owned() + &new.replace('\n', "\n  ")).unwrap();
+    assert!(hub.run(&update).contains("new authorities"));
+}

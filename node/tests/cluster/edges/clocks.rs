@@ -85,6 +85,7 @@ async fn a_clock_that_is_ahead_ends_no_lease_at_the_other_store() {
 #[ignore = "needs faketime"]
 fn the_program_starts_with_a_library_that_fakes_its_clock() {
     let mut faked = std::process::Command::new("faketime");
-    let output = faked.args(["-m", "-f", "-1h", crate::support::KVS, "--version"]).output().unwrap();
+    let output =
+        faked.args(["-m", "-f", "-1h", crate::support::KVS, "--version"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }

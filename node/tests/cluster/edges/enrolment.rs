@@ -54,6 +54,9 @@ async fn a_file_enrols_only_free_names_of_its_pattern_and_only_within_its_limits
     hub.run("token rotate-key --revoke-old");
     hub.put("catalog/a", "1").await;
     first.wait_for_value("catalog/a", "1").await;
+    // The newer file lacks this prefix.
+    first.put("logs/shop-1/a", "2").await;
+    until_value(&hub.root, "logs/shop-1/a", Some("2")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -252,3 +252,51 @@ async fn an_edge_outlasts_revoked_keys_but_not_a_revoked_invitation() {
     hub.invite("shop");
     until_mirrored(&edge.client()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_defaults_that_a_spare_had_before_it_joined_reset_no_key() {
+    let hub = Hub::start("").await;
+    hub.shop("").await.1.kill();
+    let home = hub.site.home(3, "");
+    let spare = home.start_ready().await;
+    spare.put("state/a", "0").await;
+    spare.stop().await;
+    let spare = start_edge(&home.with_settings(&hub.invite("shop"))).await;
+    assert_eq!(spare.text("state/a").await.unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_that_has_left_and_joins_again_offline_keeps_its_writes() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    edge.stop().await;
+    let edge = home.without_setting("edge_file").start_ready().await;
+    home.without_setting("edge_file").run(["edge", "leave", "--yes"]);
+    edge.stop().await;
+    hub.proxy.cut();
+    let edge = home.start_ready().await;
+    edge.put("state/a", "2").await;
+    hub.proxy.repair();
+    until_value(&hub.root, "state/a", Some("2")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_secret_of_an_earlier_invitation_ends_for_good_and_logins_share_a_token() {
+    let hub = Hub::start("").await;
+    let mut edges = Vec::new();
+    let files = [2, 3].map(|number| {
+        let path = hub.site.path(&format!("{number}.edge"));
+        fs::write(&path, hub.run("edge invite cache --shared --pull catalog")).unwrap();
+        format!("edge_file: {}\n", path.display())
+    });
+    for (number, file) in [(2, &files[1]), (3, &files[0])] {
+        edges.push(start_edge(&hub.site.home(number, file)).await);
+    }
+    hub.run("token rotate-key --revoke-old");
+    until_error(&edges[1], "invite the edge again").await;
+    hub.put("catalog/a", "1").await;
+    edges[0].wait_for_value("catalog/a", "1").await;
+    let tokens = hub.root.tokens(Some("cache")).await.unwrap().len();
+    let _third = start_edge(&hub.site.home(4, &files[1])).await;
+    assert_eq!(hub.root.tokens(Some("cache")).await.unwrap().len(), tokens);
+}

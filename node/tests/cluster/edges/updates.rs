@@ -1,8 +1,9 @@
 //! The hub changes the prefixes, groups and addresses of its edges, and nobody touches their files.
 
+use kvs_client::UserPatch;
 use kvs_load::proxy::{Line, Proxy};
 
-use super::{Hub, start_edge, until_error, until_mirrored, until_status, until_value};
+use super::{AUTH, Hub, start_edge, until_error, until_mirrored, until_status, until_value};
 use crate::support::{json, problem, wait};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,6 +49,8 @@ async fn an_update_that_is_invalid_for_one_edge_changes_none() {
         ("* --add-push logs", "the edge a pushes logs"),
         ("* --add-pull state", "b: the prefixes state and state overlap"),
         ("* --remove state", "b: an edge needs 1 to 20"),
+        ("a --remove catalog/eu", "the mirrored prefix is catalog"),
+        ("a --add-push logs/{Name}", "the only placeholder"),
         ("c* --add-pull x", "no edge matches"),
     ] {
         let refusal = hub.refusal(&format!("edge update {options}"));
@@ -69,7 +72,7 @@ async fn local_keys_are_neither_deleted_nor_uploaded_until_the_edge_joins_again(
     assert_eq!(hub.root.get("private/a").await.unwrap_err().status(), Some(404));
     hub.until_listed(|edge| edge.state == "failing" && edge.is_outdated).await;
 
-    hub.invite("shop");
+    hub.invite("shop --pull catalog --pull promo --push state --push private");
     until_value(&hub.root, "private/a", Some("1")).await;
     until_error(&edge, "promo: it is not pulled").await;
     assert_eq!(edge.text("promo/own").await.unwrap(), "1");
@@ -105,22 +108,51 @@ async fn a_pushed_prefix_goes_to_the_hub_only_after_its_last_writes() {
 async fn writes_to_a_prefix_that_an_invitation_takes_away_stay_pending() {
     let hub = Hub::start("").await;
     let (_, edge) = hub.shop("").await;
+    until_mirrored(&edge.client()).await;
     hub.proxy.cut();
     edge.put("state/b", "2").await;
     hub.run("edge invite shop --pull catalog");
+    hub.put("state/a", "99").await;
     hub.proxy.repair();
-    let advice = "edge update shop --add-push state";
+    let advice = "edge update shop --remove state --add-push state";
     assert!(until_error(&edge, advice).await.pending_writes > 0);
     hub.run(advice);
     until_value(&hub.root, "state/b", Some("2")).await;
     until_mirrored(&edge.client()).await;
+    assert_eq!(edge.text("state/a").await.unwrap(), "99", "the hub owned it meanwhile");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scopes_that_a_person_has_removed_stay_removed() {
+    let hub = Hub::start("").await;
+    let (_, edge) = hub.shop("").await;
+    let patch = UserPatch { scopes: Some(vec!["read:catalog".to_owned()]), ..UserPatch::default() };
+    hub.root.update_user("shop", &patch).await.unwrap();
+    edge.put("state/a", "2").await;
+    hub.run("edge invite shop");
+    hub.run("edge update shop --remove state");
+    until_error(&edge, "no longer assigned").await;
+    assert_eq!(hub.run("get state/a"), "1\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_pulls_no_prefix_that_its_own_edges_push() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite("region --pull catalog")).with_settings(AUTH);
+    let _region = start_edge(&home).await;
+    home.run("edge invite till --push tills/1".split(' '));
+    hub.run("edge update region --add-pull tills");
+    hub.until_listed(|edge| {
+        edge.error.iter().any(|error| error.contains("an edge of this store pushes"))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_keeps_its_address_until_the_new_one_leads_to_its_hub() {
     let (hub, other) = tokio::join!(Hub::start(""), Hub::start(""));
     let (home, edge) = hub.shop("").await;
-    hub.run(&format!("edge update * --hub {}", other.proxy.address()));
+    hub.run(&format!("edge update * --hub {},{}", hub.proxy.address(), other.proxy.address()));
     until_error(&edge, "the new ones do not work yet").await;
     hub.put("catalog/a", "2").await;
     edge.wait_for_value("catalog/a", "2").await;

@@ -42,7 +42,7 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
 /// which a whole fleet may share.
 pub(crate) async fn log_in(call: Call) -> HandlerResult {
     call.query.finish()?;
-    json(&login::log_in(&call, json_body::read(&call)?).await?)
+    json(&login::log_in(&call, json_body::read(&call)?, &call.shared.logins).await?)
 }
 
 pub(crate) fn describe(operation: Description) -> Description {
