@@ -36,6 +36,7 @@ use self::copy::Corrections;
 pub use self::fork::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
+use self::pushes::Downtime;
 use self::report::Reported;
 use crate::message::{Changes, Request, Response};
 use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
@@ -74,8 +75,9 @@ pub struct Mirror<H> {
     refused: BTreeMap<String, String>,
     refused_retry: Backoff,
     corrections: Corrections,
-    /// Whether another store has pushed under this name while the mirror ran.
-    has_clone: bool,
+    /// The uptime at which another store last pushed under this name, while the mirror ran.
+    clone_seen: Option<Duration>,
+    downtime: Option<Downtime>,
     transition: Transition,
     retry: Backoff,
 }
@@ -110,6 +112,7 @@ impl<H: Host> Mirror<H> {
             started: host.timestamp(),
             host,
             phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
+            downtime: Downtime::before(&state),
             state,
             local_cursor: None,
             hub_cursor: None,
@@ -123,7 +126,7 @@ impl<H: Host> Mirror<H> {
             refused: BTreeMap::new(),
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
-            has_clone: false,
+            clone_seen: None,
             transition: Transition::default(),
             retry: Backoff::default(),
         }
@@ -331,6 +334,7 @@ impl<H: Host> Mirror<H> {
         fault
             .or(self.transition.problem(&status.name))
             .or(status.problem())
+            .or_else(|| self.clone_problem())
             .or(kept)
             .or(cut_off)
             .or(behind)

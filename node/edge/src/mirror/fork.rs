@@ -30,6 +30,8 @@ pub struct Journal {
     /// Those at the last push. Its receipt has replaced the evidence of them, so other nodes learn of them here.
     pub(super) forks: Vec<Fork>,
     runs: Vec<RunId>,
+    /// About when it sent the last push that has no answer, by the hub's time.
+    pub(super) unanswered: Option<UnixMillis>,
 }
 
 pub type Journals = BTreeMap<NodeId, Journal>;

@@ -6,16 +6,22 @@
 //! | is unknown, at the first contact of a run | the edge went back | the hub's later values return; writes since the start are pushed |
 //! | is unknown, later in a run | a clone runs | both keep their values, and only new writes are pushed |
 
+use std::time::Duration;
+
 use kvs_types::{Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 use super::fork::{Fork, Journals, Runs};
-use super::{Fault, Host, Mirror, unexpected};
+use super::{Fault, Host, Local, Mirror, State, unexpected};
 use crate::message::{Entry, Outcome, Push, Request, Response, Welcome};
 use crate::receipt::{PushId, Receipt, Ticket};
 use crate::status::Direction;
 
 const WENT_BACK: &str = "this edge went back to an earlier state of its disk: later values of pushed keys return from the hub";
+/// No push is on its way for longer.
+const LATE_PUSH: Duration = Duration::from_hours(1);
+/// For how long after its last push a clone is an error.
+const CLONE_WARNING: Duration = Duration::from_mins(10);
 const CLONED: &str = "a second writer, such as a clone of this edge, pushes under its name";
 
 /// What an edge knows of its pushes at the hub.
@@ -36,16 +42,56 @@ pub(super) struct Pushes {
     pub(super) hub_went_back: Option<UnixMillis>,
 }
 
+/// The time between the edge's last contact and its start, by the hub's timestamps. A delivered key that has changed then
+/// shows a fork without a receipt, which a partition of the hub or a node of release 0.2 can lose.
+#[derive(Debug)]
+pub(super) struct Downtime {
+    delivered_up_to: Timestamp,
+    from: UnixMillis,
+    until: Option<UnixMillis>,
+}
+
+impl Downtime {
+    /// `None` if the hub's value could be a late push of this store.
+    pub(super) fn before(state: &State) -> Option<Self> {
+        let from = state.pushes.agreed;
+        let is_quiet = state.journal.unanswered.is_none_or(|sent| from.since(sent) > LATE_PUSH);
+        is_quiet.then_some(Self { delivered_up_to: state.delivered_up_to, from, until: None })
+    }
+}
+
 impl<H: Host> Mirror<H> {
+    /// Whether another past of this edge, or the device before it, has replaced a delivered version.
+    pub(super) fn was_replaced_in_downtime(
+        &self,
+        local: &Local,
+        hub: &Entry,
+        is_returned: bool,
+    ) -> bool {
+        let (Some(down), Some(written)) = (&self.downtime, hub.written) else { return false };
+        let has_receipts = self.state.pushes.agreed != UnixMillis::default();
+        (is_returned || local.timestamp <= down.delivered_up_to && down.from != UnixMillis::default())
+            && down.from < written
+            && Some(written) < down.until
+            && has_receipts
+            // Another node of the edge may have pushed an outdated value.
+            && self.journals().len() == 1
+    }
+
+    pub(super) fn clone_problem(&self) -> Option<String> {
+        (self.host.uptime() < self.clone_seen? + CLONE_WARNING).then(|| CLONED.to_owned())
+    }
+
     pub(super) async fn send(&mut self, entries: Vec<Entry>) -> Result<Vec<Outcome>, Fault> {
         let (count, unsent) = (entries.len(), self.state.journal.clone());
         let journals = self.journals();
         let ticket = self.next_ticket(&journals);
         let number = ticket.as_ref().map_or(0, |ticket| ticket.id.number);
-        if ticket.is_some() {
-            self.save().await?;
-        }
-        match self.host.call(Request::Write(Push { entries, ticket })).await? {
+        self.state.journal.unanswered = Some(self.state.pushes.agreed);
+        self.save().await?;
+        let response = self.host.call(Request::Write(Push { entries, ticket })).await?;
+        self.state.journal.unanswered = unsent.unanswered;
+        match response {
             Response::Write(outcomes) if outcomes.len() == count => Ok(outcomes),
             Response::Received(outcomes, now) if outcomes.len() == count => {
                 let pushes = &mut self.state.pushes;
@@ -80,6 +126,9 @@ impl<H: Host> Mirror<H> {
 
     /// Call it before the state has the new contact.
     pub(super) fn check_receipt(&mut self, hub: &Welcome) {
+        if let Some(downtime) = &mut self.downtime {
+            downtime.until.get_or_insert(hub.received.unwrap_or(hub.time));
+        }
         let Some(now) = hub.received.filter(|_| !hub.is_replaced) else { return };
         let has_history = self.state.contact.is_some_and(|last| last.user == hub.contact.user);
         let is_copied = !self.state.has_new_pushed_prefix();
@@ -135,8 +184,8 @@ impl<H: Host> Mirror<H> {
         };
         fork.add_to(&mut state.pushes.forks);
         if is_certain {
-            self.has_clone = start.is_none();
-            state.status.note(self.host.now(), if self.has_clone { CLONED } else { WENT_BACK });
+            self.clone_seen = start.is_none().then(|| self.host.uptime());
+            state.status.note(self.host.now(), if start.is_none() { CLONED } else { WENT_BACK });
         }
     }
 

@@ -147,10 +147,10 @@ impl<H: Host> Mirror<H> {
             && prefixes.all(|(at, phase)| at.direction == Direction::Push || phase.is_compared())
     }
 
-    /// `None` while the hub would only repeat that it has another assignment, or if it has none.
+    /// `None` while the hub would only repeat that it has another assignment. A node of release 0.2 ignores it.
     pub(super) fn stamp_to_watch(&self) -> Option<u32> {
         let reported = self.reported.as_ref()?;
-        (reported.at.is_some() && !reported.is_reassigned).then_some(self.state.grants.stamp)
+        (!reported.is_reassigned).then_some(self.state.grants.stamp)
     }
 
     pub(super) fn ask_for_assignment(&mut self) {

@@ -39,9 +39,10 @@ impl Takeover {
 
     /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
     pub(super) fn is_blind(&self, local: &Local) -> bool {
-        self.mistaken.iter().any(|(prefix, period)| {
-            is_within(&local.entry.key, prefix) && period.contains(&local.timestamp)
-        })
+        local.version.is_some()
+            && self.mistaken.iter().any(|(prefix, period)| {
+                is_within(&local.entry.key, prefix) && period.contains(&local.timestamp)
+            })
     }
 }
 

@@ -6,7 +6,7 @@
 //! | nothing, or a tombstone or copy from before it pushed the prefix | the hub's value returns, since the edge may be an empty replacement |
 //! | a version that a client wrote without seeing the hub's value (`spare.rs`) | the hub's value returns |
 //! | a version that an unknown push has replaced (`pushes.rs`) | the hub's value returns; beside a clone, both keep theirs |
-//! | a delivered version that another owner has replaced | the hub's value returns |
+//! | a delivered version that was replaced by another owner, or while the edge was down | the hub's value returns |
 //! | a version from a backup | the later one wins, by the clocks of both stores |
 //! | any other value or tombstone | it is pushed |
 //!
@@ -55,19 +55,18 @@ impl<H: Host> Mirror<H> {
         if local.entry.content == hub.content {
             Verdict::Equal
         } else if self.is_unknown(at, local) {
-            let is_revived =
-                self.is_copied(at) && pushes.forks.is_empty() && hub.written < pushes.hub_went_back;
-            in_sync(if is_revived { Verdict::Push } else { Verdict::Return })
+            in_sync(if self.is_revived(at, hub) { Verdict::Push } else { Verdict::Return })
         } else if self.state.takeover.is_blind(local) && is_at_hub {
             in_sync(Verdict::Return)
         } else if pushes.forks.iter().any(|fork| fork.has_replaced(local, hub, since, is_returned))
         {
-            in_sync(if self.has_clone && !is_returned {
+            in_sync(if self.clone_seen.is_some() && !is_returned {
                 Verdict::Wait(CONTESTED)
             } else {
                 Verdict::Return
             })
-        } else if hub.is_foreign && self.is_delivered(at, local)
+        } else if (hub.is_foreign || self.was_replaced_in_downtime(local, hub, is_returned))
+            && self.is_delivered(at, local)
             || is_hub_later && (self.is_restored(local) || self.may_be_outdated(local))
         {
             in_sync(Verdict::Return)
@@ -83,6 +82,16 @@ impl<H: Host> Mirror<H> {
         let is_copy = !is_widened && !self.is_copied(at) && self.state.is_copy(entry);
         is_copy
             || entry.content.is_none() && entry.written < Some(self.since(at, &entry.key).millis())
+    }
+
+    /// Whether the edge has had and deleted a key that only the hub has. It may never have seen what others wrote there.
+    fn is_revived(&self, at: usize, hub: &Entry) -> bool {
+        let (pushes, joined) =
+            (&self.state.pushes, self.state.contact.map(|contact| contact.joined));
+        let was_seen = self.is_copied(at)
+            && pushes.forks.is_empty()
+            && (!hub.is_foreign || hub.written < joined);
+        was_seen && hub.written < pushes.hub_went_back
     }
 
     /// Since when a key is pushed.

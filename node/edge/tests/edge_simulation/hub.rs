@@ -26,7 +26,8 @@ impl World {
         Ok(match request {
             Request::Report(report) => Response::Report(self.welcome(at, edge, report).into()),
             Request::Changes { prefixes, after, stamp: known, .. } => Response::Changes(Changes {
-                is_reassigned: known.is_some_and(|known| known != stamp(&self.edges[edge].grant())),
+                is_reassigned: !self.is_hub_old
+                    && known.is_some_and(|known| known != stamp(&self.edges[edge].grant())),
                 ..self.changes(at, prefixes, after.as_deref())?
             }),
             Request::Compare { .. } if self.is_busy => return Err(Fault::Busy),

@@ -246,3 +246,29 @@ fn a_spare_whose_invitation_is_too_old_to_know_of_a_key_does_not_reset_it() {
         world.change("shops/1/new", true);
     });
 }
+
+#[test]
+fn a_spare_or_a_snapshot_that_reaches_a_lagging_node_undoes_nothing_after_the_partition() {
+    for is_spare in [true, false] {
+        play(|simulation| {
+            let snapshot = simulation.world().edges[0].clone();
+            simulation.world().hub.nodes.truncate(1);
+            let lagging = simulation.world().hub.nodes[0].clone();
+            // The second edge would wait for its session.
+            simulation.world().edges[1].is_offline = true;
+            simulation.world().change(STOCK, true);
+            simulation.settle();
+            let ahead = std::mem::replace(&mut simulation.world().hub.nodes[0], lagging);
+            simulation.world().edges[0] =
+                if is_spare { Edge { is_spare, ..Edge::new(1, PUSHED[0]) } } else { snapshot };
+            simulation.boot(0);
+            simulation.world().change("shops/1/new", true);
+            simulation.settle();
+            // The write arrives with its old timestamp, and its receipt has lost against the later one.
+            let mut world = simulation.world();
+            let (time, mut version) = (world.tick(), ahead.versions[STOCK].clone());
+            (version.time, world.hub.nodes[0].seen[0]) = (time, time);
+            world.hub.nodes[0].versions.insert(STOCK.to_owned(), version);
+        });
+    }
+}

@@ -312,7 +312,7 @@ fn fault(error: &ClientError) -> Fault {
         (_, ErrorCode::CursorUnknown | ErrorCode::CursorMalformed) => Fault::Reset,
         (401, ErrorCode::TokenKey | ErrorCode::TokenAudience | ErrorCode::TokenExpired | ErrorCode::TokenRevoked) => {
             Fault::TokenRefused(format!(
-                "{text}; check that this is the hub of the invitation, or invite the edge again"
+                "{text}; check that this is the hub of the invitation and that its clock is right, or invite the edge again"
             ))
         }
         (401, _) => Fault::TokenRefused(text),

@@ -79,6 +79,8 @@ async fn a_restored_or_empty_edge_gets_its_last_values_back() {
         );
         assert_eq!(edge.text("state/a").await.unwrap(), "2");
         until_event(&hub, event).await;
+        let events = until_mirrored(&edge.client()).await.events;
+        assert!(events.iter().all(|event| !event.text.contains("clients wrote")), "{events:?}");
         edge.kill();
         home.wipe();
     }
