@@ -17,10 +17,15 @@ use super::with_run;
 
 /// The milliseconds for which the allocator keeps freed memory, to use it again. An idle process keeps it for longer.
 const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
-/// Without this, the allocator takes huge pages before a node can rule them out.
-const HUGE_PAGES: &str = "MIMALLOC_ALLOW_THP";
-/// How many full pages of each size a thread keeps for itself, although other threads free their content.
-const RETAINED_PAGES: &str = "MIMALLOC_PAGE_FULL_RETAIN";
+const FOR_EDGES: [(&str, &str); 4] = [
+    // Without this, the allocator takes huge pages before a node can rule them out.
+    ("MIMALLOC_ALLOW_THP", "0"),
+    // A thread keeps no full pages for itself, and any thread that frees a part of one can use it.
+    ("MIMALLOC_PAGE_FULL_RETAIN", "0"),
+    ("MIMALLOC_PAGE_RECLAIM_ON_FREE", "1"),
+    // A thread looks for its empty pages after so many slow allocations, instead of 10,000.
+    ("MIMALLOC_GENERIC_COLLECT", "100"),
+];
 /// Below this limit, memory matters more than speed.
 const SCARCE_BYTES: u64 = 1 << 30;
 /// The `block_cache` that `kvs edge join` sets.
@@ -36,7 +41,7 @@ pub fn fit_to_limit() {
     if matches!(command, Some("run" | "import" | "export"))
         && kvs_system::memory::limit().is_some_and(|limit| limit < SCARCE_BYTES)
     {
-        replace_process(&[PURGE_DELAY], None);
+        replace_process(&[], None);
     }
 }
 
@@ -46,12 +51,12 @@ pub fn fit_to_limit() {
 pub(super) fn fit_to_edge(settings: &Settings, announced_port: Option<u16>) {
     if settings.edge_file.is_some() && settings.block_cache <= SMALL_CACHE {
         let option = announced_port.map(|port| format!("--announced-port={port}").into());
-        replace_process(&[PURGE_DELAY, HUGE_PAGES, RETAINED_PAGES], option);
+        replace_process(&FOR_EDGES, option);
     }
 }
 
-/// Sets these variables to 0, unless a person or an earlier call has configured the allocator.
-fn replace_process(variables: &[&str], option: Option<OsString>) {
+/// Sets these variables and ends the delay, unless a person or an earlier call has configured the allocator.
+fn replace_process(variables: &[(&str, &str)], option: Option<OsString>) {
     /// Tokio installs its handler only once, so a second failure would leave `SIGPIPE` fatal.
     static HAS_TRIED: AtomicBool = AtomicBool::new(false);
     let arguments = with_run(env::args_os().collect());
@@ -62,7 +67,7 @@ fn replace_process(variables: &[&str], option: Option<OsString>) {
     {
         let mut process = Command::new(program);
         process.arg0(name).arg(command).args(option).args(rest);
-        let _ = process.envs(variables.iter().map(|variable| (variable, "0"))).exec();
+        let _ = process.env(PURGE_DELAY, "0").envs(variables.iter().copied()).exec();
         survive_closed_connections();
     }
 }
