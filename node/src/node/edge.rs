@@ -17,6 +17,7 @@ pub use self::connection::HubConnection;
 pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
 pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
+pub use self::route::check_route;
 use crate::node::Node;
 
 impl Node {

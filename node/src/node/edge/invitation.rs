@@ -121,10 +121,12 @@ fn authorities(pem: &str) -> Result<String, &'static str> {
 fn addresses(text: &str) -> Result<Vec<String>, &'static str> {
     let urls = text.split(|letter: char| letter == ',' || letter.is_whitespace());
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
-    let is_valid =
-        |url: &&str| Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    if urls.is_empty() || !urls.iter().all(is_valid) {
+    if urls.is_empty() || !urls.iter().all(|url| is_address(url)) {
         return Err("it must have only addresses that begin with http:// or https://");
     }
     Ok(urls.into_iter().map(str::to_owned).collect())
+}
+
+pub(super) fn is_address(url: &str) -> bool {
+    Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
 }

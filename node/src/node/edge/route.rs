@@ -6,16 +6,45 @@
 use std::time::Duration;
 
 use kvs_edge::fleet::Route;
-use kvs_edge::invitation::Invitation;
+use kvs_edge::invitation::{Invitation, MAX_BYTES};
 use kvs_edge::mirror::{Fault, LONGEST_RETRY};
 use kvs_edge::status::REPORT_INTERVAL;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use tokio::time::sleep;
 
 use super::HubConnection;
+use super::invitation::is_address;
 use crate::database::edges::{EdgeRecord, Routes};
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_ADDRESSES: usize = 100;
+
+/// Checks at the hub that an edge can use all parts of a route.
+pub fn check_route(route: &Route) -> Result<(), String> {
+    if route.hub.len() > MAX_ADDRESSES || !route.hub.iter().all(|url| is_address(url)) {
+        return Err(format!(
+            "a hub has at most {MAX_ADDRESSES} addresses, which begin with http:// or https://"
+        ));
+    }
+    let Some(pem) = route.ca.as_ref().filter(|pem| !pem.is_empty()) else { return Ok(()) };
+    if pem.len() > MAX_BYTES || pem.contains("PRIVATE KEY") {
+        return Err("the authorities must be at most 1 MiB of certificates, without a private key"
+            .to_owned());
+    }
+    // Readers of PEM skip what they do not know, and edges would miss that authority only once it is needed.
+    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
+    let (usable, _) = RootCertStore::empty().add_parsable_certificates(certificates);
+    let given = pem.matches("CERTIFICATE-----").count().div_ceil(2).max(1);
+    if usable < given {
+        return Err(format!(
+            "only {usable} of {given} authorities can be read; write each with `openssl x509`, and join those files"
+        ));
+    }
+    Ok(())
+}
 
 /// Tries each assigned route until it works. Saving it then starts a new mirror.
 pub(super) async fn follow(node: &Node, invitation: &Invitation) -> ! {

@@ -13,6 +13,7 @@ use super::terms::{self, invalid, known};
 use crate::database::edges::terms::{EnrolmentTerms, Secret, Terms};
 use crate::database::edges::{EdgeRecord, KnownEdges};
 use crate::node::accounts::{AccountAdmin, AccountError};
+use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 const OPEN: &str = "open";
@@ -36,7 +37,7 @@ pub(crate) async fn create(
     grant
         .for_device(&names.replace('*', "x"))
         .map_err(|error| invalid(format!("names: {error}")))?;
-    terms::check_route(&route)?;
+    check_route(&route).map_err(invalid)?;
     terms::check_format(context)?;
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
     admin.check_manages_edge(None, &widest_scopes(&grant)?)?;

@@ -8,6 +8,7 @@ use super::terms::{self, invalid, known};
 use crate::database::edges::EdgeRecord;
 use crate::database::edges::terms::{Secret, Terms};
 use crate::node::accounts::AccountAdmin;
+use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 /// Creates the edge, or replaces its prefixes. Unlike an update, this takes a pushed prefix away at once, which is the way
@@ -28,7 +29,7 @@ pub(crate) async fn invite(
         (terms.grant, terms.draining) = (Grant { pull, push, shared }, Vec::new());
     }
     terms.grant.check().map_err(invalid)?;
-    terms::check_route(&route)?;
+    check_route(&route).map_err(invalid)?;
     terms::check_format(context)?;
     terms::check_owners(context, &[(&name, &terms.grant)])?;
 

@@ -4,21 +4,15 @@ use kvs_core::account::{Name, User};
 use kvs_core::{Format, ScopeSet, UserId};
 use kvs_edge::digest::ScanLimit;
 use kvs_edge::fleet::{Issued, Owners, Route};
-use kvs_edge::invitation::{Grant, MAX_BYTES, derive_secret};
+use kvs_edge::invitation::{Grant, derive_secret};
 use kvs_edge::message::Range;
 use kvs_edge::overlap;
-use reqwest::Url;
-use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 
 use crate::database::edges::terms::Terms;
 use crate::database::edges::{EdgeRecord, KnownEdges};
 use crate::operations::{Context, Error};
 use crate::storage::caller::Caller;
 use crate::storage::records::mirrored::RowRange;
-
-const MAX_ADDRESSES: usize = 100;
 
 pub(super) fn invalid(error: impl std::fmt::Display) -> Error {
     Error::Content(error.to_string())
@@ -64,32 +58,6 @@ pub(super) fn check_owners(context: &Context, wanted: &[(&Name, &Grant)]) -> Res
             )));
         }
         owners.add(prefix, name.as_str());
-    }
-    Ok(())
-}
-
-pub(super) fn check_route(route: &Route) -> Result<(), Error> {
-    let is_valid =
-        |url: &str| Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    if route.hub.len() > MAX_ADDRESSES || !route.hub.iter().all(|url| is_valid(url)) {
-        return Err(invalid(format!(
-            "a hub has at most {MAX_ADDRESSES} addresses, which begin with http:// or https://"
-        )));
-    }
-    let Some(pem) = route.ca.as_ref().filter(|pem| !pem.is_empty()) else { return Ok(()) };
-    if pem.len() > MAX_BYTES || pem.contains("PRIVATE KEY") {
-        return Err(invalid(
-            "the authorities must be at most 1 MiB of certificates, without a private key",
-        ));
-    }
-    // Readers of PEM skip what they do not know, and edges would lack that authority only once it is needed.
-    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
-    let (usable, _) = RootCertStore::empty().add_parsable_certificates(certificates);
-    let given = pem.matches("CERTIFICATE-----").count().div_ceil(2).max(1);
-    if usable < given {
-        return Err(invalid(format!(
-            "only {usable} of {given} authorities can be read; write each with `openssl x509`, and join those files"
-        )));
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ use super::terms::{self, invalid, known};
 use crate::database::edges::EdgeRecord;
 use crate::database::edges::terms::{EnrolmentTerms, StoredRoute, Terms};
 use crate::node::accounts::{AccountAdmin, UserChange};
+use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 /// So many edges are changed together. Each commit wakes all edges that wait for changes.
@@ -35,7 +36,7 @@ pub(crate) async fn update(context: &Context, update: &EdgeUpdate) -> Result<Upd
             "a pattern has at most {MAX_PATTERN} bytes, and an edge at most {MAX_PREFIXES} prefixes"
         )));
     }
-    terms::check_route(&update.route)?;
+    check_route(&update.route).map_err(invalid)?;
     let _turn = context.database().edges().turn_of_administrators().await;
     let mut plans = matching(context, &update.pattern);
     for plan in &mut plans {
