@@ -315,7 +315,8 @@ fn fault(error: &ClientError) -> Fault {
                 "{text}; check that this is the hub of the invitation and that its clock is right, or invite the edge again"
             ))
         }
-        (401, _) => Fault::TokenRefused(text),
+        // No login for a damaged token: a person should learn that the disk has changed the invitation.
+        (401, ErrorCode::TokenUser | ErrorCode::TokenNotYetValid) => Fault::TokenRefused(text),
         (_, ErrorCode::HubBusy) => Fault::Busy,
         (403 | 409 | 413 | 422 | 500 | 507, _) | (_, ErrorCode::NotCopied) => Fault::Refused(text),
         _ => Fault::Unavailable(text),

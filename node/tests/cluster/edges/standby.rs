@@ -6,7 +6,7 @@ use super::{Hub, SHOP, until_error, until_mirrored, until_value};
 use crate::support::{Site, all_connected};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_damaged_credentials_loses_the_mirror_and_says_why() {
+async fn a_node_with_a_damaged_token_loses_the_mirror_and_says_why() {
     let (hub, shop) = (Hub::start("").await, Site::new());
     let [first, second] = shop.cluster(&hub.invite(SHOP));
     let invitation = fs::read_to_string(hub.home.folder().join("invitation")).unwrap();
@@ -22,8 +22,7 @@ async fn a_node_with_damaged_credentials_loses_the_mirror_and_says_why() {
     let healthy = second.start_ready().await;
     all_connected(&[&faulty, &healthy]).await;
 
-    let damaged = invitation.replace(".ey", ".fy").replace(r#""secret": ""#, r#""secret": "x"#);
-    fs::write(&copy, damaged).unwrap();
+    fs::write(&copy, invitation.replace(".ey", ".fy")).unwrap();
     until_error(&healthy, "the hub answers").await;
     healthy.put("state/a", "1").await;
     until_value(&hub.root, "state/a", Some("1")).await;
