@@ -212,7 +212,7 @@ test("going elsewhere does not discard an edit without asking", async () => {
   await answer(page, "dismiss", () => history.click());
   await page.locator(".cm-content").getByText("2").waitFor();
   await answer(page, "accept", () => history.click());
-  await page.getByRole("cell", { name: "now", exact: true }).waitFor();
+  await page.getByRole("cell", { name: "application/json now" }).waitFor();
   expect(raw("edit/left")).toBe("1");
   await close(page);
 });
