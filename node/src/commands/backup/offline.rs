@@ -144,8 +144,8 @@ impl Restore {
             return Ok(());
         }
         output::line(
-            "tokens that were revoked and users that were deleted since the backup are valid again: \
-             delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
+            "tokens that were revoked and users that were disabled or deleted since the backup are valid again: \
+             disable or delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
              all clients then need new tokens, and so do edges that were invited after the backup; other edges \
              log in again by themselves, but if \
              `kvs edge list --release 0.2` shows any, which cannot, revoke single tokens instead",
