@@ -316,11 +316,13 @@ impl Host for MirrorHost {
     }
 
     fn profile(&self) -> Profile {
-        let invitation = self.hub.invitation();
+        let (invitation, routes) = (self.hub.invitation(), self.node.database.edges().routes());
+        // A saved route is not in use until the next mirror has started.
+        let has_moved = routes.apply(invitation.clone()) == *invitation;
         Profile {
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             hub: invitation.hub.clone(),
-            revision: self.node.database.edges().routes().revision(invitation),
+            revision: if has_moved { routes.revision(invitation) } else { invitation.revision },
             secret: invitation.login_secret().as_deref().map(hash_secret),
             ..Profile::default()
         }
