@@ -31,7 +31,7 @@ pub(crate) use request::unread_body::{BodyUnread, Lingering};
 pub use request::{respond, router};
 pub use route::{Access, BodyRule, Endpoint, Route, Switch};
 pub use routes::ROUTES;
-pub(crate) use routes::changes::sse::HEARTBEAT;
+pub(crate) use routes::changes::sse::{HEARTBEAT, PREFERENCE_APPLIED};
 pub(crate) use routes::operator::OperatorApi;
 
 #[cfg(test)]

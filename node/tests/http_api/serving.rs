@@ -5,6 +5,7 @@ mod changes;
 mod client_certificates;
 mod connections;
 mod consul;
+mod copies;
 mod early_answers;
 mod issuers;
 mod lists;

@@ -69,7 +69,10 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     `_conflicts`. An event `reset` means \
     that the client must discard what it has, and all keys follow again. It can come at any time. After a `reset` or \
     `after=start`, the event `caught-up` follows the whole content, also if the client has resumed the stream in between. A \
-    block with only an `id` advances the cursor. An `EventSource` does not reconnect after a \
+    block with only an `id` advances the cursor. With `Prefer: settle=SECONDS`, the event `settled` follows whole commits. \
+    With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
+    had at that cursor. `Preference-Applied` lists which of the two the node applies. With `Prefer: handling=strict`, a \
+    stream is refused if the caller's scopes reach none of its prefixes. An `EventSource` does not reconnect after a \
     status 429 or 503. So it gets the status 200 with `retry:`, and the end of the stream.";
 
 pub(crate) fn describe(operation: Description) -> Description {

@@ -5,7 +5,9 @@ use std::time::Duration;
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use crate::http::{ACKS, CUT_OFF, HEARTBEAT, RATE_LIMIT_HEADERS, SESSION, SESSION_LOST, SITES};
+use crate::http::{
+    ACKS, CUT_OFF, HEARTBEAT, PREFERENCE_APPLIED, RATE_LIMIT_HEADERS, SESSION, SESSION_LOST, SITES,
+};
 
 /// How long browsers may cache preflight responses; 2 hours is the limit of Chromium. Requests themselves are checked
 /// as well, so an origin that is removed from the settings is refused at once.
@@ -49,7 +51,7 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
 fn exposed_headers() -> Vec<HeaderName> {
     let mut exposed =
         vec![header::ETAG, header::LAST_MODIFIED, header::RETRY_AFTER, ACKS, SESSION, SESSION_LOST];
-    exposed.extend([CUT_OFF, HEARTBEAT, SITES]);
+    exposed.extend([CUT_OFF, HEARTBEAT, PREFERENCE_APPLIED, SITES]);
     exposed.extend(RATE_LIMIT_HEADERS);
     exposed
 }

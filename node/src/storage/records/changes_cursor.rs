@@ -123,6 +123,12 @@ impl ChangesCursor {
         }
     }
 
+    /// Notes that a reader that gets the content again keeps what it had at an earlier cursor, which this node has resumed.
+    /// It thus stays [ahead](Self::is_ahead) until its writes arrive here, and starts over if they are lost.
+    pub fn keep_writes_of(&mut self, earlier: &Self) {
+        self.received.clone_from(&earlier.received);
+    }
+
     /// Notes that the reader has everything that its node has.
     pub(super) fn catch_up(&mut self, present: &Present) {
         self.seen = present.seen().map(|seen| encode_seen(present.node, &seen));

@@ -95,3 +95,33 @@ async fn a_token_that_expires_during_a_read_does_not_make_keys_look_absent() {
     node.call(&token, "GET /kv/a", "").await.expect(401);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_stream_ends_with_the_scope_for_its_prefix_and_a_strict_one_is_then_refused() {
+    let node = SecuredNode::with(|settings| settings.port = 0).await;
+    let ann = node.user("ann", &["read:a/open", "read:b"]).await;
+    let running = &node.running.node;
+    let server = Server::bind(running.database().settings()).unwrap();
+    let url = format!("http://{}/kv/_changes?after=start", server.local_addr());
+    let shutdown = CancellationToken::new();
+    let serving =
+        running.database().lifecycle().spawn(server.serve(running.clone(), shutdown.clone()));
+    let request = |query: &str, handling: &str| {
+        let request = Client::new().get(format!("{url}&{query}")).bearer_auth(&ann);
+        request.header("prefer", format!("handling={handling}"))
+    };
+    let mut events = Events::open(request("prefix=a", "strict")).await;
+    assert_eq!(events.summary().await, "caught-up");
+    node.as_root("PATCH /api/users/ann", r#"{"scopes":["read:b"]}"#).await.expect(200);
+    assert!(events.next().await.is_none());
+    let strict = request("prefix=a", "strict").header("accept", "text/event-stream");
+    let refusal = strict.send().await.unwrap();
+    assert_eq!(refusal.status(), 403);
+    assert!(refusal.text().await.unwrap().contains("the scope read on a is missing"));
+    for (query, handling) in [("prefix=a", "lenient"), ("prefix=a&prefix=b", "strict")] {
+        assert_eq!(Events::open(request(query, handling)).await.summary().await, "caught-up");
+    }
+    shutdown.cancel();
+    serving.await.unwrap();
+    node.stop().await;
+}

@@ -35,6 +35,8 @@ pub(crate) struct Batch {
     pub(crate) next: ChangesCursor,
     /// Whether there may be more already.
     pub(crate) more: bool,
+    /// Whether the log ended here when it was read, so that the batch ends with a whole commit.
+    pub(crate) is_at_end: bool,
 }
 
 impl Batch {
@@ -46,7 +48,7 @@ impl Batch {
         present: &Present,
         bounds: Bounds,
     ) -> Result<Option<Self>, StoreError> {
-        let mut batch = Self { items: Vec::new(), next: from, more: true };
+        let mut batch = Self { items: Vec::new(), next: from, more: true, is_at_end: false };
         let mut left = bounds;
         let mut step = if selection.values.is_some() { FIRST_STEP } else { bounds.items };
         while batch.more && left.items > 0 && left.bytes > 0 {
@@ -64,6 +66,7 @@ impl Batch {
             left.items = left.items.saturating_sub(count);
             step *= 4;
         }
+        batch.is_at_end = !batch.more;
         Ok(Some(batch))
     }
 }

@@ -5,6 +5,8 @@ use kvs_core::{Key, Prefix};
 use crate::http::Problem;
 use crate::http::handler::query::Query;
 use crate::node::Node;
+use crate::operations::{Denial, scopes};
+use crate::storage::caller::Caller;
 use crate::storage::records::{ChangesCursor, Cursor as _};
 
 pub(super) const MAX_PREFIXES: usize = 100;
@@ -45,6 +47,12 @@ impl Selection {
             prefixes.push(base);
         }
         Ok(Self { prefixes, values })
+    }
+
+    /// Checks that the caller's scopes let it read a key of the selection.
+    pub(super) fn check_scopes(&self, caller: &Caller) -> Result<(), Denial> {
+        let checks = self.prefixes.iter().map(|prefix| scopes::check_reads_within(caller, prefix));
+        checks.reduce(Result::or).unwrap_or(Ok(()))
     }
 }
 

@@ -5,6 +5,8 @@
 
 mod chunk;
 mod feed;
+mod preferences;
+mod settling;
 mod signals;
 
 use std::io;
@@ -15,6 +17,8 @@ use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, R
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 use self::feed::Feed;
+pub(crate) use self::preferences::PREFERENCE_APPLIED;
+use self::preferences::Preferences;
 use self::signals::Contact;
 pub(crate) use self::signals::HEARTBEAT;
 pub(crate) use self::signals::requested_heartbeat;
@@ -52,12 +56,24 @@ pub(crate) fn open(
     if call.database().lifecycle().finishing_requests().is_cancelled() {
         return Err(Error::Stopping.into());
     }
+    let Preferences { settle, reload, is_strict } = Preferences::of(&call.headers);
+    if is_strict {
+        selection.check_scopes(&call.caller)?;
+    }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);
+    let reloading = match reload.filter(|_| matches!(after, Some(After::Start))) {
+        Some(cursor) => call.node.resume(cursor)?,
+        None => None,
+    };
     let position = after.map_or(Ok(None), |after| after.resume(&call.node))?;
     let starts_over = position.is_none();
-    let position = position.unwrap_or_else(|| ChangesCursor::beginning(&call.node.present()));
+    let mut position = position.unwrap_or_else(|| ChangesCursor::beginning(&call.node.present()));
+    if let Some(earlier) = &reloading {
+        position.keep_writes_of(earlier);
+    }
     let watcher = Watcher::new(call, selection, position)?;
-    let feed = Feed::new(watcher, Contact::new(call.shared.watchers.cut_off()), lacks_content);
+    let contact = Contact::new(call.shared.watchers.cut_off());
+    let feed = Feed::new(watcher, contact, lacks_content, settle);
     let chunks = signals::with_heartbeats(feed.into_stream(starts_over), heartbeat);
     let parts = chunks
         .map_ok(|parts| stream::iter(parts.into_iter().map(Ok::<_, io::Error>)))
@@ -65,6 +81,9 @@ pub(crate) fn open(
     let mut response = with_type(CONTENT_TYPE, Body::from_stream(parts));
     if let Some(seconds) = heartbeat {
         response.headers_mut().insert(HEARTBEAT, seconds.into());
+    }
+    if let Some(applied) = preferences::applied(settle, reloading.is_some()) {
+        response.headers_mut().insert(PREFERENCE_APPLIED, applied);
     }
     disable_buffering(response.headers_mut());
     response.extensions_mut().insert(Endless);

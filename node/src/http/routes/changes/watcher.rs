@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::{Right, UnixMillis};
+use kvs_core::{Prefix, Right, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -16,7 +16,7 @@ use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
 use crate::http::{Call, Problem};
 use crate::node::Node;
-use crate::operations::scopes;
+use crate::operations::{Denial, scopes};
 use crate::storage::caller::Caller;
 use crate::storage::records::ChangesCursor;
 
@@ -25,13 +25,33 @@ const AHEAD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Watcher {
     node: Arc<Node>,
-    caller: Caller,
+    reader: Reader,
     cursor: ChangesCursor,
     subscription: Subscription,
     source: Source,
     /// Changes of accounts, which may change what the caller can read.
     accounts: watch::Receiver<u64>,
     _permit: StreamPermit,
+}
+
+/// The caller of a watcher, whose rights may change.
+struct Reader {
+    caller: Caller,
+    /// The prefixes that its scopes reached at the start. If it loses one, it would otherwise miss changes unawares.
+    prefixes: Vec<Prefix>,
+}
+
+impl Reader {
+    fn new(caller: Caller, selection: &Selection) -> Self {
+        let is_reached = |prefix: &&Prefix| scopes::check_reads_within(&caller, prefix).is_ok();
+        Self { prefixes: selection.prefixes.iter().filter(is_reached).cloned().collect(), caller }
+    }
+
+    fn update_rights(&mut self, node: &Node) -> Result<(), Denial> {
+        scopes::update_rights(node, &mut self.caller)?;
+        scopes::check_rights(&self.caller, &[Right::Read])?;
+        self.prefixes.iter().try_for_each(|prefix| scopes::check_reads_within(&self.caller, prefix))
+    }
 }
 
 /// Where the next changes are.
@@ -54,7 +74,7 @@ impl Watcher {
         let permit = call.shared.streams.acquire((call.caller.subject(), call.client))?;
         Ok(Self {
             node: call.node.clone(),
-            caller: call.caller.clone(),
+            reader: Reader::new(call.caller.clone(), &selection),
             cursor,
             subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
             source: Source::Log,
@@ -65,7 +85,7 @@ impl Watcher {
 
     /// Shows all changes. Whoever reads them checks the rights of the caller.
     pub(crate) fn unrestricted(self) -> Self {
-        Self { caller: Caller::local_admin(), ..self }
+        Self { reader: Reader { caller: Caller::local_admin(), prefixes: Vec::new() }, ..self }
     }
 
     pub(crate) const fn node(&self) -> &Arc<Node> {
@@ -93,7 +113,7 @@ impl Watcher {
     ///
     /// The caller may no longer read, or the store cannot be read.
     pub(crate) async fn read(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
-        self.update_rights()?;
+        self.reader.update_rights(&self.node)?;
         let batch = match self.take_shared(bounds.items) {
             // Boxed: an idle watcher would otherwise keep the memory for it.
             None => Box::pin(self.read_log(bounds)).await?,
@@ -109,7 +129,8 @@ impl Watcher {
     pub(crate) async fn wait(&mut self, deadline: Instant) {
         let (now, wall) = (Instant::now(), self.node.database().now());
         let until = |at: UnixMillis| Duration::from_millis(at.0.saturating_sub(wall.0));
-        let token_expiry = self.caller.authenticated().map(|user| until(user.claims.exp.millis()));
+        let token_expiry =
+            self.reader.caller.authenticated().map(|user| until(user.claims.exp.millis()));
         let check = self.cursor.is_ahead().then_some(AHEAD_CHECK_INTERVAL);
         let left = deadline.saturating_duration_since(now);
         let left = token_expiry.into_iter().chain(check).fold(left, Duration::min);
@@ -120,11 +141,6 @@ impl Watcher {
             () = self.node.database().lifecycle().ending_streams().cancelled() => {}
             () = sleep_until(now + left) => {}
         }
-    }
-
-    fn update_rights(&mut self) -> Result<(), Problem> {
-        scopes::update_rights(&self.node, &mut self.caller)?;
-        Ok(scopes::check_rights(&self.caller, &[Right::Read])?)
     }
 
     /// The next of the changes that were read for all; `None` if the watcher has to read by itself.
@@ -139,29 +155,29 @@ impl Watcher {
         }
         let (queue, now) = (delivery.events.as_mut()?, self.node.database().now());
         let (changes, events) =
-            self.cursor.follow(queue, &delivery.progress, limit, &self.caller, now)?;
+            self.cursor.follow(queue, &delivery.progress, limit, &self.reader.caller, now)?;
         let pairs = changes.items.into_iter().zip(events);
         let items: Vec<_> =
             pairs.map(|(change, event)| Item { change, encoded: event.encoded }).collect();
         if items.iter().any(|item| item.lacks_value(self.selection())) {
             return None;
         }
+        let is_at_end = !changes.more && delivery.progress.is_complete;
         self.source = if changes.more { Source::Taken(delivery) } else { Source::Mailbox };
-        Some(Batch { items, next: changes.next, more: changes.more })
+        Some(Batch { items, next: changes.next, more: changes.more, is_at_end })
     }
 
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         let turn = self.subscription.turn_to_read().await;
         // The wait may have been long.
-        scopes::update_rights(&self.node, &mut self.caller)?;
+        self.reader.update_rights(&self.node)?;
         // The log has what is in the mailbox.
         drop(self.subscription.take());
         let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());
         let present = self.node.present();
-        let reading = self
-            .node
-            .database()
-            .view(&self.caller, move |view| Batch::read(view, &selection, from, &present, bounds));
+        let reading = self.node.database().view(&self.reader.caller, move |view| {
+            Batch::read(view, &selection, from, &present, bounds)
+        });
         let batch = reading.await?;
         drop(turn);
         if batch.as_ref().is_some_and(|batch| !batch.more) {

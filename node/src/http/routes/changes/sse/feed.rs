@@ -12,6 +12,7 @@ use kvs_core::fields::Field;
 use tokio::time::Instant;
 
 use super::chunk::Chunk;
+use super::settling::Settling;
 use super::signals::Contact;
 use crate::http::Problem;
 use crate::http::routes::changes::{Batch, Bounds, Watcher};
@@ -30,6 +31,8 @@ pub(super) struct Feed {
     watcher: Watcher,
     contact: Contact,
     conflicts: SentConflicts,
+    /// Only if the client has asked for the event `settled`.
+    settling: Option<Settling>,
     /// Whether the event `caught-up` is still to come.
     lacks_content: bool,
     /// Whether the last read found all there was.
@@ -39,9 +42,15 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn new(watcher: Watcher, contact: Contact, lacks_content: bool) -> Self {
+    pub(super) fn new(
+        watcher: Watcher,
+        contact: Contact,
+        lacks_content: bool,
+        settle: Option<Duration>,
+    ) -> Self {
         let (conflicts, next_id) = (SentConflicts::default(), Instant::now() + IDLE_INTERVAL);
-        Self { watcher, contact, conflicts, lacks_content, is_idle: false, next_id }
+        let settling = settle.map(|patience| Settling::new(patience, Instant::now()));
+        Self { watcher, contact, conflicts, settling, lacks_content, is_idle: false, next_id }
     }
 
     /// The chunks of the stream. The first has only its position, or a `reset`.
@@ -76,9 +85,10 @@ impl Feed {
         let mut chunk = Chunk::default();
         while chunk.is_empty() {
             if self.is_idle {
+                let check = self.settling.as_ref().and_then(|it| it.next_check(Instant::now()));
                 tokio::select! {
                     biased;
-                    () = self.watcher.wait(self.next_id) => {}
+                    () = self.watcher.wait(check.unwrap_or(self.next_id)) => {}
                     () = self.contact.changed() => {}
                 }
             }
@@ -119,7 +129,16 @@ impl Feed {
         }
         self.is_idle = !batch.more;
         if self.is_idle && std::mem::take(&mut self.lacks_content) {
-            chunk.event("caught-up", &batch.next, "{}");
+            let data = if batch.next.is_ahead() { r#"{"behind":true}"# } else { "{}" };
+            chunk.event("caught-up", &batch.next, data);
+        }
+        // Until `caught-up`, the client has nothing that it could show.
+        if let Some(settling) = self.settling.as_mut().filter(|_| !self.lacks_content) {
+            let now = Instant::now();
+            if !chunk.is_empty() {
+                settling.unsettle(now);
+            }
+            settling.report(batch.is_at_end, now, chunk);
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ pub(crate) fn requested_heartbeat(call: &Call) -> Result<Option<u32>, Problem> {
     parse_seconds(text).map(Some).ok_or(Problem::Header { name: HEARTBEAT_HEADER, reason })
 }
 
-fn parse_seconds(text: &str) -> Option<u32> {
+pub(super) fn parse_seconds(text: &str) -> Option<u32> {
     text.parse().ok().filter(|_| text.len() <= 4 && !text.starts_with(['0', '+']))
 }
 

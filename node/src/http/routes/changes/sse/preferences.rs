@@ -1,0 +1,44 @@
+//! What a client that keeps a copy asks of its stream.
+//!
+//! These are preferences (RFC 7240), since nodes of 0.2 ignore those. They would refuse another parameter, and make
+//! browsers refuse another header.
+
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use super::signals::parse_seconds;
+use crate::http::request::session::preference;
+use crate::http::request::strict;
+use crate::storage::records::{ChangesCursor, Cursor as _};
+
+pub(crate) const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
+
+/// A preference that is not understood is ignored.
+pub(super) struct Preferences {
+    /// For how long the client holds changes back until the event `settled`.
+    pub(super) settle: Option<Duration>,
+    /// The cursor of a client that asks for the whole content again.
+    pub(super) reload: Option<ChangesCursor>,
+    /// Whether to refuse a stream that the caller's scopes would leave empty.
+    pub(super) is_strict: bool,
+}
+
+impl Preferences {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let seconds = preference(headers, "settle").and_then(parse_seconds);
+        let reload = preference(headers, "reload");
+        Self {
+            settle: seconds.map(|seconds| Duration::from_secs(seconds.into())),
+            reload: reload.and_then(|text| ChangesCursor::from_text(text).ok()),
+            is_strict: strict::is_preferred(headers),
+        }
+    }
+}
+
+/// The value of [`PREFERENCE_APPLIED`], unless none is applied.
+pub(super) fn applied(settle: Option<Duration>, is_reload: bool) -> Option<HeaderValue> {
+    let settle = settle.map(|time| format!("settle={}", time.as_secs()));
+    let names: Vec<_> = settle.into_iter().chain(is_reload.then(|| "reload".to_owned())).collect();
+    HeaderValue::try_from(names.join(", ")).ok().filter(|value| !value.is_empty())
+}
