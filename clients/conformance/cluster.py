@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import time
+from base64 import b64encode
 from urllib.parse import quote
 
 # Each process has a loopback address of its own, and ports that the kernel gives to no connection. So no other
@@ -114,6 +115,17 @@ class Cluster:
 
     def put(self, key, value):
         return self.write("PUT", f"/kv/{key}", json.dumps(value))
+
+    def put_text(self, key, text, content_type="text/plain"):
+        data = b64encode(text if isinstance(text, bytes) else text.encode()).decode()
+        self.batch([{"op": "put", "key": key, "content_type": content_type, "data_base64": data}])
+
+    def put_together(self, prefix, **values):
+        self.batch([{"op": "put", "key": f"{prefix}/{name}", "value": value} for name, value in values.items()])
+
+    def batch(self, items):
+        results = self.write("POST", "/kv/_batch", json.dumps({"items": items}))["items"]
+        assert all(result["status"] < 300 for result in results), results
 
     def delete(self, key):
         self.write("DELETE", f"/kv/{key}")

@@ -55,6 +55,18 @@ def client(connect, proxy):
 
 
 @pytest.fixture
+def log(capfd):
+    """Returns all that the libraries have logged so far."""
+    parts = []
+
+    def log():
+        parts.append(capfd.readouterr().err)
+        return "".join(parts)
+
+    return log
+
+
+@pytest.fixture
 def key():
     return uuid.uuid4().hex
 

@@ -47,12 +47,12 @@ def check_search(new_client, avoids_node):
 class Library:
     """Each command is a method, as in `library.put("a", value=1)`."""
 
-    def __init__(self, language, **variables):
-        variables = {
+    def __init__(self, language, environment=(), wrapper=(), **variables):
+        variables = dict(environment) | {
             f"KVS_{name.upper()}": str(text) for name, text in ({"secret_dir": os.devnull} | variables).items()
         }
-        pipe, self.lines = subprocess.PIPE, queue.Queue()
-        self.process = subprocess.Popen(DRIVERS[language], env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe)
+        command, pipe, self.lines = [*wrapper, *DRIVERS[language]], subprocess.PIPE, queue.Queue()
+        self.process = subprocess.Popen(command, env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe)
         threading.Thread(target=self.read, daemon=True).start()
 
     def __getattr__(self, op):
@@ -77,6 +77,9 @@ class Library:
 
     def values(self):
         return self.copy()["values"]
+
+    def setting(self, name):
+        return self.bound()["value"][name]
 
     def event(self):
         change = self.next()

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import re
 import socket
 import threading
 from http.server import BaseHTTPRequestHandler
@@ -11,9 +12,10 @@ from cluster import HOST, PORTS
 
 
 class Proxy:
-    def __init__(self, node):
-        self.node, self.port = node, next(PORTS)
-        self.url = f"http://{HOST}:{self.port}"
+    def __init__(self, node, host=HOST, port=None):
+        self.node, self.host, self.port = node, host, next(PORTS) if port is None else port
+        # Whether it removes the header `Prefer`, of which a node of 0.2 ignores what concerns streams.
+        self.hides_preferences = False
         # Each of these handles one request about keys, instead of `Exchange.forward`.
         self.faults = []
         # The requests about keys, and the statuses of the node's responses.
@@ -27,9 +29,11 @@ class Proxy:
         self.running, self.connections, self.lock = threading.Event(), [], threading.Lock()
         self.running.set()
         self.up()
+        self.url = f"http://{host}:{self.port}"
 
     def up(self):
-        self.listener = socket.create_server((HOST, self.port), backlog=1024)
+        self.listener = socket.create_server((self.host, self.port), backlog=1024)
+        self.port = self.listener.getsockname()[1]
         self.accepting = threading.Thread(target=self.accept, daemon=True)
         self.accepting.start()
 
@@ -65,6 +69,8 @@ class Exchange(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self):
+        # A client that uses this as its HTTP_PROXY names the server too.
+        self.path = re.sub("^http://[^/]+", "", self.path)
         self.body, handle = self.rfile.read(int(self.headers.get("content-length", 0))), Exchange.forward
         if self.path.startswith("/kv/"):
             with self.server.lock:
@@ -75,12 +81,18 @@ class Exchange(BaseHTTPRequestHandler):
 
     do_PUT = do_PATCH = do_POST = do_DELETE = do_GET
 
+    def do_CONNECT(self):
+        self.begin(200, [])
+        self.close_connection = False
+
     @contextlib.contextmanager
     def upstream(self):
         with contextlib.closing(http.client.HTTPConnection(HOST, self.server.node.port)) as connection:
             headers = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
             if token := self.server.tokens.get(self.server.node):
                 headers["authorization"] = f"Bearer {token}"
+            if self.server.hides_preferences:
+                headers.pop("prefer", None)
             connection.request(self.command, self.path, self.body, headers)
             with connection.getresponse() as response:
                 self.server.statuses.append(response.status)

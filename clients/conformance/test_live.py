@@ -107,10 +107,61 @@ def test_an_unusable_cache_is_named_and_replaced(connect, cluster, proxy, key, t
     eventually(lambda: len(json.loads(file.read_text())["items"]), 1)
 
 
-def test_a_cache_that_cannot_be_written_does_not_stop_a_copy(client, cluster, key, tmp_path):
-    client.live(key, cache=str(tmp_path / "missing/cache"))
+def test_a_cache_that_cannot_be_written_is_logged_and_does_not_stop_a_copy(log, connect, cluster, proxy, key, tmp_path):
+    (tmp_path / "file").touch()
+    client = connect(proxy)
+    client.live(key, cache=str(tmp_path / "file/cache"))
     cluster.put(f"{key}/a", 1)
     assert client.changed() == ["a"]
+    client.close()
+    assert log().count("cannot write the cache file") == 1
+
+
+def test_the_folder_of_a_cache_is_created(client, cluster, key, tmp_path):
+    file = tmp_path / "new/folder/cache"
+    cluster.put(f"{key}/a", 1)
+    client.live(key, cache=str(file))
+    eventually(file.exists)
+    assert file.parent.stat().st_mode & 0o777 == 0o700
+
+
+def test_a_prefix_may_end_with_a_slash(client, cluster, key):
+    cluster.put(f"{key}/a", 1)
+    client.live(f"{key}/")
+    client.watch(f"{key}/", after="start")
+    assert (client.values(), client.event()) == ({"a": 1}, ("put", "a", 1))
+    assert (client.list(f"{key}/"), client.tree(f"{key}/")) == (client.list(key), client.tree(key))
+
+
+def test_a_copy_of_a_single_document_advises_to_bind_it(log, connect, cluster, proxy, key):
+    cluster.put(key, {"host": "db1"})
+    client = connect(proxy)
+    client.live(key)
+    assert client.values() == {}
+    eventually(lambda: "bind" in log().lower())
+
+
+def test_defaults_stand_for_missing_keys_also_while_the_store_is_away(connect, cluster, proxy, key):
+    cluster.put(f"{key}/a", "stored")
+    proxy.down()
+    client = connect(proxy, timeout=1)
+    client.live(key, defaults={"a": "default", "b/c": 2})
+    copy = client.copy()
+    assert (copy["values"], copy["failing"], copy["age"]) == ({"a": "default", "b/c": 2}, True, 1e9)
+    proxy.up()
+    assert (client.changed(), client.values()) == (["a"], {"a": "stored", "b/c": 2})
+    cluster.delete(f"{key}/a")
+    assert (client.changed(), client.values()) == (["a"], {"a": "default", "b/c": 2})
+
+
+def test_an_event_that_cannot_be_decoded_shows_in_the_error_and_the_log(log, connect, cluster, proxy, key):
+    client = connect(proxy)
+    client.live(key)
+    proxy.rewrite = lambda event: b"event: put\ndata: [1]\n\n" if b"event: put" in event else event
+    cluster.put(f"{key}/a", 1)
+    eventually(lambda: client.copy()["failing"] and key in log())
+    proxy.rewrite = lambda event: event
+    eventually(client.values, {"a": 1})
 
 
 def test_a_copy_starts_from_a_node_in_contact(connect, proxies, other_store, key):

@@ -1,0 +1,45 @@
+"""Name servers that only the process of one library uses. They need root."""
+
+import contextlib
+import socket
+import threading
+from pathlib import Path
+
+from cluster import HOST
+
+
+class NameServers:
+    """The second one resolves every name to the address of the nodes. The first one never responds."""
+
+    def __init__(self, folder: Path) -> None:
+        self.file = folder / "resolv.conf"
+        self.silent, self.working = (socket.socket(type=socket.SOCK_DGRAM) for _ in range(2))
+        # Like HOST, this address belongs to this process alone.
+        _, second, rest = HOST.split(".", 2)
+        self.silent.bind((f"127.{int(second) + 64}.{rest}", 53))
+        self.working.bind((HOST, 53))
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def wrapper(self, delay: int = 0) -> list[str]:
+        """A command that runs its arguments with these servers, so that each lookup takes `delay` seconds."""
+        servers = [self.silent, self.working] if delay else [self.working]
+        lines = [f"nameserver {server.getsockname()[0]}" for server in servers] + [f"options timeout:{delay or 5}"]
+        self.file.write_text("\n".join(lines) + "\n")
+        return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"', str(self.file)]
+
+    def serve(self) -> None:
+        with contextlib.suppress(OSError, ValueError):
+            while True:
+                query, sender = self.working.recvfrom(512)
+                question = query[12 : query.index(0, 12) + 5]
+                is_ipv4 = question[-3] == 1
+                answer = (b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton(HOST)) * is_ipv4
+                header = query[:2] + b"\x81\x80\0\1\0" + bytes([is_ipv4, 0, 0, 0, 0])
+                self.working.sendto(header + question + answer, sender)
+
+    def close(self) -> None:
+        self.silent.close()
+        # This fails for a socket without a peer, but still ends the wait for a query.
+        with contextlib.suppress(OSError):
+            self.working.shutdown(socket.SHUT_RDWR)
+        self.working.close()

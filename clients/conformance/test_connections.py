@@ -1,0 +1,115 @@
+"""Names, proxies and certificates on the way to a node."""
+
+import contextlib
+import ssl
+import subprocess
+
+import pytest
+
+from certificates import Authority
+from cluster import HOST, PORTS, Cluster, eventually
+from library import fails
+from names import NameServers
+from proxy import Proxy
+
+# TypeScript uses a proxy only with this variable.
+USE_PROXY = {"NODE_USE_ENV_PROXY": "1"}
+
+
+@pytest.fixture
+def names(tmp_path):
+    with contextlib.closing(NameServers(tmp_path)) as names:
+        yield names
+
+
+def test_a_slow_lookup_does_not_prevent_a_connection(connect, cluster, names, key):
+    cluster.put(f"{key}/a", 1)
+    # A lookup takes longer than a library waits for a frozen node, or for a heartbeat.
+    settings = {"server": f"db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(delay=7), "timeout": 30}
+    reader, writer, follower = (connect(**settings) for _ in range(3))
+    reader.send("get", f"{key}/a")
+    writer.send("put", f"{key}/b", value=2, if_absent=True)
+    follower.send("live", key)
+    assert reader.receive()["value"] == 1
+    writer.receive()
+    follower.receive()
+    eventually(follower.values, {"a": 1, "b": 2})
+
+
+def test_no_proxy_excepts_names(connect, cluster, proxy, names, key):
+    port = cluster.nodes[1].port
+    for entry, uses_proxy in [
+        ("", True),
+        ("*", False),
+        ("a.example, db.shop.test", False),
+        ("shop.test", False),
+        (".SHOP.test", False),
+        ("hop.test", True),
+        (f"db.shop.test:{port}", False),
+        ("db.shop.test:1", True),
+    ]:
+        proxy.requests.clear()
+        environment = USE_PROXY | {"http_proxy": proxy.url, "no_proxy": entry}
+        client = connect(server=f"db.shop.test:{port}", environment=environment, wrapper=names.wrapper())
+        client.put(key, value=1)
+        client.live(key)
+        assert (proxy.count("PUT"), bool(proxy.count("GET"))) == (uses_proxy, uses_proxy), entry
+        client.kill()
+
+
+def test_no_proxy_excepts_addresses_and_networks(connect, cluster, proxy, key):
+    # Linux connects 0.0.0.0 to 127.0.0.1, but it is no loopback address.
+    direct = Proxy(cluster.nodes[0], "127.0.0.1", 0)
+    for entry, uses_proxy in [
+        ("0.0.0.0/8", False),
+        ("fd00::/8, ::1, [fd00::1]:80, 1.2.3.4/99,, 0.0.0.0", False),
+        (f"0.0.0.0:{direct.port}", False),
+        ("10.0.0.0/8,fd00::/8", True),
+    ]:
+        proxy.requests.clear()
+        environment = USE_PROXY | {"HTTP_PROXY": proxy.url, "NO_PROXY": entry}
+        client = connect(server=f"0.0.0.0:{direct.port}", environment=environment)
+        client.put(key, value=1)
+        assert proxy.count("PUT") == uses_proxy, entry
+        client.kill()
+    direct.down()
+
+
+def test_loopback_is_reached_directly_beside_other_servers(connect, cluster, proxy, key):
+    environment = USE_PROXY | {"HTTP_PROXY": proxy.url}
+    connect(server=f"{cluster.nodes[0].url},db.test", environment=environment).put(key, value=1)
+    assert proxy.count("PUT") == 0
+
+
+def test_a_failing_proxy_is_named_without_its_password(connect, key):
+    address = f"{HOST}:{next(PORTS)}"
+    client = connect(
+        server="db.test", environment=USE_PROXY | {"HTTP_PROXY": f"http://ann:hunter2@{address}"}, timeout=2
+    )
+    with fails(f"(?s)^Unavailable(?!.*hunter2)(?=.*proxy).*{address}"):
+        client.put(key, value=1)
+
+
+def test_a_self_signed_certificate_is_its_own_authority(connect, tmp_path):
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=db"
+    for name in "own", "other":
+        files = f"-keyout {name}.key -out {name}.crt -addext subjectAltName=IP:{HOST}"
+        subprocess.run(f"{command} {files}".split(), cwd=tmp_path, check=True)
+    context, tls = (
+        ssl.create_default_context(cafile=tmp_path / "own.crt"),
+        {"cert_file": "own.crt", "key_file": "own.key"},
+    )
+    with Cluster(tmp_path, 1, context, tls=tls) as cluster:
+        connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "own.crt").put("a", value=1)
+        with fails("(?i)^Other.*certificate"):
+            connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "other.crt").put("a", value=2)
+
+
+def test_a_refused_client_certificate_is_named(connect, tmp_path):
+    authority = Authority(tmp_path / "authority")
+    (tmp_path / "app.pem").write_text(Authority(tmp_path / "stranger").issue("app"))
+    with Cluster(tmp_path, 1, authority.context, tls=authority.tls) as cluster:
+        client = connect(*cluster.nodes, token="", ca=authority.file, cert=tmp_path / "app.pem", timeout=5)
+        for call in client.get, client.live:
+            with fails("(?i)client certificate"):
+                call("a")

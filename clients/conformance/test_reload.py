@@ -1,0 +1,74 @@
+"""A live copy loads its content again to notice changed permissions."""
+
+import json
+
+import pytest
+
+from cluster import Cluster, eventually
+from library import fails
+
+PRIVATE, PUBLIC = '{"mode": "cdwr--------"}', '{"mode": "cdwr---r---r"}'
+
+
+@pytest.mark.parametrize("is_old_node", [False, True], ids=["", "at an old node"])
+def test_a_copy_loses_and_regains_the_keys_that_a_mode_hides(client, cluster, proxy, key, is_old_node):
+    proxy.hides_preferences = is_old_node
+    cluster.put_together(key, **{"open": 1, "secret/a": 1})
+    client.live(key)
+    for mode, values in [(PRIVATE, {"open": 1}), (PUBLIC, {"open": 1, "secret/a": 1})]:
+        cluster.write("PUT", f"/kv/{key}/secret/_metadata", mode)
+        # The client gets no event for metadata that it may not read, and would reload only after 10 minutes.
+        cluster.write("PUT", f"/kv/{key}/open/_metadata", PUBLIC)
+        assert (client.changed(), client.values()) == (["secret/a"], values)
+
+
+def test_a_reload_at_a_node_that_lacks_writes_takes_none_back(connect, tmp_path):
+    with Cluster(tmp_path, 2, serve_while_syncing=True) as cluster:
+        first, second = cluster.nodes
+        cluster.write("PUT", "/kv/shop/secret/_metadata", PRIVATE)
+        cluster.put_together("shop", **{"changed": "old", "deleted": "old", "secret/a": 1})
+        client = connect(first, second, token=cluster.token)
+        second.kill()
+        client.live("shop")
+        for request in [("PUT", "/kv/shop/changed", '"new"'), ("PUT", "/kv/shop/added", '"new"')]:
+            assert first.serves(*request)
+        assert first.request("DELETE", "/kv/shop/deleted")[0] == 204
+        expected = {"changed": "new", "added": "new"}
+        eventually(client.values, expected)
+        first.kill()
+        second.start()
+        eventually(lambda: second.serves("PUT", "/kv/shop/secret/_metadata", PUBLIC))
+        eventually(lambda: "secret/a" in client.values())
+        assert client.values() == expected | {"secret/a": 1}
+
+
+def scopes_of(cluster, user, scopes):
+    cluster.write("PATCH", f"/api/users/{user}", json.dumps({"scopes": scopes}))
+
+
+@pytest.fixture
+def reader(cluster, key):
+    """The token of a user with the name of the key, who may read below it and below `other`."""
+    cluster.write("POST", "/api/users", json.dumps({"name": f"u{key}", "scopes": [f"read:{key}", "read:other"]}))
+    return cluster.new_token(user=f"u{key}")["token"]
+
+
+def test_a_removed_scope_is_reported_and_the_values_stay(log, connect, cluster, proxy, key, reader):
+    cluster.put(f"{key}/a", 1)
+    client = connect(proxy, token=reader)
+    client.live(key)
+    scopes_of(cluster, f"u{key}", ["read:other"])
+    eventually(lambda: "scope" in client.copy()["error"] and "scope" in log())
+    cluster.put(f"{key}/b", 2)
+    assert client.values() == {"a": 1}
+    scopes_of(cluster, f"u{key}", [f"read:{key}"])
+    eventually(lambda: (client.values(), client.copy()["error"]), ({"a": 1, "b": 2}, ""))
+
+
+def test_a_prefix_beyond_the_scopes_is_reported(connect, proxy, reader):
+    client = connect(proxy, token=reader)
+    with fails(r"Forbidden \[scope-missing]"):
+        client.bind("forbidden", defaults={"name": "shop", "port": 80})
+    client.live("forbidden")
+    assert client.values() == {}
+    eventually(lambda: "scope" in client.copy()["error"])
