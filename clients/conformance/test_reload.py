@@ -23,12 +23,13 @@ def test_a_copy_loses_and_regains_the_keys_that_a_mode_hides(client, cluster, pr
 
 
 def test_a_reload_at_a_node_that_lacks_writes_takes_none_back(connect, tmp_path):
-    with Cluster(tmp_path, 2, serve_while_syncing=True) as cluster:
-        first, second = cluster.nodes
+    with Cluster(tmp_path, 3, serve_while_syncing=True) as cluster:
+        first, second, third = cluster.nodes
         cluster.write("PUT", "/kv/shop/secret/_metadata", PRIVATE)
         cluster.put_together("shop", **{"changed": "old", "deleted": "old", "secret/a": 1})
         client = connect(first, second, token=cluster.token)
         second.kill()
+        third.kill()
         client.live("shop")
         for request in [("PUT", "/kv/shop/changed", '"new"'), ("PUT", "/kv/shop/added", '"new"')]:
             assert first.serves(*request)
@@ -37,6 +38,7 @@ def test_a_reload_at_a_node_that_lacks_writes_takes_none_back(connect, tmp_path)
         eventually(client.values, expected)
         first.kill()
         second.start()
+        third.start()
         eventually(lambda: second.serves("PUT", "/kv/shop/secret/_metadata", PUBLIC))
         eventually(lambda: "secret/a" in client.values())
         assert client.values() == expected | {"secret/a": 1}
