@@ -2,14 +2,19 @@ package kvs
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,10 +25,35 @@ type cache struct {
 	Items     []Entry `json:"items"`
 }
 
-func (f *follower) loadCache() error {
-	text, err := os.ReadFile(f.cacheFile)
-	if f.cacheFile == "" || errors.Is(err, fs.ErrNotExist) {
-		return nil
+// content has the entries of a copy by their names, or nil if there are none to use or to save.
+type content struct {
+	entries   map[string]Entry
+	currentAt time.Time
+}
+
+// cacheFile saves the content of a copy. Without a path, it does nothing.
+type cacheFile struct {
+	path, prefix string
+	log          *slog.Logger
+	content      func() content
+	isUnsaved    atomic.Bool
+	due          chan struct{}
+
+	mu sync.Mutex
+	// Why the last write has failed, or "".
+	failure string
+}
+
+func newCacheFile(path, prefix string, log *slog.Logger) *cacheFile {
+	return &cacheFile{path: path, prefix: prefix, log: log, due: make(chan struct{}, 1)}
+}
+
+// open returns the saved content, and sets the source of the content that is saved from now on.
+func (f *cacheFile) open(source func() content) (content, error) {
+	f.content = source
+	text, err := os.ReadFile(f.path)
+	if f.path == "" || errors.Is(err, fs.ErrNotExist) {
+		return content{}, nil
 	}
 	var saved cache
 	if err == nil {
@@ -33,41 +63,107 @@ func (f *follower) loadCache() error {
 		err = fmt.Errorf("it is not a copy of %q", f.prefix)
 	}
 	if err != nil {
-		return fmt.Errorf("the cache file %s is unusable: %w", f.cacheFile, err)
+		return content{}, f.unusable(err)
 	}
-	f.live.entries, f.live.currentAt = map[string]Entry{}, time.UnixMilli(saved.CurrentAt)
+	entries, now := map[string]Entry{}, time.Now()
 	for _, entry := range saved.Items {
-		f.live.entries[f.name(entry.Key)] = entry
+		if name, _ := nameBelow(f.prefix, entry.Key); !entry.hasExpired(now) {
+			setEntry(entries, name, entry)
+		}
 	}
-	f.dropExpired()
-	return nil
+	return content{entries, time.UnixMilli(saved.CurrentAt)}, nil
 }
 
-func (f *follower) saveCache() {
-	if f.cacheFile == "" || !f.isUnsaved {
+// unusable logs and returns why the start cannot use the file.
+func (f *cacheFile) unusable(cause error) error {
+	err := fmt.Errorf("the cache file %s is unusable: %w", f.path, cause)
+	f.log.Warn("kvs: starting without the cache", "error", err)
+	return err
+}
+
+// touch notes that the content has changed.
+func (f *cacheFile) touch() {
+	f.isUnsaved.Store(true)
+	select {
+	case f.due <- struct{}{}:
+	default:
+	}
+}
+
+// keepSaving saves at most once a second, so that a slow disk delays no change. The function that it returns saves a last time.
+func (f *cacheFile) keepSaving() (stop func()) {
+	if f.path == "" {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for isRunning := true; isRunning; isRunning = sleep(ctx, time.Second) {
+			select {
+			case <-f.due:
+				f.save()
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+		f.save()
+	}
+}
+
+func (f *cacheFile) save() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.path == "" || !f.isUnsaved.Swap(false) {
 		return
 	}
-	f.isUnsaved = false
-	items := slices.AppendSeq([]Entry{}, maps.Values(f.live.entries))
-	text, err := encode(cache{f.prefix, f.live.currentAt.UnixMilli(), items})
+	err := f.write(f.content())
 	if err == nil {
-		err = replaceFile(f.cacheFile, text.Bytes)
+		f.failure = ""
+		return
 	}
+	f.touch()
+	// The whole error has the name of a temporary file, which differs each time.
+	if cause := rootCause(err).Error(); cause != f.failure {
+		f.failure = cause
+		f.log.Warn("kvs: cannot write the cache file", "file", f.path, "error", err)
+	}
+}
+
+func (f *cacheFile) write(c content) error {
+	if c.entries == nil {
+		return nil
+	}
+	text, err := encode(cache{f.prefix, c.currentAt.UnixMilli(), slices.AppendSeq([]Entry{}, maps.Values(c.entries))})
 	if err != nil {
-		f.stream.transport.log.Warn("kvs: cannot write the cache file", "file", f.cacheFile, "error", err)
+		return err
 	}
+	return replaceFile(f.path, text.Bytes)
 }
 
 // replaceFile writes a file that only its owner can read, and that is complete even after a crash.
 func replaceFile(path string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
 	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file.Name())
 	_, err = file.Write(content)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	return os.Rename(file.Name(), path)
+}
+
+func rootCause(err error) error {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return err
 }

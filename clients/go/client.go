@@ -1,7 +1,7 @@
 // Package kvs is the client of Kalzu KVS, a replicated key-value store.
 //
 // A [Client] reads its own writes on every node, changes nodes when one fails, and repeats requests where that is safe.
-// [Client.Live] keeps a local copy of a prefix.
+// [Bind] keeps a typed configuration current, and a [FakeStore] stands in for the client in its tests.
 package kvs
 
 import (
@@ -25,7 +25,7 @@ func New(config Config) (*Client, error) {
 	return &Client{transport}, nil
 }
 
-// Close closes idle connections. Watches and live copies end with their contexts.
+// Close closes idle connections. Watches, live copies and bound values keep running.
 func (c *Client) Close() { c.transport.connector.current.Load().http.CloseIdleConnections() }
 
 // Get reads a key. The error is [ErrNotFound] if it has no value.
@@ -62,12 +62,12 @@ func (c *Client) Delete(ctx context.Context, key string, options ...Option) erro
 
 // List returns the direct children of a prefix in order. The empty prefix is the root.
 func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[Child, error] {
-	return pages[Child](ctx, c, prefix, "/_ls")
+	return pages[Child](ctx, c, withoutFinalSlash(prefix), "/_ls")
 }
 
 // Tree returns all values below a prefix in the order of their keys.
 func (c *Client) Tree(ctx context.Context, prefix string) iter.Seq2[Entry, error] {
-	return pages[Entry](ctx, c, prefix, "/_tree")
+	return pages[Entry](ctx, c, withoutFinalSlash(prefix), "/_tree")
 }
 
 // History returns the versions of a key, the newest first.
@@ -128,6 +128,14 @@ func pages[T any](ctx context.Context, c *Client, key, route string) iter.Seq2[T
 			query.Set("after", page.Next)
 		}
 	}
+}
+
+// withoutFinalSlash leaves a double slash, which keyPath refuses.
+func withoutFinalSlash(prefix string) string {
+	if strings.HasSuffix(prefix, "//") {
+		return prefix
+	}
+	return strings.TrimSuffix(prefix, "/")
 }
 
 // keyPath refuses the keys that would lead to another key or route. The node checks the other rules.

@@ -6,13 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // connection has what requests are sent with. It is replaced as a whole when a file changes.
@@ -21,7 +18,7 @@ type connection struct {
 	token string
 	// Whether the token is that of KVS_SECRET_TOKEN.
 	isTokenFromVariable bool
-	http                *http.Transport
+	http                *pool
 }
 
 // url tolerates that the list has become shorter since the caller chose the node.
@@ -55,7 +52,7 @@ func newConnector(config Config) (*connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.publish(c.newPool())
+	c.publish(newPool(c.ca.value, c.cert.value))
 	return c, nil
 }
 
@@ -92,7 +89,7 @@ func (c *connector) reload(log *slog.Logger) bool {
 	hasMoved, isNewCA, isNewCert := c.servers.reload(log), c.ca.reload(log), c.cert.reload(log)
 	isNewToken, pool := c.token.reload(log), c.current.Load().http
 	if hasMoved || isNewCA || isNewCert {
-		c.publish(c.newPool())
+		c.publish(newPool(c.ca.value, c.cert.value))
 		// Requests and streams that are under way keep their connections.
 		pool.CloseIdleConnections()
 	} else if isNewToken {
@@ -101,18 +98,6 @@ func (c *connector) reload(log *slog.Logger) bool {
 	return hasMoved
 }
 
-func (c *connector) publish(pool *http.Transport) {
+func (c *connector) publish(pool *pool) {
 	c.current.Store(&connection{c.servers.value, c.token.value, c.token.isFromVariable, pool})
-}
-
-// newPool uses HTTP/1.1. With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
-func (c *connector) newPool() *http.Transport {
-	return &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: firstPatience}).DialContext,
-		TLSClientConfig:     &tls.Config{RootCAs: c.ca.value, Certificates: c.cert.value},
-		TLSHandshakeTimeout: firstPatience,
-		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     30 * time.Second,
-	}
 }

@@ -4,7 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"reflect"
+	"time"
+
+	"kalzu.dev/kvs/internal/document"
 )
 
 const jsonType = "application/json"
@@ -32,17 +37,67 @@ type Entry struct {
 	Blob
 }
 
-// Decode parses a JSON value into target. Numbers in an interface become [json.Number], and so keep their digits.
+// Decode converts the value into target. Numbers in an interface become [json.Number], and so keep their digits.
+//
+// Text, which is any Blob in UTF-8 without a NUL, goes into a string as it is, and is parsed as JSON for other types. Any Blob goes
+// into a []byte. A *any takes only JSON, so that its error tells JSON from bytes. [Entry.Plain] takes both.
 func (e Entry) Decode(target any) error {
-	if e.JSON == nil {
+	var err error
+	if _, isUntyped := target.(*any); e.JSON != nil {
+		err = e.decodeJSON(target)
+	} else if isUntyped || !e.hasBlob() {
 		return fmt.Errorf("kvs: %q has no JSON value", e.Key)
+	} else {
+		err = document.Bytes("", e.Bytes).Decode(target)
 	}
-	decoder := json.NewDecoder(bytes.NewReader(e.JSON))
-	decoder.UseNumber()
-	if err := decoder.Decode(target); err != nil {
+	if err != nil {
 		return fmt.Errorf("kvs: the value of %q: %w", e.Key, err)
 	}
 	return nil
+}
+
+func (e Entry) decodeJSON(target any) error {
+	decoder := json.NewDecoder(bytes.NewReader(e.JSON))
+	decoder.UseNumber()
+	err := decoder.Decode(target)
+	// A type that Bind accepts may have a duration such as "30s".
+	var mismatch *json.UnmarshalTypeError
+	if errors.As(err, &mismatch) && mismatch.Type == reflect.TypeFor[time.Duration]() && e.node().Decode(target) == nil {
+		return nil
+	}
+	return err
+}
+
+// Plain returns the value without a type: JSON as [Entry.Decode] parses it, text as a string, and other bytes as a []byte.
+// It is nil for an entry without a value.
+func (e Entry) Plain() any {
+	if e.JSON == nil && !e.hasBlob() {
+		return nil
+	}
+	return e.node().Plain()
+}
+
+func (e Entry) hasBlob() bool { return e.Bytes != nil || e.ContentType != "" }
+
+func (e Entry) hasExpired(now time.Time) bool { return e.Expires != 0 && e.Expires <= now.UnixMilli() }
+
+func (e Entry) node() *document.Node {
+	if e.JSON != nil {
+		return document.JSON(e.Key, e.JSON)
+	}
+	return document.Bytes(e.Key, e.Bytes)
+}
+
+// newEntry returns the entry that a put of the value leads to, without a version.
+func newEntry(key string, value any) (Entry, error) {
+	blob, err := encode(value)
+	if err != nil || blob.ContentType != jsonType {
+		return Entry{Key: key, Blob: blob}, err
+	}
+	if !json.Valid(blob.Bytes) {
+		return Entry{}, fmt.Errorf("kvs: the value of %q is not valid JSON", key)
+	}
+	return Entry{Key: key, JSON: blob.Bytes}, nil
 }
 
 // Child is a direct child of a prefix.

@@ -22,6 +22,8 @@ var (
 	ErrUnavailable    = errors.New("kvs: no node could serve the request")
 	ErrOutcomeUnknown = errors.New("kvs: the write may or may not be applied")
 	ErrUnacknowledged = errors.New("kvs: the write was applied, but too few nodes or sites confirmed it")
+	// ErrInvalidConfig means that the content does not fit the type of [Bind].
+	ErrInvalidConfig = errors.New("kvs: the configuration is invalid")
 )
 
 const problemPrefix = "urn:kvs:problem:"

@@ -2,163 +2,248 @@ package kvs
 
 import (
 	"context"
-	"slices"
-	"strings"
-	"sync/atomic"
+	"errors"
+	"fmt"
 	"time"
 )
 
-// A change of permissions causes no events for the keys that it reveals or hides.
-const reloadInterval = 10 * time.Minute
+const (
+	// A change of permissions causes no events for the keys that it reveals or hides.
+	reloadInterval = 10 * time.Minute
+	// A node that lacks writes of the copy cannot tell which keys are hidden.
+	reloadIntervalIfBehind = time.Minute
+)
 
-// follower applies a stream to a live copy, which only its goroutine changes.
+var errLagging = errors.New("the copy lags behind the node")
+
+// follower collects the changes of a stream, and publishes whole commits to a replica.
 type follower struct {
-	live              *Live
-	stream            *stream
-	prefix, cacheFile string
-	onChange          func(*Live, []string)
-	started           chan error
-	isInUse           atomic.Bool
+	replica *replica
+	stream  *stream
+	status  status
 
-	// The content that replaces that of the copy once it is complete, or nil.
-	loading                         map[string]Entry
-	isCaughtUp, isLoaded, isUnsaved bool
-	reloadAt, tidiedAt              time.Time
-	loggedCode                      string
+	// The changes that are not published yet. An entry without a key is a deletion.
+	pending map[string]Entry
+	// The names that the stream has listed since it began to list all keys, or nil if it is not doing that.
+	listed map[string]bool
+	// After a reset, the listed entries may be older than those of the replica, and replace them only at once.
+	isReset, isCaughtUp bool
+	reloadAt, tidiedAt  time.Time
+	// The kinds of failures that were logged since the copy was last current.
+	logged map[string]bool
+}
+
+func newFollower(r *replica, s *stream) *follower {
+	return &follower{replica: r, stream: s, logged: map[string]bool{}}
 }
 
 func (f *follower) run(ctx context.Context) {
-	defer f.saveCache()
+	f.status = f.replica.status
+	for f.follow(ctx); sleep(ctx, time.Second); {
+		f.follow(ctx)
+	}
+}
+
+// follow loads the content and keeps it current. It returns when the context ends, or after a panic.
+func (f *follower) follow(ctx context.Context) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			f.status.err = fmt.Errorf("kvs: panic while following changes: %v", cause)
+			f.replica.publish(nil, f.status)
+			f.logFailure("panic")
+		}
+	}()
+	f.stream.cursor, f.stream.reloadFrom = FromStart, ""
+	f.collect(Change{Op: OpReset})
 	for ctx.Err() == nil {
-		f.stream.cursor, f.loading, f.isCaughtUp = FromStart, map[string]Entry{}, false
 		for change, err := range f.stream.follow(ctx) {
-			f.step(ctx, change, err)
-			if f.live.err == nil && f.loading == nil && time.Now().After(f.reloadAt) {
+			f.step(change, err)
+			if f.needsReload(change) {
+				f.reload()
 				break
 			}
 		}
 	}
-	f.live.mu.Lock()
-	defer f.live.mu.Unlock()
-	f.live.err = ctx.Err()
 }
 
-func (f *follower) step(ctx context.Context, change Change, err error) {
-	wasLoaded, wasHealthy := f.isLoaded, f.live.err == nil
-	var names []string
-	f.live.mu.Lock()
-	if f.live.err = err; err == nil {
-		names = append(f.apply(change), f.finishLoading()...)
-		f.noteContact()
-	}
-	isTidying := time.Since(f.tidiedAt) > time.Second || f.isLoaded != wasLoaded
-	if isTidying {
-		names, f.tidiedAt = append(names, f.dropExpired()...), time.Now()
-	}
-	f.live.mu.Unlock()
+func (f *follower) needsReload(change Change) bool {
+	return (change.Op == opSettled || change.Op == opLagging) &&
+		f.listed == nil && f.stream.cutOffAt.IsZero() && time.Now().After(f.reloadAt)
+}
 
-	isRefused := err != nil && remedyFor(err) == giveUp
-	if wasHealthy && f.live.err != nil || isRefused && problemOf(err).Code() != f.loggedCode {
-		f.loggedCode = problemOf(err).Code()
-		f.stream.transport.log.Warn("kvs: the live copy is not current", "prefix", f.prefix, "error", f.live.err)
+func (f *follower) reload() {
+	f.listed, f.isCaughtUp = map[string]bool{}, false
+	f.stream.reloadFrom, f.stream.cursor = f.stream.cursor, FromStart
+}
+
+func (f *follower) step(change Change, err error) {
+	var changes map[string]Entry
+	before := f.status
+	if err != nil {
+		f.fail(err)
+	} else {
+		f.collect(change)
+		if change.Op == opSettled || change.Op == opLagging || change.Op == OpCaughtUp {
+			changes = f.settle(change.Op)
+		}
+		f.noteCutOff()
 	}
-	f.isUnsaved = f.isUnsaved || len(names) > 0
-	if len(names) > 0 && f.onChange != nil && ctx.Err() == nil && (wasLoaded || f.isInUse.Load()) {
-		slices.Sort(names)
-		// The callback may call Close, which waits for this goroutine.
-		calling, returned := context.WithCancel(ctx)
-		go func() {
-			defer returned()
-			f.onChange(f.live, slices.Compact(names))
-		}()
-		<-calling.Done()
+	if changes = f.withExpired(changes); changes != nil || f.status != before {
+		f.replica.publish(changes, f.status)
 	}
-	if isTidying {
-		f.saveCache()
+	// This keeps the time in the file recent, even if nothing changes.
+	if change.Op == OpCaughtUp && f.listed == nil {
+		f.replica.cache.touch()
 	}
-	if !wasLoaded && (f.isLoaded || isRefused) && len(f.started) == 0 {
-		f.started <- err
+	if f.status.err == nil {
+		clear(f.logged)
+	} else if f.status.err != before.err {
+		f.logFailure(kindOf(f.status.err))
 	}
 }
 
-// apply returns the name that has changed in the copy, if any.
-func (f *follower) apply(change Change) []string {
+func (f *follower) fail(err error) {
+	if remedyFor(err) != giveUp {
+		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+	} else if !f.status.isLoaded {
+		f.replica.reportStart(err)
+	}
+	f.status.err = err
+}
+
+func (f *follower) collect(change Change) {
 	switch change.Op {
 	case OpReset:
-		f.loading, f.isCaughtUp = map[string]Entry{}, false
+		f.pending, f.listed, f.isReset, f.isCaughtUp = map[string]Entry{}, map[string]bool{}, true, false
 	case OpCaughtUp:
-		f.isCaughtUp, f.reloadAt = true, time.Now().Add(reloadInterval)
+		f.isCaughtUp = true
 	case opMetadata:
 		if time.Until(f.reloadAt) > time.Second {
 			f.reloadAt = time.Now().Add(time.Second)
 		}
 	}
-	if change.Key == "" || change.Key == f.prefix {
-		return nil
+	if change.Key == "" {
+		return
 	}
-	name, entries := f.name(change.Key), f.loading
-	if entries == nil {
-		entries = f.live.entries
+	name, _ := nameBelow(f.replica.prefix, change.Key)
+	if f.listed != nil {
+		f.listed[name] = true
 	}
-	before := entries[name].UUID
 	if change.Op == OpPut {
-		entries[name] = change.Entry
-	} else {
-		delete(entries, name)
+		f.pending[name] = change.Entry
+	} else if change.Op != opListed {
+		f.pending[name] = Entry{}
 	}
-	if f.loading != nil || entries[name].UUID == before {
-		return nil
-	}
-	return []string{name}
+	f.stream.orders.extra = len(f.replica.entries) + len(f.pending)
 }
 
-// finishLoading replaces the content at once. A node that is cut off may lack what the copy already has.
-func (f *follower) finishLoading() (names []string) {
-	if f.loading == nil || !f.isCaughtUp || !f.stream.cutOffAt.IsZero() && !f.coversCache() {
+// settle returns the changes that can be published, or nil.
+func (f *follower) settle(op Op) map[string]Entry {
+	// A node that is cut off may lack what the copy already has.
+	if f.isReset && (!f.isCaughtUp || !f.stream.cutOffAt.IsZero() && !f.coversCache()) {
 		return nil
 	}
-	for _, entries := range []map[string]Entry{f.live.entries, f.loading} {
-		for name := range entries {
-			if f.live.entries[name].UUID != f.loading[name].UUID {
-				names = append(names, name)
-			}
-		}
+	if f.listed != nil && f.isCaughtUp {
+		f.finishListing()
 	}
-	f.live.entries, f.live.currentAt, f.loading, f.isLoaded, f.isUnsaved = f.loading, time.Now(), nil, true, true
-	return names
+	if op == opLagging {
+		f.status.err = errLagging
+	} else if f.status.err = nil; f.stream.cutOffAt.IsZero() {
+		f.status.currentAt = time.Now()
+	}
+	changes := f.pending
+	f.pending = map[string]Entry{}
+	return changes
 }
 
-// coversCache reports whether the loaded content is the first, and has each saved value or a newer one.
+// coversCache reports whether the listed content is the first, and has each saved value or a newer one.
 func (f *follower) coversCache() bool {
-	for name, entry := range f.live.entries {
-		if f.loading[name].Timestamp < entry.Timestamp {
+	if f.status.isLoaded {
+		return false
+	}
+	for name, entry := range f.replica.entries {
+		if f.pending[name].Timestamp < entry.Timestamp {
 			return false
 		}
 	}
-	return !f.isLoaded
+	return true
 }
 
-func (f *follower) noteContact() {
+func (f *follower) finishListing() {
+	interval := reloadInterval
+	if f.stream.isBehind && !f.isReset {
+		interval = reloadIntervalIfBehind
+	} else {
+		f.removeUnlisted()
+	}
+	// A prefix beyond the token's scopes looks empty too, but only until the stream is strict.
+	if !f.stream.isStrict && len(f.listed) == 0 {
+		interval = time.Second
+	}
+	f.listed, f.isReset, f.reloadAt = nil, false, time.Now().Add(interval)
+	f.stream.isStrict, f.status.isLoaded, f.status.currentAt = true, true, time.Now()
+}
+
+// removeUnlisted forgets the order of the keys too, so that a later reload can reveal them again.
+func (f *follower) removeUnlisted() {
+	for _, entries := range []map[string]Entry{f.pending, f.replica.entries} {
+		for name, entry := range entries {
+			if !f.listed[name] && entry.Key != "" {
+				f.pending[name] = Entry{}
+				f.stream.orders.forget(entry.Key)
+			}
+		}
+	}
+}
+
+func (f *follower) noteCutOff() {
 	if at := f.stream.cutOffAt; !at.IsZero() {
-		f.live.err = errCutOff
-		if at.Before(f.live.currentAt) {
-			f.live.currentAt = at
+		f.status.err = errCutOff
+		if at.Before(f.status.currentAt) {
+			f.status.currentAt = at
 		}
-	} else if f.loading == nil {
-		f.live.currentAt = time.Now()
 	}
 }
 
-// dropExpired does not rely on the node, which may be away or may never have had the value.
-func (f *follower) dropExpired() (names []string) {
-	now := time.Now().UnixMilli()
-	for name, entry := range f.live.entries {
-		if entry.Expires != 0 && entry.Expires <= now {
-			delete(f.live.entries, name)
-			names = append(names, name)
+// withExpired adds the deletions of expired entries. It does not rely on the node, which may be away or may never have had them.
+func (f *follower) withExpired(changes map[string]Entry) map[string]Entry {
+	now := time.Now()
+	for name, entry := range changes {
+		if entry.hasExpired(now) {
+			changes[name] = Entry{}
 		}
 	}
-	return names
+	if now.Sub(f.tidiedAt) < time.Second {
+		return changes
+	}
+	f.tidiedAt = now
+	for name, entry := range f.replica.entries {
+		if _, isChanged := changes[name]; entry.hasExpired(now) && !isChanged {
+			if changes == nil {
+				changes = map[string]Entry{}
+			}
+			changes[name] = Entry{}
+		}
+	}
+	return changes
 }
 
-func (f *follower) name(key string) string { return strings.TrimPrefix(key, f.prefix+"/") }
+func (f *follower) logFailure(kind string) {
+	if !f.logged[kind] {
+		f.logged[kind] = true
+		f.replica.log.Warn("kvs: the live copy is not current", "prefix", f.replica.prefix, "error", f.status.err)
+	}
+}
+
+// kindOf tells apart the failures that need different remedies. All others count as one outage.
+func kindOf(err error) string {
+	for _, kind := range []error{errLagging, errCutOff, errInvalidEvent, errCertificateRefused} {
+		if errors.Is(err, kind) {
+			return kind.Error()
+		}
+	}
+	if remedyFor(err) == giveUp {
+		return fmt.Sprint(problemOf(err).Status, problemOf(err).Code())
+	}
+	return "outage"
+}

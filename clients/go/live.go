@@ -1,88 +1,67 @@
 package kvs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
-	"sync"
+	"slices"
 	"time"
 )
-
-// LiveOption changes [Client.Live].
-type LiveOption func(*follower)
-
-// CacheFile keeps the content in a file, which is used if no node delivers it within three seconds at the start.
-func CacheFile(path string) LiveOption { return func(f *follower) { f.cacheFile = path } }
-
-// OnChange calls a function with the names of the keys that have changed since the start. The copy waits for it.
-func OnChange(callback func(config *Live, names []string)) LiveOption {
-	return func(f *follower) { f.onChange = callback }
-}
 
 // Live is a local copy of the values below a prefix, by their names without the prefix. It is safe for concurrent use.
 // The bytes of its entries are shared, and must not be modified.
 type Live struct {
-	close func()
-
-	mu        sync.RWMutex
-	entries   map[string]Entry
-	currentAt time.Time
-	err       error
+	view *liveView
+	// During a callback, the former entries of the names that have changed since it began. Otherwise nil.
+	pinned map[string]Entry
 }
 
 // Live loads the values below a prefix, and keeps them current until the context ends or the copy is closed.
 func (c *Client) Live(ctx context.Context, prefix string, options ...LiveOption) (*Live, error) {
-	stream, err := newStream(c.transport, prefix, FromStart)
-	if err != nil {
-		return nil, err
-	}
-	running, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	live := &Live{close: func() { cancel(); <-done }}
-	f := &follower{live: live, stream: stream, prefix: strings.TrimPrefix(prefix, "/"), started: make(chan error, 1)}
-	for _, option := range options {
-		option(f)
-	}
-	cacheErr := f.loadCache()
-	isCached, patience := live.entries != nil, c.transport.timeout
-	if isCached {
-		patience = min(patience, firstPatience)
-	} else if cacheErr != nil {
-		c.transport.log.Warn("kvs: starting without the cache", "error", cacheErr)
-	}
-	go func() {
-		defer close(done)
-		f.run(running)
-	}()
-	select {
-	case err = <-f.started:
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-time.After(patience):
-		f.isInUse.Store(isCached)
-		if !isCached {
-			err = fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(cmp.Or(live.Err(), errSilent), cacheErr))
-		}
-	}
-	if err != nil {
-		live.Close()
-		return nil, err
-	}
-	return live, nil
+	return startLive(ctx, c, prefix, collectFollowOptions(options))
 }
 
-// Get returns the entry with a name such as "db/host".
+func startLive(ctx context.Context, source Source, prefix string, options followOptions) (*Live, error) {
+	if options.onValue != nil {
+		return nil, errors.New("kvs: OnValue is an option of Bind; Live takes OnChange")
+	}
+	r, err := source.replicate(prefix, options)
+	if err != nil {
+		return nil, err
+	}
+	view := &liveView{replica: r, onChange: options.onChange, unreported: map[string]bool{}}
+	if view.defaults, err = defaultEntries(r.prefix, options.defaults); err != nil {
+		return nil, err
+	}
+	r.view, view.callbacks.work = view, view.report
+	saved, cacheErr := r.cache.open(view.content)
+	if saved.entries != nil {
+		delete(saved.entries, ownName)
+		r.entries, r.status.currentAt = saved.entries, saved.currentAt
+	}
+	if err := r.start(ctx, ctx, fallback{saved.entries != nil || view.defaults != nil, cacheErr}); err != nil {
+		return nil, err
+	}
+	return &Live{view: view}, nil
+}
+
+// Get returns the entry with a name such as "db/host". A default has no version.
 func (l *Live) Get(name string) (Entry, bool) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	entry, ok := l.entries[name]
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	entry, isPinned := l.pinned[name]
+	if !isPinned {
+		entry = l.view.entries[name]
+	}
+	if entry.Key != "" && name != ownName {
+		return entry, true
+	}
+	entry, ok := l.view.defaults[name]
 	return entry, ok
 }
 
-// Decode parses a JSON value into target. The error is [ErrNotFound] if there is none.
+// Decode converts a value as [Entry.Decode] does. The error is [ErrNotFound] if there is none.
 func (l *Live) Decode(name string, target any) error {
 	if entry, ok := l.Get(name); ok {
 		return entry.Decode(target)
@@ -92,24 +71,113 @@ func (l *Live) Decode(name string, target any) error {
 
 // Snapshot returns all entries at one moment.
 func (l *Live) Snapshot() map[string]Entry {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return maps.Clone(l.entries)
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	entries := maps.Clone(l.view.entries)
+	for name, entry := range l.pinned {
+		setEntry(entries, name, entry)
+	}
+	delete(entries, ownName)
+	for name, entry := range l.view.defaults {
+		if _, isStored := entries[name]; !isStored {
+			entries[name] = entry
+		}
+	}
+	return entries
 }
 
-// Age returns the time since the copy was last known to be current. Up to two seconds are normal.
+// Age returns the time since the copy was last known to be current. Up to two seconds are normal. It is the largest duration
+// while the copy has only its defaults.
 func (l *Live) Age() time.Duration {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return max(0, time.Since(l.currentAt))
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	return age(l.view.status.currentAt)
 }
 
 // Err returns why the copy is not current, or nil.
-func (l *Live) Err() error {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.err
-}
+func (l *Live) Err() error { return l.view.err() }
 
 // Close stops the updates, and waits until the cache file is written. It does not wait for [OnChange], which may call it.
-func (l *Live) Close() { l.close() }
+func (l *Live) Close() { l.view.close() }
+
+// liveView is what a [Live] shares with those that its callback receives.
+type liveView struct {
+	*replica
+	defaults  map[string]Entry
+	onChange  func(*Live, []string)
+	callbacks worker
+	hasWarned bool
+
+	unreported map[string]bool
+	// The copy of the running callback, or nil.
+	calling *Live
+}
+
+func (v *liveView) record(before map[string]Entry, previous status) {
+	// The first content is no change if the start returns with it.
+	if v.onChange == nil || !previous.isLoaded && !v.isInUse {
+		return
+	}
+	delete(before, ownName)
+	for name, entry := range before {
+		v.unreported[name] = true
+		if v.calling == nil {
+			continue
+		}
+		if _, isPinned := v.calling.pinned[name]; !isPinned {
+			v.calling.pinned[name] = entry
+		}
+	}
+}
+
+func (v *liveView) react() {
+	if _, hasOwnValue := v.entries[ownName]; hasOwnValue && len(v.entries) == 1 && !v.hasWarned {
+		v.hasWarned = true
+		v.log.Warn("kvs: the live copy is empty, since it omits the value of the key itself; use Bind to follow that", "prefix", v.prefix)
+	}
+	if v.onChange != nil {
+		v.callbacks.wake()
+	}
+	if v.status.isLoaded {
+		v.cache.touch()
+		v.reportStart(nil)
+	}
+}
+
+func (v *liveView) wait() { v.callbacks.wait() }
+
+func (v *liveView) report() {
+	config, names := v.pin()
+	defer v.unpin()
+	if len(names) > 0 && !v.isStopped() {
+		slices.Sort(names)
+		v.onChange(config, names)
+	}
+}
+
+func (v *liveView) pin() (*Live, []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	names := slices.Collect(maps.Keys(v.unreported))
+	v.calling, v.unreported = &Live{view: v, pinned: map[string]Entry{}}, map[string]bool{}
+	return v.calling, names
+}
+
+func (v *liveView) unpin() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.calling.pinned = nil
+	v.calling = nil
+}
+
+// content returns what the cache file gets.
+func (v *liveView) content() content {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if !v.status.isLoaded {
+		return content{}
+	}
+	entries := maps.Clone(v.entries)
+	delete(entries, ownName)
+	return content{entries, v.status.currentAt}
+}

@@ -38,7 +38,13 @@ func remedyFor(err error) remedy {
 // isRefusal reports whether the error proves that the request was not executed. A 503 from a proxy does not.
 func isRefusal(err error) bool {
 	problem := problemOf(err)
-	return problem.Status != 0 && (problem.Status < 500 || problem.Status > 500 && problem.Type != "")
+	return problem.Status != 0 && (problem.Status < 500 || problem.Status > 500 && problem.Type != "") ||
+		errors.Is(err, errCertificateRefused)
+}
+
+// hasReason reports whether a server has said why the request failed.
+func hasReason(err error) bool {
+	return problemOf(err).Status != 0 || errors.Is(err, errCertificateRefused)
 }
 
 func isTimeout(err error) bool {

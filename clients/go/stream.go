@@ -3,7 +3,6 @@ package kvs
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -16,13 +15,13 @@ import (
 const (
 	// The time of three heartbeats.
 	maxSilence = 6 * time.Second
-	// A stream remembers the order of at least so many keys, and at most twice as many.
-	rememberedKeys = 50_000
 )
 
 var (
 	errSilent = errors.New("the node sends no heartbeats")
 	errCutOff = errors.New("the node reaches no other member")
+
+	errInvalidEvent = errors.New("invalid event")
 )
 
 // stream follows the changes of a prefix from node to node.
@@ -34,12 +33,19 @@ type stream struct {
 	hasSearched  bool
 	// The node's last contact with another member, or zero while it has contact.
 	cutOffAt time.Time
-	// The order of the newest change of each key. After a change of nodes, older ones may follow.
-	recent, earlier map[string]string
+	orders   orders
+
+	// The preferences of a live copy. During a reload, reloadFrom is the cursor that it had before.
+	isForCopy, isStrict bool
+	reloadFrom          string
+	// Whether the node marks the ends of its commits, and whether the last change on this connection preceded such a mark.
+	settles, isSettled bool
+	// Whether the node lacked writes of the copy at the last caught-up.
+	isBehind bool
 }
 
 func newStream(t *transport, prefix, cursor string) (*stream, error) {
-	path, err := keyPath(prefix, "/_changes")
+	path, err := keyPath(withoutFinalSlash(prefix), "/_changes")
 	node, _ := t.nodes.current()
 	return &stream{transport: t, path: path, cursor: cursor, node: node, needsSession: cursor == FromStart}, err
 }
@@ -80,21 +86,16 @@ func (s *stream) read(ctx context.Context, yield func(Change, error) bool) error
 		return err
 	}
 	defer response.Body.Close()
+	if s.begin(response.Header) && !yield(Change{Op: OpReset}, nil) {
+		return nil
+	}
 	var parser parser
 	for chunk, began := make([]byte, 32<<10), time.Now(); s.cutOffAt.IsZero() || time.Since(began) < cutOffTurn; {
 		watchdog.Reset(maxSilence)
 		size, err := response.Body.Read(chunk)
 		watchdog.Stop()
-		for _, event := range parser.feed(chunk[:size]) {
-			change, err := s.decode(event)
-			if err != nil {
-				return fmt.Errorf("invalid event: %w", err)
-			}
-			s.cursor = cmp.Or(event.id, s.cursor)
-			change.Cursor = s.cursor
-			if !yield(change, nil) {
-				return nil
-			}
+		if isWanted, err := s.deliver(parser.feed(chunk[:size]), yield); !isWanted {
+			return err
 		}
 		if err != nil {
 			return fmt.Errorf("the stream from %s has ended: %w", s.transport.connector.current.Load().url(s.node), err)
@@ -103,12 +104,56 @@ func (s *stream) read(ctx context.Context, yield func(Change, error) bool) error
 	return errCutOff
 }
 
+// deliver yields the events of one read from the network, and reports whether the stream goes on.
+func (s *stream) deliver(events []event, yield func(Change, error) bool) (bool, error) {
+	for _, event := range events {
+		change, err := s.decode(event)
+		if err != nil {
+			return false, fmt.Errorf("%w: %w", errInvalidEvent, err)
+		}
+		s.cursor = cmp.Or(event.id, s.cursor)
+		change.Cursor = s.cursor
+		if !yield(change, nil) {
+			return false, nil
+		}
+	}
+	// A node of version 0.2 does not mark the ends of its commits, but usually sends each in one piece.
+	return s.settles || len(events) == 0 || yield(Change{Op: opSettled}, nil), nil
+}
+
+func (s *stream) preferences() (all []string) {
+	if s.isForCopy {
+		all = append(all, "settle=10")
+	}
+	if s.isStrict {
+		all = append(all, "handling=strict")
+	}
+	if s.cursor == FromStart && s.reloadFrom != "" {
+		all = append(all, "reload="+s.reloadFrom)
+	}
+	return all
+}
+
+// begin notes which preferences the node applies. It reports whether a reload has turned into a reset.
+func (s *stream) begin(header http.Header) (isReset bool) {
+	applied := map[string]bool{}
+	for _, preference := range strings.Split(strings.Join(header.Values("Preference-Applied"), ","), ",") {
+		name, _, _ := strings.Cut(preference, "=")
+		applied[strings.ToLower(strings.TrimSpace(name))] = true
+	}
+	s.settles, s.isSettled = applied["settle"], false
+	if s.cursor == FromStart && !applied["reload"] {
+		isReset, s.reloadFrom, s.orders = s.reloadFrom != "", "", orders{}
+	}
+	return isReset
+}
+
 func (s *stream) open(ctx context.Context) (response *http.Response, err error) {
 	r := request{method: http.MethodGet, path: s.path, query: url.Values{"values": {"true"}}}
 	r.header = map[string]string{"Accept": "text/event-stream", "Kvs-Heartbeat": "2"}
+	r.header["Prefer"] = strings.Join(s.preferences(), ", ")
 	if s.cursor == FromStart {
 		r.query.Set("after", FromStart)
-		s.recent, s.earlier = nil, nil
 	} else {
 		r.header["Last-Event-ID"] = s.cursor
 	}
@@ -138,53 +183,4 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 		}
 	}
 	return response, nil
-}
-
-func (s *stream) decode(e event) (Change, error) {
-	var data struct {
-		Change
-		Order   string
-		Seconds uint32
-	}
-	switch op := Op(e.name); op {
-	case OpPut, OpDelete, OpExpire:
-		if err := json.Unmarshal(e.data, &data); err != nil || !s.isNew(data.Change, data.Order) {
-			return Change{}, err
-		}
-		// JSON with a carriage return arrives as bytes.
-		if data.ContentType == jsonType {
-			data.JSON, data.Blob = data.Bytes, Blob{}
-		}
-		return data.Change, nil
-	case OpReset:
-		s.recent, s.earlier = nil, nil
-		return Change{Op: op}, nil
-	case OpCaughtUp:
-		s.needsSession = false
-		return Change{Op: op}, nil
-	case opMetadata:
-		return Change{Op: op}, nil
-	case "cut-off":
-		err := json.Unmarshal(e.data, &data)
-		s.cutOffAt = time.Now().Add(-time.Duration(data.Seconds) * time.Second)
-		return Change{}, err
-	case "in-contact":
-		s.cutOffAt = time.Time{}
-	}
-	return Change{}, nil
-}
-
-func (s *stream) isNew(change Change, order string) bool {
-	// An expiry has the order of its put, and follows it.
-	if change.Op == OpExpire {
-		order += "+"
-	}
-	if order <= cmp.Or(s.recent[change.Key], s.earlier[change.Key]) {
-		return false
-	}
-	if s.recent == nil || len(s.recent) >= rememberedKeys {
-		s.recent, s.earlier = map[string]string{}, s.recent
-	}
-	s.recent[change.Key] = order
-	return true
 }

@@ -24,6 +24,8 @@ const (
 	cutOffTurn = 5 * time.Second
 
 	tokenAdvice = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
+
+	certificateAdvice = "the node does not accept the authority or the key type of the client certificate"
 )
 
 // effect decides whether a request can be repeated if its response is lost.
@@ -94,7 +96,7 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 			return nil
 		}
 		// The reason that one node gives is more useful than the silence of another.
-		if problemOf(err).Status != 0 || problemOf(cause).Status == 0 {
+		if hasReason(err) || !hasReason(cause) {
 			cause = err
 		}
 		remedy := remedyFor(err)
@@ -247,19 +249,26 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	}
 	// Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
 	if r.effect == reads {
-		out.Header.Set("Prefer", "wait=1")
+		out.Header.Set("Prefer", strings.TrimSuffix("wait=1, "+r.header["Prefer"], ", "))
 	}
 	response, err := connection.http.RoundTrip(out)
 	if err != nil {
-		return nil, fmt.Errorf("no response from %s: %w", connection.url(node), err)
+		return nil, fmt.Errorf("no response from %s%s: %w", connection.url(node), throughProxy(out), explainAlert(err))
 	}
 	return response, nil
 }
 
 func (t *transport) errorFor(response *http.Response) error {
-	err := readProblem(response)
-	if response.StatusCode == http.StatusUnauthorized && t.connector.current.Load().isTokenFromVariable {
-		problemOf(err).Detail += "; " + tokenAdvice
+	err, connection := readProblem(response), t.connector.current.Load()
+	problem := problemOf(err)
+	if problem.Type == "" {
+		problem.Detail += throughProxy(response.Request)
+	}
+	if response.StatusCode == http.StatusUnauthorized && connection.isTokenFromVariable {
+		problem.Detail += "; " + tokenAdvice
+	}
+	if response.StatusCode == http.StatusUnauthorized && connection.http.isCertificateUnwanted.Load() {
+		problem.Detail += "; " + certificateAdvice
 	}
 	return err
 }

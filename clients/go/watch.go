@@ -20,7 +20,18 @@ const (
 	OpCaughtUp Op = "caught-up"
 
 	opMetadata Op = "metadata"
+	// The stream has repeated a change of the key, or has sent an older one.
+	opListed Op = "listed"
+	// The changes so far are whole commits, and the node has no further ones.
+	opSettled Op = "settled"
+	// The stream has not reached the end of the node's commits for a while.
+	opLagging Op = "lagging"
 )
+
+// isInternal reports whether only live copies get such a change.
+func (op Op) isInternal() bool {
+	return op == "" || op == opMetadata || op == opListed || op == opSettled || op == opLagging
+}
 
 // Positions for [Client.Watch], besides the cursor of a change.
 const (
@@ -41,7 +52,7 @@ type Change struct {
 func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Change, error], error) {
 	// "Now" is the time of this call, and not that of the first iteration.
 	var now struct{ Cursor string }
-	if err := c.read(ctx, prefix, "/_changes", url.Values{"after": {FromNow}}, &now); err != nil {
+	if err := c.read(ctx, withoutFinalSlash(prefix), "/_changes", url.Values{"after": {FromNow}}, &now); err != nil {
 		return nil, err
 	}
 	if after == FromNow || after == "" {
@@ -57,7 +68,7 @@ func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Cha
 				yield(Change{}, err)
 				return
 			}
-			if change.Op != "" && change.Op != opMetadata && !yield(change, nil) {
+			if !change.Op.isInternal() && !yield(change, nil) {
 				return
 			}
 		}

@@ -26,14 +26,14 @@ type command struct {
 	IfMatch                                     string `json:"if_match"`
 	IfAbsent                                    bool   `json:"if_absent"`
 	Items                                       []command
+	Defaults, Values                            map[string]json.RawMessage
+	Untyped                                     bool
 }
 
 var (
-	ctx     = context.Background()
-	client  *kvs.Client
-	live    *kvs.Live
-	next    func() (kvs.Change, error, bool)
-	changed = make(chan []string, 1<<20)
+	ctx    = context.Background()
+	client *kvs.Client
+	next   func() (kvs.Change, error, bool)
 )
 
 func main() {
@@ -52,6 +52,7 @@ func (c command) run() (result any, err error) {
 	switch c.Op {
 	case "connect":
 		client, err = kvs.New(kvs.Config{Timeout: c.Timeout * time.Second})
+		source = client
 	case "get":
 		entry, err := client.Get(ctx, c.Key)
 		return show(entry), err
@@ -81,21 +82,14 @@ func (c command) run() (result any, err error) {
 	case "next":
 		change, err, _ := next()
 		return object{"op": change.Op, "key": change.Key, "cursor": change.Cursor, "value": show(change.Entry)["value"]}, err
-	case "live":
-		notify := kvs.OnChange(func(_ *kvs.Live, names []string) { changed <- names })
-		live, err = client.Live(ctx, c.Key, kvs.CacheFile(c.Cache), notify)
-	case "changed":
-		return <-changed, nil
-	case "copy":
-		values := object{}
-		for name, entry := range live.Snapshot() {
-			values[name] = show(entry)["value"]
+	case "decode":
+		entry, err := client.Get(ctx, c.Key)
+		if bytes, ok := entry.Plain().([]byte); ok {
+			return object{"base64": bytes}, nil
 		}
-		return object{"values": values, "age": live.Age().Seconds(), "failing": live.Err() != nil}, nil
-	case "close":
-		live.Close()
+		return entry.Plain(), err
 	default:
-		log.Fatal("unknown command ", c.Op)
+		return c.runOnCopy()
 	}
 	return nil, err
 }
@@ -180,7 +174,7 @@ func outcome(result any, err error) object {
 	for name, known := range map[string]error{
 		"NotFound": kvs.ErrNotFound, "ConditionFailed": kvs.ErrConditionFailed, "Unauthenticated": kvs.ErrUnauthenticated,
 		"Forbidden": kvs.ErrForbidden, "Unavailable": kvs.ErrUnavailable, "OutcomeUnknown": kvs.ErrOutcomeUnknown,
-		"Unacknowledged": kvs.ErrUnacknowledged,
+		"Unacknowledged": kvs.ErrUnacknowledged, "InvalidConfig": kvs.ErrInvalidConfig,
 	} {
 		if errors.Is(err, known) {
 			kind = name

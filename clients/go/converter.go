@@ -1,0 +1,83 @@
+package kvs
+
+import (
+	"fmt"
+
+	"kalzu.dev/kvs/internal/document"
+)
+
+// converter turns the entries at and below a key into a value of the type T.
+type converter[T any] struct {
+	key string
+	// The defaults are either a value or entries.
+	base     T
+	hasBase  bool
+	defaults map[string]Entry
+}
+
+// conversion is a valid value, with the plain document that it was made from.
+type conversion[T any] struct {
+	value    *T
+	document any
+}
+
+func newConverter[T any](key string, defaults any) (c converter[T], err error) {
+	c.key = key
+	base, isValue := defaults.(T)
+	if pointer, _ := defaults.(*T); pointer != nil {
+		base, isValue = *pointer, true
+	}
+	// T may be this type too, or an interface.
+	if _, isDocument := defaults.(map[string]any); isValue && !isDocument {
+		c.hasBase = true
+		if c.base, err = document.Clone(base); err != nil {
+			return c, fmt.Errorf("kvs: the defaults cannot be copied: %w", err)
+		}
+		return c, nil
+	}
+	if defaults != nil && !isMapOfNames(defaults) {
+		return c, fmt.Errorf("kvs: the defaults must be a %T or a map from names to values, not %T", c.base, defaults)
+	}
+	c.defaults, err = defaultEntries(key, defaults)
+	return c, err
+}
+
+func (c converter[T]) hasDefaults() bool { return c.hasBase || c.defaults != nil }
+
+// convert calls methods of T, which may take any time. The error says what is invalid.
+func (c converter[T]) convert(entries map[string]Entry) (conversion[T], error) {
+	root, err := c.document(entries)
+	if err != nil {
+		return conversion[T]{}, err
+	}
+	plain := root.Plain()
+	value, err := document.Clone(c.base)
+	// Without keys, the document is an empty object, which would not fit a default such as a number.
+	if err == nil && (len(entries) > 0 || !c.hasBase) {
+		err = root.Decode(&value)
+	}
+	if err == nil {
+		err = root.Validate(&value)
+	}
+	return conversion[T]{&value, plain}, err
+}
+
+func (c converter[T]) document(entries map[string]Entry) (*document.Node, error) {
+	stored, defaults := make(map[string]*document.Node, len(entries)), map[string]*document.Node{}
+	for name, entry := range entries {
+		stored[name] = entry.node()
+	}
+	for name, entry := range c.defaults {
+		entry.Key = ""
+		defaults[name] = entry.node()
+	}
+	upper, err := document.Build(c.key, stored)
+	if err != nil || len(defaults) == 0 {
+		return upper, err
+	}
+	lower, err := document.Build("", defaults)
+	if err != nil {
+		return nil, fmt.Errorf("a default: %w", err)
+	}
+	return document.Merge(lower, upper), nil
+}

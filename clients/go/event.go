@@ -1,0 +1,71 @@
+package kvs
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// decode returns the change that an event stands for, or an empty one.
+func (s *stream) decode(e event) (Change, error) {
+	switch op := Op(e.name); op {
+	case OpPut, OpDelete, OpExpire:
+		s.isSettled = false
+		return s.decodeChange(e.data)
+	case OpReset:
+		s.isSettled, s.orders = false, orders{}
+		return Change{Op: op}, nil
+	case opMetadata:
+		return Change{Op: op}, nil
+	case OpCaughtUp, opSettled, "cut-off":
+		var data signal
+		if err := json.Unmarshal(e.data, &data); err != nil {
+			return Change{}, err
+		}
+		return s.decodeSignal(op, data), nil
+	case "in-contact":
+		s.cutOffAt = time.Time{}
+	}
+	// A heartbeat confirms the content only if no change has followed the last mark.
+	if s.isSettled {
+		return Change{Op: opSettled}, nil
+	}
+	return Change{}, nil
+}
+
+// signal is the data of an event about the stream or its node.
+type signal struct {
+	Whole, Behind bool
+	Seconds       uint32
+}
+
+func (s *stream) decodeSignal(op Op, data signal) Change {
+	switch op {
+	case OpCaughtUp:
+		s.needsSession, s.isSettled, s.isBehind = false, true, data.Behind
+	case opSettled:
+		if s.isSettled = data.Whole; !data.Whole {
+			op = opLagging
+		}
+	default:
+		s.cutOffAt, op = time.Now().Add(-time.Duration(data.Seconds)*time.Second), ""
+	}
+	return Change{Op: op}
+}
+
+func (s *stream) decodeChange(text []byte) (Change, error) {
+	var data struct {
+		Change
+		Order string
+	}
+	if err := json.Unmarshal(text, &data); err != nil {
+		return Change{}, err
+	}
+	if !s.orders.isNew(data.Change, data.Order) {
+		return Change{Op: opListed, Entry: Entry{Key: data.Key}}, nil
+	}
+	// JSON with a carriage return arrives as bytes.
+	if data.ContentType == jsonType {
+		data.JSON, data.Blob = data.Bytes, Blob{}
+	}
+	return data.Change, nil
+}

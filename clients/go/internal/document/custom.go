@@ -1,0 +1,132 @@
+package document
+
+import (
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Validate calls the method Validate of the value that was decoded from the node, if it has one.
+func (n *Node) Validate(value any) error {
+	pointer := reflect.ValueOf(value)
+	for pointer.Kind() == reflect.Pointer && pointer.Elem().Kind() == reflect.Pointer {
+		pointer = pointer.Elem()
+	}
+	validator, ok := pointer.Interface().(interface{ Validate() error })
+	if !ok {
+		return nil
+	}
+	if err := guarded(validator.Validate); err != nil {
+		return &Error{Key: n.key, Reason: n.redact(fmt.Sprint(err)), cause: err}
+	}
+	return nil
+}
+
+// guarded calls code of the application, whose panic must not end the program when an operator stores an unexpected value.
+func guarded(call func() error) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v", cause)
+		}
+	}()
+	return call()
+}
+
+func isUnmarshaler(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
+		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
+// decodeCustom cannot know what a type wants. It offers text as a string, and parses the text that the type refuses.
+func (n *Node) decodeCustom(target reflect.Value, path string) error {
+	var cause error
+	for {
+		value := n.inherit(target)
+		err := guarded(func() error { return json.Unmarshal(n.appendJSON(nil), value.Addr().Interface()) })
+		if err == nil {
+			target.Set(value)
+			return nil
+		}
+		// A type that refuses both forms of a text has told its reason for the first.
+		if cause == nil || n.isObject() {
+			cause = err
+		}
+		if !n.parseRefusedText(err) {
+			reason := fmt.Sprintf("expected %s: %s", describe(target.Type()), n.redact(withoutQuotations(fmt.Sprint(cause))))
+			return &Error{Key: n.key, Field: path, Reason: reason, cause: cause}
+		}
+	}
+}
+
+// inherit returns a new value with those exported parts of a default that the node does not replace. An unmarshaler must not
+// get the others, since it could write to memory that they share with the original.
+func (n *Node) inherit(defaults reflect.Value) reflect.Value {
+	value := reflect.New(defaults.Type()).Elem()
+	if !n.isObject() || defaults.IsZero() {
+		return value
+	}
+	switch defaults.Kind() {
+	case reflect.Map:
+		value.Set(defaults)
+	case reflect.Pointer:
+		value.Set(n.inherit(defaults.Elem()).Addr())
+	case reflect.Struct:
+		n.inheritFields(value, defaults)
+	}
+	return value
+}
+
+func (n *Node) inheritFields(target, defaults reflect.Value) {
+	fields, members := fieldsOf(target.Type()), map[*field]*Node{}
+	for name, member := range n.object() {
+		members[fields.find(name)] = member
+	}
+	for _, field := range fields {
+		value, err := defaults.FieldByIndexErr(field.index)
+		if err != nil || !value.CanInterface() {
+			continue
+		}
+		if member := members[field]; member != nil {
+			value = member.inherit(value)
+		}
+		if destination, ok := field.in(target); ok {
+			destination.Set(value)
+		}
+	}
+}
+
+// parseRefusedText reports whether it has replaced any text with the value that it spells.
+func (n *Node) parseRefusedText(err error) bool {
+	var mismatch *json.UnmarshalTypeError
+	if n.members != nil && errors.As(err, &mismatch) && mismatch.Value == "string" {
+		return n.parseTextAt(strings.FieldsFunc(mismatch.Field, func(r rune) bool { return r == '.' }))
+	}
+	return n.members == nil && n.parseTextAt(nil)
+}
+
+// parseTextAt takes a path of encoding/json, which omits the keys of maps and may have the names of embedded structs.
+func (n *Node) parseTextAt(path []string) (hasChanged bool) {
+	if len(path) == 0 {
+		if parsed := n.parsed(); parsed != nil && !parsed.isNull() {
+			*n = *parsed
+			return true
+		}
+	}
+	for name, member := range n.members {
+		if i := slices.IndexFunc(path, func(step string) bool { return strings.EqualFold(step, name) }); i >= 0 {
+			hasChanged = member.parseTextAt(path[i+1:]) || hasChanged
+		}
+	}
+	if hasChanged {
+		return true
+	}
+	for _, member := range n.members {
+		hasChanged = member.parseTextAt(path) || hasChanged
+	}
+	return hasChanged
+}

@@ -1,0 +1,199 @@
+package document
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var (
+	durationType = reflect.TypeFor[time.Duration]()
+	numberType   = reflect.TypeFor[json.Number]()
+)
+
+// Decode sets what target points to by the rules of encoding/json, and parses text where the type wants no string.
+// Objects are merged deeply into what target already has, and all other values replace it.
+func (n *Node) Decode(target any) error {
+	pointer := reflect.ValueOf(target)
+	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
+		return &json.InvalidUnmarshalError{Type: reflect.TypeOf(target)}
+	}
+	return n.decode(pointer.Elem(), "")
+}
+
+// decode walks through containers itself, to find the text in them and to know the path of a failure. It leaves all other
+// values to encoding/json.
+func (n *Node) decode(target reflect.Value, path string) error {
+	switch kind := target.Kind(); {
+	case kind == reflect.Struct && n.isObject() && !(target.CanSet() && isUnmarshaler(target.Type())):
+		return n.decodeStruct(target, path)
+	case !target.CanSet():
+		return n.mismatch(target.Type(), path)
+	case kind == reflect.Pointer && !n.isNull():
+		return n.decodePointer(target, path)
+	case isUnmarshaler(target.Type()):
+		return n.decodeCustom(target, path)
+	case kind == reflect.Interface && !n.isNull():
+		return n.decodeInterface(target, path)
+	case target.Type() == durationType && (n.isString() || n.isText()):
+		return n.decodeDuration(target, path)
+	case n.stored != nil:
+		return n.decodeStored(target, path)
+	case kind == reflect.Map && n.isObject():
+		return n.decodeMap(target, path)
+	case (kind == reflect.Slice || kind == reflect.Array) && n.isArray():
+		return n.decodeList(target, path)
+	}
+	target.SetZero()
+	if json.Unmarshal(n.appendJSON(nil), target.Addr().Interface()) != nil {
+		return n.mismatch(target.Type(), path)
+	}
+	return nil
+}
+
+func (n *Node) decodePointer(target reflect.Value, path string) error {
+	if target.IsNil() {
+		target.Set(reflect.New(target.Type().Elem()))
+	}
+	err := n.decode(target.Elem(), path)
+	if err != nil && strings.TrimSpace(string(n.stored)) == "null" {
+		target.SetZero()
+		return nil
+	}
+	return err
+}
+
+func (n *Node) decodeInterface(target reflect.Value, path string) error {
+	switch held := target.Elem(); {
+	case held.Kind() == reflect.Pointer && !held.IsNil():
+		return n.decode(held.Elem(), path)
+	case held.Kind() == reflect.Map && !held.IsNil() && n.isObject():
+		return n.decodeMap(held, path)
+	case target.NumMethod() > 0:
+		return n.mismatch(target.Type(), path)
+	}
+	target.Set(reflect.ValueOf(n.Plain()))
+	return nil
+}
+
+func (n *Node) decodeDuration(target reflect.Value, path string) error {
+	text, _ := n.Plain().(string)
+	if duration, err := time.ParseDuration(strings.TrimSpace(text)); err == nil {
+		target.SetInt(int64(duration))
+		return nil
+	}
+	if n.isText() {
+		return n.decodeStored(target, path)
+	}
+	return n.mismatch(durationType, path)
+}
+
+func (n *Node) decodeStored(target reflect.Value, path string) error {
+	kind := target.Kind()
+	if kind == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8 {
+		target.SetBytes(append([]byte{}, n.stored...))
+		return nil
+	}
+	if kind == reflect.String && target.Type() != numberType && n.isText() {
+		target.SetString(string(n.stored))
+		return nil
+	}
+	// For encoding/json, null is a valid number or boolean.
+	if parsed := n.parsed(); parsed != nil && (!parsed.isNull() || kind == reflect.Slice || kind == reflect.Map) {
+		return parsed.decode(target, path)
+	}
+	return n.mismatch(target.Type(), path)
+}
+
+func (n *Node) decodeStruct(target reflect.Value, path string) error {
+	members, fields := n.object(), fieldsOf(target.Type())
+	for _, name := range byPrecedence(members) {
+		field := fields.find(name)
+		if field == nil {
+			continue
+		}
+		member, path := members[name], join(path, name)
+		value, ok := field.in(target)
+		if !ok {
+			return &Error{Key: member.key, Field: path, Reason: "an embedded pointer to an unexported struct cannot be set"}
+		}
+		decode := member.decode
+		if field.isQuoted && member.json != nil {
+			decode = member.decodeQuoted
+		}
+		if err := decode(value, path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decodeQuoted decodes a field with the option ",string".
+func (n *Node) decodeQuoted(target reflect.Value, path string) error {
+	holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: target.Type(), Tag: `json:",string"`}}))
+	if guarded(func() error { return json.Unmarshal(fmt.Appendf(nil, `{"V":%s}`, n.json), holder.Interface()) }) != nil {
+		return &Error{Key: n.key, Field: path, Reason: "expected a string with " + describe(target.Type())}
+	}
+	target.Set(holder.Elem().Field(0))
+	return nil
+}
+
+func (n *Node) decodeMap(target reflect.Value, path string) error {
+	if target.IsNil() {
+		target.Set(reflect.MakeMap(target.Type()))
+	}
+	members := n.object()
+	for _, name := range byPrecedence(members) {
+		member, path := members[name], join(path, name)
+		key, ok := mapKey(name, target.Type().Key())
+		if !ok {
+			return &Error{Key: member.key, Field: path, Reason: "the name is not " + describe(target.Type().Key())}
+		}
+		value := reflect.New(target.Type().Elem()).Elem()
+		if existing := target.MapIndex(key); existing.IsValid() {
+			value.Set(existing)
+		}
+		if err := member.decode(value, path); err != nil {
+			return err
+		}
+		target.SetMapIndex(key, value)
+	}
+	return nil
+}
+
+func mapKey(name string, t reflect.Type) (reflect.Value, bool) {
+	if t.Kind() == reflect.String && !isUnmarshaler(t) {
+		return reflect.ValueOf(name).Convert(t), true
+	}
+	holder := reflect.New(reflect.MapOf(t, reflect.TypeFor[int]()))
+	text := append(appendScalar([]byte("{"), name), ":0}"...)
+	if guarded(func() error { return json.Unmarshal(text, holder.Interface()) }) != nil {
+		return reflect.Value{}, false
+	}
+	return holder.Elem().MapKeys()[0], true
+}
+
+func (n *Node) decodeList(target reflect.Value, path string) error {
+	items := n.array()
+	if target.Kind() == reflect.Slice {
+		target.Set(reflect.MakeSlice(target.Type(), len(items), len(items)))
+	} else {
+		target.SetZero()
+	}
+	for i, item := range items[:min(len(items), target.Len())] {
+		if err := item.decode(target.Index(i), path+"["+strconv.Itoa(i)+"]"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func join(path, name string) string {
+	if path == "" {
+		return name
+	}
+	return path + "." + name
+}

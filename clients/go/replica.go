@@ -1,0 +1,203 @@
+package kvs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// ownName is the name of the key that is the prefix itself.
+const ownName = ""
+
+var (
+	errClosed    = errors.New("kvs: the copy is closed")
+	errNotLoaded = errors.New("no node has delivered the content yet")
+)
+
+// status says how current the entries of a replica are.
+type status struct {
+	// This is zero if they have never been current.
+	currentAt time.Time
+	err       error
+	// Whether they are from the store, and not from a cache file.
+	isLoaded bool
+}
+
+// view presents a replica to the application, as a [Live] or a [Bound].
+type view interface {
+	// record gets the former entries of the names that have changed, under the lock of the replica.
+	record(before map[string]Entry, previous status)
+	// react follows record. The feed calls it without the lock.
+	react()
+	// wait returns once the application has been told of all changes.
+	wait()
+}
+
+// replica has the entries at and below a prefix, by their names.
+type replica struct {
+	prefix  string
+	log     *slog.Logger
+	timeout time.Duration
+	// feed publishes the changes of the store until the context ends.
+	feed  func(context.Context)
+	view  view
+	cache *cacheFile
+
+	// The outcome of the start. The first one counts.
+	started chan error
+	running context.Context
+	cancel  context.CancelCauseFunc
+	ended   chan struct{}
+
+	// The lock also guards the view. Only the feed changes the entries and the status, so it reads them without the lock.
+	mu      sync.RWMutex
+	entries map[string]Entry
+	status  status
+	// Whether the start has succeeded.
+	isInUse bool
+}
+
+func newReplica(prefix string, log *slog.Logger, timeout time.Duration) *replica {
+	return &replica{
+		prefix: prefix, log: log, timeout: timeout,
+		entries: map[string]Entry{}, started: make(chan error, 1), ended: make(chan struct{}),
+	}
+}
+
+// fallback says what a start can do without a node.
+type fallback struct {
+	isAvailable bool
+	// Why the cache file or the defaults cannot be used, or nil.
+	obstacle error
+}
+
+// start runs the feed for the lifetime, and waits until there is content.
+func (r *replica) start(ctx, lifetime context.Context, fallback fallback) error {
+	r.running, r.cancel = context.WithCancelCause(lifetime)
+	go r.run()
+	patience := r.timeout
+	if fallback.isAvailable {
+		patience = min(patience, firstPatience)
+	}
+	var err error
+	select {
+	case err = <-r.started:
+	case <-time.After(patience):
+		err = r.startWithoutNode(fallback, nil)
+	case <-ctx.Done():
+		if err = ctx.Err(); err == context.DeadlineExceeded && lifetime.Err() == nil {
+			err = r.startWithoutNode(fallback, err)
+		}
+	}
+	if err != nil {
+		r.close()
+		return err
+	}
+	r.mu.Lock()
+	r.isInUse = true
+	r.mu.Unlock()
+	// A program that ends at once needs the file at its next start too.
+	r.cache.save()
+	return nil
+}
+
+func (r *replica) startWithoutNode(fallback fallback, deadline error) error {
+	cause := cmp.Or(r.err(), errNotLoaded)
+	if !errors.Is(cause, ErrUnavailable) {
+		cause = fmt.Errorf("%w: %w", ErrUnavailable, cause)
+	}
+	if !fallback.isAvailable {
+		return errors.Join(cause, deadline, fallback.obstacle)
+	}
+	r.log.Warn("kvs: starting with the cache file or the defaults", "prefix", r.prefix, "error", cause)
+	return nil
+}
+
+func (r *replica) reportStart(err error) {
+	select {
+	case r.started <- err:
+	default:
+	}
+}
+
+func (r *replica) run() {
+	defer close(r.ended)
+	stopSaving := r.cache.keepSaving()
+	r.feed(r.running)
+	r.mu.Lock()
+	r.status.err = r.running.Err()
+	wasStarted := r.isInUse || r.status.isLoaded
+	r.mu.Unlock()
+	stopSaving()
+	if cause := context.Cause(r.running); wasStarted && cause != errClosed {
+		// A deadline was probably meant for the start alone.
+		level := slog.LevelInfo
+		if _, hasDeadline := r.running.Deadline(); hasDeadline {
+			level = slog.LevelWarn
+		}
+		const message = "kvs: the live copy gets no more changes, since its context has ended; the context of Bind limits only the start"
+		r.log.Log(r.running, level, message, "prefix", r.prefix, "error", cause)
+	}
+}
+
+func (r *replica) close() {
+	r.cancel(errClosed)
+	<-r.ended
+}
+
+func (r *replica) isStopped() bool { return r.running.Err() != nil }
+
+// publish shows changes and a status in one step. An entry without a key is a deletion.
+func (r *replica) publish(changes map[string]Entry, status status) {
+	if r.apply(changes, status) {
+		r.view.react()
+	}
+}
+
+func (r *replica) apply(changes map[string]Entry, status status) (hasChanged bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isStopped() {
+		return false
+	}
+	before, previous := map[string]Entry{}, r.status
+	for name, entry := range changes {
+		if old := r.entries[name]; old.Key != entry.Key || old.UUID != entry.UUID {
+			before[name] = old
+		}
+		setEntry(r.entries, name, entry)
+	}
+	r.status = status
+	if hasChanged = len(before) > 0 || status.isLoaded != previous.isLoaded; hasChanged {
+		r.view.record(before, previous)
+	}
+	return hasChanged
+}
+
+func (r *replica) err() error {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.status.failure()
+}
+
+func (s status) failure() error {
+	if s.err == nil && !s.isLoaded {
+		return fmt.Errorf("%w: %w", ErrUnavailable, errNotLoaded)
+	}
+	return s.err
+}
+
+// age is the largest duration for the zero time.
+func age(currentAt time.Time) time.Duration { return max(0, time.Since(currentAt)) }
+
+func setEntry(entries map[string]Entry, name string, entry Entry) {
+	if entry.Key == "" {
+		delete(entries, name)
+	} else {
+		entries[name] = entry
+	}
+}
