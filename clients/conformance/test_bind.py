@@ -71,7 +71,7 @@ def test_without_a_type_the_value_is_the_plain_document(client, cluster, key):
     client.bind(key, untyped=True)
     assert client.bound()["value"] == {}
     cluster.put_text(f"{key}/a/text", "5432")
-    cluster.put(f"{key}/__proto__/b", [None, 2**62 + 1])
+    cluster.put(key, {"__proto__": {"b": [None, 2**62 + 1]}})
     eventually(lambda: client.bound()["value"], {"a": {"text": "5432"}, "__proto__": {"b": [None, 2**62 + 1]}})
 
 
