@@ -2,11 +2,35 @@
 
 import queue
 import sys
+import threading
 from base64 import b64decode, b64encode
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 
 import kvs
 from kvs import _json
+
+
+@dataclass(frozen=True)
+class Database:
+    user: str = ""
+    password: str = ""
+
+
+@dataclass(frozen=True)
+class Settings:
+    name: str
+    port: int
+    ratio: float = 0
+    debug: bool = False
+    tags: list[str] = field(default_factory=list)
+    db: Database = Database()
+
+    def __post_init__(self):
+        if not self.name:
+            raise ValueError("name must not be empty")
+        if not 1 <= self.port <= 65535:
+            raise ValueError(f"port {self.port} is not between 1 and 65535")
 
 
 def show(result):
@@ -17,7 +41,13 @@ def show(result):
 def plain(value):
     if isinstance(value, kvs.Blob):
         return {"type": value.content_type, "base64": b64encode(value.data).decode()}
+    if isinstance(value, bytes):
+        return {"base64": b64encode(value).decode()}
     return value
+
+
+def values_of(live):
+    return {name: plain(value) for name, value in live.items()}
 
 
 def failure(error):
@@ -33,7 +63,17 @@ def parse(command):
 
 class Driver:
     def __init__(self):
-        self.changed = queue.Queue()
+        self.changed, self.calls, self.released = queue.Queue(), [], threading.Event()
+        self.released.set()
+
+    def on_names(self, live, names):
+        self.calls.append({"names": names, "values": values_of(live)})
+        self.changed.put(names)
+        self.released.wait()
+
+    def on_value(self, value):
+        self.calls.append({"value": value})
+        self.released.wait()
 
     def outcome(self, command):
         op, arguments = parse(command)
@@ -42,12 +82,14 @@ class Driver:
         except kvs.KvsError as error:
             return failure(error)
 
-    def run(self, op, key="", value=None, items=(), cache=None, **options):
+    def run(self, op, key="", value=None, items=(), **options):
         match op:
             case "connect":
-                self.client = kvs.Client(**options)
+                self.client = self.source = kvs.Client(**options)
             case "get" | "revision":
                 return show(self.client.get(key, **options))
+            case "decode":
+                return plain(self.client.get(key).decode())
             case "put":
                 return show(self.client.put(key, value, **options))
             case "patch":
@@ -72,15 +114,39 @@ class Driver:
             case "next":
                 change = next(self.changes)
                 return {"op": change.op, "key": change.key, "cursor": change.cursor, **show(change.entry)}
+            case _:
+                return self.run_copy(op, key, **options)
+        return None
+
+    def run_copy(self, op, key, cache=None, defaults=None, untyped=False, values=None):
+        options = {"cache_file": cache, "defaults": defaults}
+        match op:
             case "live":
-                self.live = self.client.live(key, cache_file=cache, on_change=lambda _, names: self.changed.put(names))
+                self.live = self.last = self.source.live(key, on_change=self.on_names, **options)
+            case "bind":
+                kind = None if untyped else Settings
+                self.bound = self.last = self.source.bind(key, kind, on_change=self.on_value, **options)
             case "changed":
                 return self.changed.get()
+            case "calls":
+                return self.calls.copy()
             case "copy":
-                values = {name: plain(value) for name, value in self.live.items()}
-                return {"values": values, "age": self.live.age, "failing": bool(self.live.error)}
+                content, age, error = values_of(self.live), min(self.live.age, 1e9), self.live.error
+                return {"values": content, "age": age, "failing": bool(error), "error": str(error or "")}
+            case "bound":
+                error, value = self.bound.error, self.bound.value
+                state = {"value": value, "age": min(self.bound.age, 1e9), "shared": value is self.bound.value}
+                return state | (failure(error) if error else {"error": ""})
+            case "hold":
+                self.released.clear()
+            case "release":
+                self.released.set()
             case "close":
-                self.live.close()
+                self.last.close()
+            case "fake":
+                self.source = kvs.FakeStore(values)
+            case "update":
+                self.source.delete(key) if values is None else self.source.update(values)
             case _:
                 sys.exit(f"unknown command {op}")
         return None

@@ -1,13 +1,16 @@
 """Properties of the parsers. KVS_FUZZ_RUNS tries so many new inputs instead of the fixed ones."""
 
+import ipaddress
 import json
 import os
 
+import httpx
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from kvs import _json
+from kvs import _document, _json
+from kvs._proxies import is_direct
 from kvs._settings import base_urls
 from kvs._sse import Event, Parser
 
@@ -58,6 +61,55 @@ def test_numbers_keep_their_digits(text):
 @pytest.mark.parametrize("text", ['"\\ud800"', "9" * 5000], ids=["surrogate", "long integer"])
 def test_json_that_python_cannot_convert_survives(text):
     assert _json.dumps(_json.loads(text)) == text
+
+
+@seeded
+@given(st.ip_addresses(), st.integers(1, 32), st.sampled_from(["{}", " {} ,", "x,,{}", "1.2.3.4/99, {}"]))
+def test_no_proxy_matches_exactly_the_addresses_of_a_network(address, bits, template):
+    address = getattr(address, "ipv4_mapped", None) or address
+    server = httpx.URL(scheme="http", host=str(address))
+    other = type(address)(int(address) ^ 1 << address.max_prefixlen - bits)
+    assert is_direct(server, template.format(ipaddress.ip_network((address, bits), strict=False)))
+    assert is_direct(server, template.format(f"{other}/{bits}")) == address.is_loopback
+
+
+@seeded
+@given(st.text("[]:/.*%0189af \n"))
+def test_no_entry_of_no_proxy_disturbs_the_others(entry):
+    assert is_direct(httpx.URL("http://db.test"), f"{entry},test")
+    assert is_direct(httpx.URL("http://[fd00::1]"), f"{entry},fd00::/8")
+
+
+@pytest.mark.parametrize(
+    ("server", "matching", "others"),
+    [
+        ("http://a.b:81", "* b .b *.b A.B a.b. a.b:81 http://a.b", "a .a.b xb a.b:80 https://a.b . :81"),
+        ("https://[fd00::1]", "fd00::1 [fd00::1] [fd00::1]:443 fd00::/8 fd00::/8:443", "[fd00::1]:80 ::1 0.0.0.0/0"),
+        ("http://10.1.2.3", "10.1.2.3:80 10.9.9.9/8 10.0.0.0/8:80", "2.3 10.0.0.0/8:81 10.0.0.0/33"),
+    ],
+)
+def test_the_entries_of_no_proxy(server, matching, others):
+    entries = f"{matching} {others}".split()
+    assert [entry for entry in entries if is_direct(httpx.URL(server), entry)] == matching.split()
+
+
+def leaves(document, path=()):
+    if not isinstance(document, dict):
+        return {"/".join(path): document}
+    return {name: leaf for key, member in document.items() for name, leaf in leaves(member, (*path, key)).items()}
+
+
+trees = st.recursive(st.integers(), lambda inner: st.dictionaries(st.sampled_from(["a", "a-", "b"]), inner, min_size=1))
+
+
+@seeded
+@given(trees, trees)
+def test_a_tree_of_keys_is_the_same_as_one_document(document, defaults):
+    before = json.dumps([document, defaults])
+    assert _document.build(leaves(document)) == document
+    assert _document.build(leaves(document), defaults) == _document.build({"": document}, defaults)
+    assert leaves(document).items() <= leaves(_document.build({"": document}, defaults)).items()
+    assert json.dumps([document, defaults]) == before
 
 
 def test_scheme_and_port_are_optional():

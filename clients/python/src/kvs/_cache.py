@@ -3,12 +3,60 @@
 import os
 import tempfile
 import time
+from _thread import RLock
+from collections.abc import Callable
 from pathlib import Path
+from time import monotonic
+from typing import NamedTuple
 
 from . import _json
-from ._errors import KvsError
-from ._transport import log
+from ._errors import KvsError, log
+from ._fork import guard
 from ._values import Entry, encode, to_entry, value_fields
+
+
+class State(NamedTuple):
+    version: int
+    entries: list[Entry]
+    current_at: float
+
+
+class Cache:
+    """Its methods block. `version` is that of what `state` would return, or 0 if nothing may be saved."""
+
+    def __init__(self, file: Path, prefix: str, version: Callable[[], int], state: Callable[[], State]) -> None:
+        self.file, self._prefix, self._version, self._state = file, prefix, version, state
+        self._writing, self._saved_version, self._logged_cause = RLock(), 0, ""
+
+    def is_due(self) -> bool:
+        return self._version() != self._saved_version
+
+    def load(self) -> tuple[list[Entry], float] | None:
+        return load(self.file, self._prefix)
+
+    def flush(self) -> None:
+        try:
+            # A thread cannot be cancelled, and must not overwrite a later file.
+            with self._writing:
+                with guard():
+                    if not self.is_due():
+                        return
+                    version, entries, current_at = self._state()
+                save(self.file, self._prefix, entries, monotonic() - current_at)
+                self._saved_version, self._logged_cause = version, ""
+        except (OSError, ValueError, RecursionError) as error:
+            # The text of an `OSError` has the name of the temporary file, which differs each time.
+            cause = getattr(error, "strerror", None) or type(error).__name__
+            if cause != self._logged_cause:
+                self._logged_cause = cause
+                log.warning("cannot write the cache file %s: %s", self.file, cause)
+
+    def renew(self) -> None:
+        """Makes the same content due again, so that the file tells its true age."""
+        self._saved_version = 0
+
+    def after_fork(self) -> None:
+        self._writing = RLock()
 
 
 def load(file: Path, prefix: str) -> tuple[list[Entry], float] | None:
@@ -18,9 +66,9 @@ def load(file: Path, prefix: str) -> tuple[list[Entry], float] | None:
         if saved["prefix"] != prefix:
             raise ValueError(f"it is not a copy of {prefix!r}")
         return [to_entry(str(item["key"]), item) for item in saved["items"]], time.time() - saved["current_at"] / 1000
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return None
-    except (OSError, ValueError, LookupError, TypeError) as error:
+    except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
         raise KvsError(f"the cache file {file} is unusable: {type(error).__name__}: {error}") from error
 
 
@@ -31,15 +79,14 @@ def save(file: Path, prefix: str, entries: list[Entry], age: float) -> None:
         for e in entries
     ]
     content = encode({"prefix": prefix, "current_at": int((time.time() - age) * 1000), "items": items}).data
+    for folder in reversed([folder for folder in file.parents if not folder.exists()]):
+        folder.mkdir(mode=0o700, exist_ok=True)
+    descriptor, temporary = tempfile.mkstemp(dir=file.parent, prefix=f"{file.name}.")
     try:
-        descriptor, temporary = tempfile.mkstemp(dir=file.parent, prefix=f"{file.name}.")
-        try:
-            with open(descriptor, "wb") as out:
-                out.write(content)
-                out.flush()
-                os.fsync(out)
-            os.replace(temporary, file)
-        finally:
-            Path(temporary).unlink(missing_ok=True)
-    except OSError as error:
-        log.warning("cannot write the cache file %s: %s", file, error)
+        with open(descriptor, "wb") as out:
+            out.write(content)
+            out.flush()
+            os.fsync(out)
+        os.replace(temporary, file)
+    finally:
+        Path(temporary).unlink(missing_ok=True)

@@ -1,86 +1,95 @@
-"""The content of a live copy, and how the updates of a stream change it."""
+"""The content of a copy. Changes are collected, and then published in one step."""
 
 import math
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from time import monotonic
 
-from ._stream import Update
-from ._values import Change, Entry
+from ._fork import guard
+from ._values import Entry
 
-# A change of permissions causes no events for the keys that it reveals or hides.
-_RELOAD_INTERVAL = 600
+# The name of the prefix's own value.
+OWN = ""
+
+Changes = dict[str, Entry | None]
 
 
 class Content:
-    """Methods return the names that they have changed."""
+    """Readers use `entries` while they hold the guard."""
 
     def __init__(self, prefix: str) -> None:
-        self.prefix = prefix.removeprefix("/")
+        self.prefix = prefix
         self.entries: dict[str, Entry] = {}
-        self.current_at, self.is_loaded, self.is_unsaved = -math.inf, False, False
+        self.current_at, self.is_loaded = -math.inf, False
+        # This counts the publications. `changed` and `current_before` describe those since the last `take_changed`.
+        self.version, self.changed, self.current_before = 0, set[str](), -math.inf
+        self._taken_version, self._next_expiry = 0, math.inf
+        # While this is set, it gets what each name had before its first change.
+        self.earlier: Changes | None = None
         self.start_loading()
 
+    @property
+    def has_news(self) -> bool:
+        return self.version != self._taken_version
+
+    def take_changed(self) -> set[str]:
+        with guard():
+            changed, self.changed, self._taken_version = self.changed, set(), self.version
+        return changed
+
     def start_loading(self) -> None:
-        # This replaces the entries once it is complete.
-        self._loading: dict[str, Entry] | None = {}
-        self._is_caught_up, self.reload_at = False, math.inf
+        """What is collected from now on will replace the entries."""
+        self.pending: Changes = {}
+        self.is_loading = True
+
+    def collect(self, key: str, entry: Entry | None) -> None:
+        self.pending[self.name(key)] = entry
+
+    def publish(self) -> None:
+        changes, was_loading = self.pending, self.is_loading
+        if was_loading:
+            changes = dict.fromkeys(self.entries) | changes
+        with guard():
+            self._apply(changes, always=was_loading)
+            self.pending, self.is_loading, self.is_loaded = {}, False, True
 
     def restore(self, entries: Iterable[Entry], age: float) -> None:
-        self.entries, self.current_at = {self._name(entry.key): entry for entry in entries}, monotonic() - age
-        self.drop_expired()
+        self._apply({self.name(entry.key): entry for entry in entries})
+        self.current_at = monotonic() - age
+        self.take_changed()
 
-    def apply(self, update: Update, cut_off_at: float | None) -> set[str]:
-        names: set[str] = set()
-        match update:
-            case "metadata" if self._is_caught_up:
-                self.reload_at = min(self.reload_at, monotonic() + 1)
-            case Change(op="reset"):
-                self.start_loading()
-            case Change(op="caught-up"):
-                self._is_caught_up, self.reload_at = True, monotonic() + _RELOAD_INTERVAL
-            case Change(key=key, entry=entry) if key != self.prefix:
-                names = self._set(self._name(key), entry)
-        # A node that is cut off may lack what the copy already has.
-        if (
-            self._loading is not None
-            and self._is_caught_up
-            and (cut_off_at is None or self._covers_cache(self._loading))
-        ):
-            names = {name for name, _ in _versions(self.entries) ^ _versions(self._loading)}
-            self.entries, self._loading, self.current_at = self._loading, None, monotonic()
-            self.is_loaded = self.is_unsaved = True
-        if cut_off_at is not None:
-            self.current_at = min(self.current_at, cut_off_at)
-        elif self._loading is None:
-            self.current_at = monotonic()
-        self.is_unsaved |= bool(names)
-        return names
-
-    def drop_expired(self) -> set[str]:
+    def drop_expired(self) -> None:
         """Does not rely on the node, which may be away or may never have had the value."""
-        now = time.time() * 1000
-        names = {name for name, entry in self.entries.items() if entry.expires and entry.expires <= now}
-        for name in names:
-            del self.entries[name]
-        return names
+        if self._next_expiry <= (now := time.time() * 1000):
+            with guard():
+                expiries = {name: entry.expires for name, entry in self.entries.items() if entry.expires}
+                self._apply({name: None for name, expires in expiries.items() if expires <= now})
+                # Many keys that expire in turn must not cause a search for each.
+                self._next_expiry = max(min(expiries.values(), default=math.inf), now + 1000)
 
-    def _covers_cache(self, loaded: dict[str, Entry]) -> bool:
-        """Whether this is the first content, and has each saved value or a newer one."""
+    def covers_cache(self) -> bool:
+        """Whether the first content is being loaded, and has each saved value or a newer one."""
         return not self.is_loaded and all(
-            name in loaded and loaded[name].timestamp >= entry.timestamp for name, entry in self.entries.items()
+            (loaded := self.pending.get(name)) and loaded.timestamp >= entry.timestamp
+            for name, entry in self.entries.items()
         )
 
-    def _set(self, name: str, entry: Entry | None) -> set[str]:
-        entries = self.entries if self._loading is None else self._loading
-        if entry:
-            entries[name] = entry
-        is_changed = entry or entries.pop(name, None)
-        return {name} if is_changed and self._loading is None else set()
+    def name(self, key: str) -> str:
+        return OWN if key == self.prefix else key.removeprefix(f"{self.prefix}/")
 
-    def _name(self, key: str) -> str:
-        return key.removeprefix(f"{self.prefix}/")
-
-
-def _versions(entries: dict[str, Entry]) -> set[tuple[str, str]]:
-    return {(name, entry.uuid) for name, entry in entries.items()}
+    def _apply(self, changes: Mapping[str, Entry | None], *, always: bool = False) -> None:
+        now, names = time.time() * 1000, set[str]()
+        for name, entry in changes.items():
+            old, new = self.entries.get(name), None if entry and entry.expires and entry.expires <= now else entry
+            if (old and old.uuid) != (new and new.uuid):
+                names.add(name)
+                if self.earlier is not None:
+                    self.earlier.setdefault(name, old)
+            if new:
+                self.entries[name], self._next_expiry = new, min(self._next_expiry, new.expires or math.inf)
+            elif old:
+                del self.entries[name]
+        if names or always:
+            self.current_before = self.current_before if self.has_news else self.current_at
+            self.changed |= names
+            self.version += 1

@@ -1,10 +1,13 @@
 """The errors of the library, and how responses become errors."""
 
+import logging
 from typing import Any
 
 import httpx
 
 _PREFIX = "urn:kvs:problem:"
+
+log = logging.getLogger("kvs")
 
 
 class KvsError(Exception):
@@ -44,6 +47,18 @@ class UnacknowledgedError(KvsError):
     """The write was applied, but too few nodes or sites confirmed it."""
 
 
+class InvalidConfigError(KvsError):
+    """What is stored does not fit the type. The message names the key and the field."""
+
+
+class NetworkError(Exception):
+    """The cause of a `KvsError` for an attempt that got no response."""
+
+    def __init__(self, message: str, *, is_sent: bool, is_timeout: bool, is_lasting: bool) -> None:
+        super().__init__(message)
+        self.is_sent, self.is_timeout, self.is_lasting = is_sent, is_timeout, is_lasting
+
+
 _CLASSES: dict[str | int, type[KvsError]] = {
     "key-absent": NotFoundError,
     "revision-absent": NotFoundError,
@@ -67,4 +82,5 @@ def from_response(response: httpx.Response) -> KvsError:
         error = from_problem({"type": "", "status": response.status_code, "detail": repr(response.text[:200])})
     if (seconds := response.headers.get("retry-after", "")).isdecimal():
         error.retry_after = int(seconds)
+    error.args = (f"{error}{response.extensions.get('route', '')}",)
     return error

@@ -1,8 +1,12 @@
 """JSON whose numbers keep their digits."""
 
+import dataclasses
 import json
 from collections.abc import Mapping
+from copy import deepcopy
 from decimal import Decimal
+from enum import Enum
+from pathlib import PurePath
 from typing import Any
 
 
@@ -13,6 +17,9 @@ class _Digits(float):
 
     def __repr__(self) -> str:
         return self.text
+
+
+_IMMUTABLE = {str, int, float, bool, type(None), _Digits}
 
 
 def _parse_float(text: str) -> float:
@@ -41,9 +48,46 @@ def dumps(value: object) -> str:
         return "{" + ",".join(f"{dumps(_name(name))}:{dumps(member)}" for name, member in value.items()) + "}"
     if isinstance(value, list | tuple):
         return "[" + ",".join(map(dumps, value)) + "]"
+    if type(value) not in _IMMUTABLE and (simpler := _simplified(value)) is not value:
+        return dumps(simpler)
     # JSON can have half of a surrogate pair, which UTF-8 cannot.
     return json.dumps(value, ensure_ascii=False, allow_nan=False).encode(errors="backslashreplace").decode()
 
 
+def copy(value: Any) -> Any:
+    """A deep copy, which is much faster for parsed JSON than that of the standard library."""
+    if type(value) is dict:
+        return {name: member if type(member) in _IMMUTABLE else copy(member) for name, member in value.items()}
+    if type(value) is list:
+        return [item if type(item) in _IMMUTABLE else copy(item) for item in value]
+    return value if type(value) in _IMMUTABLE else deepcopy(value)
+
+
+def plain(value: object) -> object:
+    """A copy of a single value, without the subclass of float, which some serializers refuse."""
+    return float(value) if type(value) is _Digits else copy(value)
+
+
+def is_number(value: object) -> bool:
+    return isinstance(value, int | float | Decimal) and not isinstance(value, bool)
+
+
+def members(instance: Any) -> dict[str, Any]:
+    """The arguments from which a dataclass can be built again."""
+    return {field.name: getattr(instance, field.name) for field in dataclasses.fields(instance) if field.init}
+
+
+def _simplified(value: object) -> object:
+    """What `bind` reads back as the same value."""
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return members(value)
+    if isinstance(value, set | frozenset):
+        return sorted(value, key=dumps)
+    if hasattr(value, "model_dump"):
+        # An automatic dump would silently store asterisks instead of each secret.
+        raise TypeError(f'write a {type(value).__name__} as model.model_dump(mode="json"), which masks its secrets')
+    return value.value if isinstance(value, Enum) else str(value) if isinstance(value, PurePath) else value
+
+
 def _name(name: object) -> str:
-    return name if isinstance(name, str) else dumps(name)
+    return simpler if isinstance(simpler := _simplified(name), str) else dumps(simpler)

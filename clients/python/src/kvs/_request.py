@@ -1,5 +1,6 @@
 """Requests, independent of the node that gets them."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -56,6 +57,13 @@ def key_path(key: str, route: str = "") -> str:
     if any(segment in ("", ".", "..") or segment.startswith("_") for segment in relative.split("/")):
         raise KvsError(f"a segment of {key!r} is empty, '.' or '..', or begins with '_'", "key-malformed", 400)
     return f"/kv/{quote(relative)}{route}"
+
+
+def prefix_of(text: str) -> str:
+    """Checks a prefix, and returns it without its optional first and final slashes."""
+    key = re.sub(r"(?<=[^/])/\Z", "", text)
+    key_path(key, "/_tree")
+    return key.removeprefix("/")
 
 
 def write(method: str, key: str, body: Blob | None, options: Mapping[str, Any]) -> Request:

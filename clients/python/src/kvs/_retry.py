@@ -1,12 +1,9 @@
 """What can help after a failed attempt."""
 
 import random
-import ssl
 from enum import Enum, auto
 
-import httpx
-
-from ._errors import KvsError
+from ._errors import KvsError, NetworkError
 
 
 class Remedy(Enum):
@@ -20,7 +17,7 @@ class Remedy(Enum):
 
 
 def remedy_for(error: KvsError) -> Remedy:
-    if error.status == 500 or error.code in ("session-invalid", "read-only", "disk-full") or _is_untrusted(error):
+    if error.status == 500 or error.code in ("session-invalid", "read-only", "disk-full") or _is_lasting(error):
         return Remedy.OTHER_NODE
     if error.status == 429 or error.code == "contended":
         return Remedy.WAIT
@@ -32,12 +29,12 @@ def remedy_for(error: KvsError) -> Remedy:
 def is_refusal(error: KvsError) -> bool:
     """Whether the error proves that the request was not executed. A 503 from a proxy does not."""
     if not error.status:
-        return isinstance(error.__cause__, httpx.ConnectError | httpx.ConnectTimeout)
+        return isinstance(error.__cause__, NetworkError) and not error.__cause__.is_sent
     return error.status < 500 or (error.status > 500 and bool(error.code))
 
 
 def is_timeout(error: KvsError) -> bool:
-    return error.status == 504 or isinstance(error.__cause__, TimeoutError | httpx.TimeoutException)
+    return error.status == 504 or (isinstance(error.__cause__, NetworkError) and error.__cause__.is_timeout)
 
 
 def backoff(failures: int, servers: int, error: KvsError) -> float:
@@ -48,6 +45,5 @@ def backoff(failures: int, servers: int, error: KvsError) -> float:
     return error.retry_after + random.uniform(0.025, 0.05) * (1 << min(failures // servers, 6))
 
 
-def _is_untrusted(error: BaseException) -> bool:
-    cause = error.__cause__ or error.__context__
-    return isinstance(error, ssl.SSLCertVerificationError) or (cause is not None and _is_untrusted(cause))
+def _is_lasting(error: KvsError) -> bool:
+    return isinstance(error.__cause__, NetworkError) and error.__cause__.is_lasting

@@ -1,12 +1,11 @@
 """One setting of a connection, which follows its file, and the Secret that provides omitted ones."""
 
-import logging
 import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from ._errors import KvsError
+from ._errors import KvsError, log
 
 File = str | os.PathLike[str]
 T = TypeVar("T")
@@ -54,7 +53,7 @@ class Setting(Generic[T]):
             self._is_failing = False
         except KvsError as error:
             if not self._is_failing:
-                logging.getLogger("kvs").warning("using the last %s: %s", self._name, error)
+                log.warning("using the last %s: %s", self._name, error)
             self._is_failing = True
 
     def _load(self) -> None:

@@ -9,6 +9,7 @@ from typing import TypedDict
 from urllib.parse import urlsplit
 
 from ._errors import KvsError
+from ._fork import guard
 from ._setting import File, Secret, Setting
 
 Servers = str | Sequence[str] | None
@@ -87,7 +88,9 @@ class Connector:
     def _apply_certificates(self) -> None:
         context = self._ca.value or self.tls
         if self._cert.file:
-            _load_certificate(context, self._cert.file)
+            # Other threads may be opening connections with this context.
+            with guard():
+                _load_certificate(context, self._cert.file)
         self.tls, self._applied = context, (self._ca.value, self._cert.value)
 
 

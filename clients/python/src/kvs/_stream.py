@@ -1,17 +1,19 @@
 """Follows the changes of a prefix from node to node."""
 
-import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from time import monotonic
-from typing import Any, Literal
+from typing import Literal
 
 import httpx
 
 from . import _json
+from ._connection import Connection
 from ._errors import KvsError
+from ._io import Io
+from ._orders import Orders
 from ._request import Request, key_path
-from ._retry import Remedy, backoff, remedy_for
+from ._retry import backoff
 from ._sse import Event, Parser
 from ._transport import CUT_OFF_TURN, Transport
 from ._values import Change, to_entry
@@ -19,107 +21,124 @@ from ._values import Change, to_entry
 CUT_OFF = "the node reaches no other member"
 # The seconds of three heartbeats.
 _MAX_SILENCE = 6
-# A stream remembers the order of at least so many keys, and at most twice as many.
-_REMEMBERED_KEYS = 50_000
-
-Update = Change | Literal["metadata", "alive"]
+_HEADERS = {"accept": "text/event-stream", "accept-encoding": "identity", "kvs-heartbeat": "2"}
 
 
-class Watch(AsyncGenerator[Change, None]):
-    """Unlike a plain generator, this goes on after a wait for the next change is cancelled."""
+@dataclass(frozen=True)
+class Repeated:
+    """A change that is no newer than an earlier one of its key."""
 
-    def __init__(self, changes: AsyncGenerator[Change, None]) -> None:
-        self._changes = changes
-        self._next: asyncio.Future[Change] | None = None
+    key: str
 
-    async def asend(self, _: None) -> Change:
-        pending = self._next = self._next or asyncio.ensure_future(anext(self._changes))
-        await asyncio.wait([pending])
-        self._next = None
-        return pending.result()
 
-    async def athrow(self, error: Any, *_: Any) -> Change:
-        # httpx can swallow a cancellation that coincides with the end of a connection attempt.
-        while self._next and self._next.cancel():
-            await asyncio.wait([self._next], timeout=0.1)
-        self._next = None
-        await self._changes.aclose()
-        raise error
+@dataclass(frozen=True)
+class CaughtUp:
+    """If the node `is_behind`, it lacks writes that the stream had delivered before a reload."""
 
-    def __del__(self) -> None:
-        if self._next:
-            with suppress(RuntimeError):  # The loop is closed.
-                self._next.get_loop().call_soon_threadsafe(self._next.cancel)
+    is_behind: bool
+
+
+Update = Change | Repeated | CaughtUp | Literal["metadata", "settled", "lagging", "heartbeat", "other"]
 
 
 class Stream:
-    def __init__(self, transport: Transport, prefix: str, cursor: str) -> None:
-        self._transport, self._path, self.cursor = transport, key_path(prefix, "/_changes"), cursor
-        self._node, self._needs_session = transport.node, cursor == "start"
-        self._has_searched = False
+    def __init__(
+        self,
+        transport: Transport,
+        io: Io,
+        prefix: str,
+        cursor: str,
+        orders: Orders,
+        preferences: Callable[[], Sequence[str]] = tuple,
+    ) -> None:
+        self._transport, self._io, self._path = transport, io, key_path(prefix, "/_changes")
+        self.cursor, self.orders, self._preferences = cursor, orders, preferences
+        self._node, self._needs_session, self._has_searched = transport.node, cursor == "start", False
+        self._connection: Connection | None = None
+        self._failures, self._began_at, self._retry_at = 0, 0.0, 0.0
+        # The names of the preferences that the present connection applies.
+        self.applied: set[str] = set()
         # The node's last contact with another member, or None while it has contact.
         self.cut_off_at: float | None = None
-        # The order of the newest change of each key. After a change of nodes, older ones may follow.
-        self._recent: dict[str, str] = {}
-        self._earlier: dict[str, str] = {}
 
-    async def changes(self) -> AsyncGenerator[Change, None]:
-        async with aclosing(self.follow()) as updates:
-            async for update in updates:
-                if isinstance(update, Change):
-                    yield update
-                elif isinstance(update, KvsError) and remedy_for(update) == Remedy.GIVE_UP:
-                    raise update
+    def successor(self, io: Io) -> "Stream":
+        """A stream that goes on from the same point, but has not touched the connection of this one."""
+        stream = Stream(self._transport, io, "", self.cursor, self.orders, self._preferences)
+        stream._path, stream._node, stream._needs_session = self._path, self._node, self._needs_session
+        return stream
 
-    async def follow(self) -> AsyncGenerator[Update | KvsError, None]:
-        """Yields an update for each event, and an error for each failed connection."""
-        failures = 0
-        while True:
-            self._transport.reload()
-            began, parser, error = monotonic(), Parser(), KvsError(CUT_OFF)
-            try:
-                async with self._transport.pools.use() as http, aclosing(await self._open(http)) as response:
-                    chunks, turn_end = response.aiter_bytes(), monotonic() + CUT_OFF_TURN
-                    while self.cut_off_at is None or monotonic() < turn_end:
-                        async with self._transport.within(self._node, _MAX_SILENCE):
-                            chunk = await anext(chunks)
-                        for event in parser.feed(chunk):
-                            update, self.cursor = self._decode(event), event.id or self.cursor
-                            yield update
-            except StopAsyncIteration:
-                error = KvsError(f"the stream from {self._transport.url(self._node)} has ended")
-            except (ValueError, LookupError, TypeError) as failure:
-                error = KvsError(f"invalid event: {failure!r}")
-            except KvsError as failure:
-                error = failure
-            yield error
-            failures = 1 if monotonic() - began > CUT_OFF_TURN else failures + 1
-            self._needs_session &= error.code != "session-invalid"
-            servers = len(self._transport.urls)
-            self._node = (self._node + 1) % servers
-            await asyncio.sleep(backoff(failures, servers, error))
-
-    async def _open(self, http: httpx.AsyncClient) -> httpx.Response:
-        request = Request("GET", self._path, {"values": "true"}, {"accept": "text/event-stream", "kvs-heartbeat": "2"})
-        if self.cursor == "start":
-            request.query["after"] = "start"
-            self._recent, self._earlier = {}, {}
-        else:
-            request.headers["last-event-id"] = self.cursor
-        async with self._transport.within(self._node, _MAX_SILENCE):
-            session = await self._transport.session_for(self._node) if self._needs_session else []
-            response = await http.send(self._transport.build(self._node, request, session), stream=True)
-            if not response.headers.get("content-type", "").startswith("text/event-stream"):
-                await response.aread()
-                raise self._transport.error_for(response)
-        seconds = response.headers.get("kvs-cut-off", "")
-        self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
+    async def connect(self) -> bool:
+        """Returns whether that was necessary. After an error of any method, call `leave`."""
+        if self._connection:
+            return False
+        await self._io.sleep(self._retry_at - monotonic())
+        self._began_at = monotonic()
+        self._transport.reload()
+        await self._open()
         if self.cut_off_at is not None and self.cursor == "start" and not self._has_searched:
-            await response.aclose()
+            self.close()
             other = await self._transport.find_in_contact(self._transport.others(self._node))
             self._node, self._has_searched = self._node if other is None else other, True
-            return await self._open(http)
-        return response
+            await self._open()
+        if self.cursor == "start" and "reload" not in self.applied:
+            self.orders.clear()
+        self._parser, self._turn_end = Parser(), monotonic() + CUT_OFF_TURN
+        return True
+
+    async def receive(self) -> list[Event]:
+        """The events that one read from the network completes."""
+        if self.cut_off_at is not None and monotonic() >= self._turn_end:
+            raise KvsError(CUT_OFF)
+        if self._connection and (chunk := await self._connection.read(monotonic() + _MAX_SILENCE)):
+            return list(self._parser.feed(chunk))
+        raise KvsError(f"the stream from {self._transport.url(self._node)} has ended")
+
+    def decode(self, event: Event) -> Update:
+        """Also moves the cursor past the event."""
+        try:
+            update = self._decode(event)
+        except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as failure:
+            # The text of the failure may quote a value.
+            raise KvsError(f"invalid event: {type(failure).__name__} in {event.name!r}", "event-invalid") from None
+        self.cursor = event.id or self.cursor
+        return update
+
+    def leave(self, error: KvsError) -> None:
+        """Makes the next connection go to the next node, after a pause if all have failed."""
+        self.close()
+        self._failures = 1 if monotonic() - self._began_at > CUT_OFF_TURN else self._failures + 1
+        self._needs_session &= error.code != "session-invalid"
+        servers = len(self._transport.urls)
+        self._node, self._retry_at = (self._node + 1) % servers, monotonic() + backoff(self._failures, servers, error)
+
+    def close(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection:
+            connection.close()
+
+    async def _open(self) -> None:
+        transport, deadline = self._transport, monotonic() + _MAX_SILENCE
+        session = await transport.session_for(self._node, deadline) if self._needs_session else []
+        request = transport.build(self._node, self._request(), session)
+        connection = self._connection = Connection(self._io, transport.pool.network, transport.url(self._node))
+        response = await connection.request(request, deadline, deadline)
+        transport.keep_cookies(request, response)
+        if not response.headers.get("content-type", "").startswith("text/event-stream"):
+            raise transport.error_for(await connection.complete(response, deadline))
+        self._note(response.headers)
+
+    def _request(self) -> Request:
+        query, headers = {"values": "true"}, _HEADERS | {"prefer": ", ".join(self._preferences())}
+        if self.cursor == "start":
+            query["after"] = "start"
+        else:
+            headers["last-event-id"] = self.cursor
+        return Request("GET", self._path, query, headers)
+
+    def _note(self, headers: httpx.Headers) -> None:
+        self.applied = {item.partition("=")[0] for item in headers.get_list("preference-applied", split_commas=True)}
+        seconds = headers.get("kvs-cut-off", "")
+        self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
 
     def _decode(self, event: Event) -> Update:
         match event.name:
@@ -127,27 +146,19 @@ class Stream:
                 fields = _json.loads(event.data)
                 op, key = fields["op"], fields["key"]
                 change = Change(op, event.id, key, to_entry(key, fields) if op == "put" else None)
-                # An expiry has the order of its put, and follows it.
-                if self._is_new(key, fields["order"] + ("+" if op == "expire" else "")):
-                    return change
+                return change if self.orders.is_new(key, op, fields["order"]) else Repeated(key)
             case "reset":
-                self._recent, self._earlier = {}, {}
+                self.orders.clear()
                 return Change("reset", event.id)
             case "caught-up":
                 self._needs_session = False
-                return Change("caught-up", event.id)
+                return CaughtUp(bool(_json.loads(event.data or "{}").get("behind")))
+            case "settled":
+                return "settled" if _json.loads(event.data)["whole"] else "lagging"
             case "metadata":
                 return "metadata"
             case "cut-off":
                 self.cut_off_at = monotonic() - _json.loads(event.data)["seconds"]
             case "in-contact":
                 self.cut_off_at = None
-        return "alive"
-
-    def _is_new(self, key: str, order: str) -> bool:
-        if order <= (self._recent.get(key) or self._earlier.get(key, "")):
-            return False
-        if len(self._recent) >= _REMEMBERED_KEYS:
-            self._recent, self._earlier = {}, self._recent
-        self._recent[key] = order
-        return True
+        return "other" if event.name else "heartbeat"

@@ -1,20 +1,29 @@
 """Sends each request to a node that can serve it. The client stays with a node until that fails or is cut off."""
 
-import asyncio
 import contextlib
 import itertools
-import logging
 import math
 import re
-from collections.abc import AsyncIterator, Sequence
+from _thread import RLock
+from collections.abc import Sequence
 from time import monotonic
 from typing import Any
 
 import httpx
 
 from . import _json
-from ._errors import KvsError, NotFoundError, OutcomeUnknownError, UnacknowledgedError, UnavailableError, from_response
-from ._pools import Pools
+from ._errors import (
+    KvsError,
+    NotFoundError,
+    OutcomeUnknownError,
+    UnacknowledgedError,
+    UnavailableError,
+    from_response,
+    log,
+)
+from ._fork import guard, register
+from ._io import Io
+from ._pool import Pool
 from ._request import Effect, Request, check_names
 from ._retry import Remedy, backoff, is_refusal, is_timeout, remedy_for
 from ._settings import Connector, Servers, Settings
@@ -26,23 +35,26 @@ CUT_OFF_TURN = 5.0
 # Proxies commonly allow 8 KiB for a header.
 _MAX_SESSION_BYTES = 6000
 _TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
-
-log = logging.getLogger("kvs")
+_HEADERS = {"accept": "*/*", "accept-encoding": "gzip, deflate", "user-agent": f"python-httpx/{httpx.__version__}"}
 
 
 class Transport:
-    def __init__(self, servers: Servers, settings: Settings) -> None:
+    def __init__(self, io: Io, servers: Servers, settings: Settings) -> None:
         check_names(settings, Settings)
         self._connector, self.timeout = Connector(servers, settings), settings.get("timeout", 30.0)
-        self.urls, self.pools = self._connector.urls, self.new_pools()
+        self.io, self.urls = io, self._connector.urls
+        self.pool, self._reloading = Pool(io, self.urls, self._connector.tls), RLock()
+        # A load balancer may keep a client with one node by a cookie.
+        self._cookies = httpx.Cookies()
         self.node = self._searches = 0
         self._heard_at = self._search_at = -math.inf
         self._is_cut_off = False
         # Each Kvs-Session header covers what its request had sent, so there is one for each concurrent request.
         self._session: set[str] = set()
+        register(self)
 
-    def new_pools(self) -> Pools:
-        return Pools(self._connector.urls, self._connector.tls)
+    def after_fork(self) -> None:
+        self._reloading = RLock()
 
     def reload(self) -> None:
         """Applies changed files.
@@ -50,15 +62,19 @@ class Transport:
         This precedes each attempt instead of following a failure, since a write in plain HTTP to a port with TLS fails
         in a way that leaves its outcome unknown.
         """
-        if self._connector.reload():
-            self.pools.renew(self._connector.urls, self._connector.tls)
-            if self.urls != self._connector.urls:
-                self.urls = self._connector.urls
-                self._move(self.node, 0)
+        with guard():
+            self.io.check()
+        with self._reloading:
+            if self._connector.reload():
+                self.pool.renew(self._connector.urls, self._connector.tls)
+                if self.urls != self._connector.urls:
+                    self.urls = self._connector.urls
+                    self._move(self.node, 0)
 
     def url(self, node: int) -> str:
         """The list may have become shorter since the caller chose the node."""
-        return self.urls[node % len(self.urls)]
+        urls = self.urls
+        return urls[node % len(urls)]
 
     def error_for(self, response: httpx.Response) -> KvsError:
         error = from_response(response)
@@ -77,22 +93,21 @@ class Transport:
             try:
                 while not await self._stays_with(node, request, patience, deadline):
                     node = self.node
-                async with self.within(node, min(patience, deadline - monotonic())):
-                    session = await self.session_for(node)
-                    if request.effect == Effect.READS:
-                        return _decode(await self._exchange(node, request, session))
+                limit = min(monotonic() + patience, deadline)
+                session = await self.session_for(node, limit)
+                if request.effect == Effect.READS:
+                    return _decode(await self._exchange(node, request, session, limit))
                 is_sent = True
-                async with self.within(node, deadline - monotonic()):
-                    return _decode(await self._exchange(node, request, session, connect=patience))
+                return _decode(await self._exchange(node, request, session, deadline, monotonic() + patience))
             except UnacknowledgedError:
                 raise
-            except asyncio.CancelledError:
+            except KvsError as failure:
+                error, remedy = failure, remedy_for(failure)
+            except BaseException:
                 # A caller with a short timeout of its own would never get past a frozen node.
                 if not self._is_alive():
                     self._move(node, node + 1)
                 raise
-            except KvsError as failure:
-                error, remedy = failure, remedy_for(failure)
             if may_be_applied and request.method == "DELETE" and isinstance(error, NotFoundError):
                 return None
             # The reason that one node gives is more useful than the silence of another.
@@ -110,7 +125,7 @@ class Transport:
                     break
                 error.args = (f"{request.method} {request.path}: {error}",)
                 raise error
-            await asyncio.sleep(min(backoff(failures, len(self.urls), error), deadline - monotonic()))
+            await self.io.sleep(backoff(failures, len(self.urls), error), deadline)
             if monotonic() >= deadline:
                 break
         details = cause.code, cause.status, cause.request_id
@@ -118,28 +133,19 @@ class Transport:
             raise OutcomeUnknownError(f"the write may or may not be applied: {cause}", *details) from cause
         raise UnavailableError(f"no node could serve the request: {cause}", *details) from cause
 
-    @contextlib.asynccontextmanager
-    async def within(self, node: int, seconds: float) -> AsyncIterator[None]:
-        """Limits the time, and turns failures of the network into a `KvsError`."""
-        try:
-            async with asyncio.timeout(seconds):
-                yield
-        except (httpx.RequestError, OSError) as error:
-            raise KvsError(f"no response from {self.url(node)}: {str(error) or type(error).__name__}") from error
-
-    async def session_for(self, node: int) -> list[str]:
+    async def session_for(self, node: int, deadline: float) -> list[str]:
         """The tokens of the session, which the node merges until they fit into one header."""
         tokens = list(self._session)
         while len(tokens) > 1 and len(header := ",".join(tokens)) > _MAX_SESSION_BYTES:
             count = max(2, header.count(",", 0, _MAX_SESSION_BYTES))
-            response = await self._exchange(node, Request("GET", "/health"), tokens[:count])
+            response = await self._exchange(node, Request("GET", "/health"), tokens[:count], deadline)
             tokens[:count] = merged = response.headers.get_list("kvs-session", split_commas=True)
             if len(merged) != 1:
                 raise KvsError("the node cannot merge sessions yet")
         return tokens
 
     def build(self, node: int, request: Request, session: Sequence[str]) -> httpx.Request:
-        headers = dict(request.headers)
+        headers = _HEADERS | request.headers
         for name, value in headers.items():
             if not re.fullmatch("[ -~]*", value):
                 raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
@@ -149,27 +155,35 @@ class Transport:
             headers["kvs-session"] = ",".join(session)
         # Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
         if request.effect == Effect.READS:
-            headers["prefer"] = "wait=1"
+            headers["prefer"] = ", ".join(filter(None, ["wait=1", headers.get("prefer")]))
         url = self.url(node) + request.path
-        return self.pools.current.build_request(
-            request.method, url, params=request.query, headers=headers, content=request.body
-        )
+        built = httpx.Request(request.method, url, params=request.query or None, headers=headers, content=request.body)
+        with guard():
+            if self._cookies:
+                self._cookies.set_cookie_header(built)
+        return built
+
+    def keep_cookies(self, request: httpx.Request, response: httpx.Response) -> None:
+        if "set-cookie" in response.headers:
+            response.request = request
+            with guard():
+                self._cookies.extract_cookies(response)
 
     async def _exchange(
-        self, node: int, request: Request, session: Sequence[str], connect: float | None = None
+        self, node: int, request: Request, session: Sequence[str], deadline: float, connect_by: float = math.inf
     ) -> httpx.Response:
-        async with self.pools.use() as http:
-            built = self.build(node, request, session)
-            built.extensions["timeout"] = httpx.Timeout(None, connect=connect).as_dict()
-            response = await http.send(built)
-        if node == self.node:
-            self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
-            if not self._is_cut_off:
-                self._search_at = -math.inf
+        built = self.build(node, request, session)
+        response = await self.pool.send(self.url(node), built, connect_by, deadline)
+        self.keep_cookies(built, response)
         if lost := response.headers.get("kvs-session-lost"):
             log.warning("members were removed with writes that this client has seen: %s", lost)
-        if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
-            self._session = self._session.difference(session).union(received)
+        with guard():
+            if node == self.node:
+                self._heard_at, self._is_cut_off = monotonic(), "kvs-cut-off" in response.headers
+                if not self._is_cut_off:
+                    self._search_at = -math.inf
+            if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
+                self._session = self._session.difference(session).union(received)
         if not response.is_success:
             raise self.error_for(response)
         return response
@@ -177,28 +191,27 @@ class Transport:
     async def _stays_with(self, node: int, request: Request, patience: float, deadline: float) -> bool:
         """A write cannot be taken back from a frozen node, and a read can tie the session to one that is cut off."""
         is_new = self._heard_at == -math.inf and len(self.urls) > 1
-        async with self.within(node, deadline - monotonic()):
-            try:
-                if is_new or (request.effect != Effect.READS and not self._is_alive()):
-                    async with asyncio.timeout(patience):
-                        await self._exchange(node, Request("GET", "/livez"), ())
-            except KvsError as error:
-                # A proxy may refuse this route, which shows nothing.
-                if remedy_for(error) != Remedy.GIVE_UP:
-                    raise
-            await self._leave_cut_off_node()
+        try:
+            if is_new or (request.effect != Effect.READS and not self._is_alive()):
+                await self._exchange(node, Request("GET", "/livez"), (), min(monotonic() + patience, deadline))
+        except KvsError as error:
+            # A proxy may refuse this route, which shows nothing.
+            if remedy_for(error) != Remedy.GIVE_UP:
+                raise
+        await self._leave_cut_off_node(deadline)
         return node == self.node
 
-    async def _leave_cut_off_node(self) -> None:
+    async def _leave_cut_off_node(self, deadline: float) -> None:
         """At first, every request asks all other nodes. Later, one request in each turn asks one of them."""
-        if not self._is_cut_off or len(self.urls) == 1 or monotonic() < self._search_at:
-            return
-        node, others = self.node, self.others(self.node)
-        if self._search_at > -math.inf:
-            self._search_at, self._searches = monotonic() + CUT_OFF_TURN, self._searches + 1
-            others = [others[self._searches % len(others)]]
+        with guard():
+            node, others = self.node, self.others(self.node)
+            if not self._is_cut_off or not others or monotonic() < self._search_at:
+                return
+            if self._search_at > -math.inf:
+                self._search_at, self._searches = monotonic() + CUT_OFF_TURN, self._searches + 1
+                others = [others[self._searches % len(others)]]
         try:
-            if (other := await self.find_in_contact(others)) is not None:
+            if (other := await self.find_in_contact(others, deadline)) is not None:
                 self._move(node, other)
         finally:
             self._search_at = monotonic() + CUT_OFF_TURN
@@ -206,22 +219,23 @@ class Transport:
     def others(self, node: int) -> list[int]:
         return [other for other in range(len(self.urls)) if other != node]
 
-    async def find_in_contact(self, nodes: list[int]) -> int | None:
+    async def find_in_contact(self, nodes: list[int], deadline: float = math.inf) -> int | None:
         """The first node that reaches other members and has what the session has seen."""
         # An empty batch waits for the session, and needs no permission.
         probe = Request("POST", "/kv/_batch", body=b'{"items":[]}')
         for node in nodes:
             with contextlib.suppress(KvsError):
-                async with self.within(node, 1):
-                    if "kvs-cut-off" not in (await self._exchange(node, probe, list(self._session))).headers:
-                        return node
+                response = await self._exchange(node, probe, list(self._session), min(monotonic() + 1, deadline))
+                if "kvs-cut-off" not in response.headers:
+                    return node
         return None
 
     def _all_refuse(self, refusals: set[int], node: int, error: KvsError) -> bool:
         refusals.add(node)
         if len(refusals) >= len(self.urls) and error.code == "session-invalid":
             log.warning("the servers have another store than before; starting a new session")
-            self._session.clear()
+            with guard():
+                self._session = set()
             refusals.clear()
         return len(refusals) >= len(self.urls)
 
@@ -230,8 +244,9 @@ class Transport:
 
     def _move(self, node: int, to: int) -> None:
         """Does nothing if a concurrent request has already left the node."""
-        if node == self.node:
-            self.node, self._heard_at, self._is_cut_off = to % len(self.urls), -math.inf, False
+        with guard():
+            if node == self.node:
+                self.node, self._heard_at, self._is_cut_off = to % len(self.urls), -math.inf, False
 
 
 def _decode(response: httpx.Response) -> Any:

@@ -2,11 +2,15 @@
 
 from base64 import b64decode, b64encode
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar, overload
 
 from . import _json
+from ._document import Text
+from ._schema import Schema
 
 JSON = "application/json"
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -15,6 +19,10 @@ class Blob:
 
     data: bytes
     content_type: str = "application/octet-stream"
+
+    def __str__(self) -> str:
+        """The text, if the bytes are text."""
+        return str(text) if isinstance(text := node_of(self), Text) else repr(self)
 
 
 @dataclass(frozen=True)
@@ -32,6 +40,14 @@ class Entry(Version):
     key: str
     value: Any
     expires: int | None = None
+
+    @overload
+    def decode(self, type: type[T]) -> T: ...
+    @overload
+    def decode(self, type: object = Any) -> Any: ...
+    def decode(self, type: object = Any) -> Any:
+        """The value in ordinary types, with text as a `str`, or converted to `type` by the rules of `bind`."""
+        return Schema(type).convert(self.key.removeprefix("/"), node_of(self.value))
 
 
 @dataclass(frozen=True)
@@ -63,6 +79,16 @@ class Change:
     cursor: str
     key: str = ""
     entry: Entry | None = None
+
+
+def node_of(value: object) -> object:
+    """A stored value as a part of a document. Any UTF-8 without a NUL is text, since Consul clients send no type."""
+    if not isinstance(value, Blob):
+        return value
+    try:
+        return value.data if b"\0" in value.data else Text(value.data, "utf-8")
+    except UnicodeDecodeError:
+        return value.data
 
 
 def encode(value: object) -> Blob:

@@ -1,0 +1,186 @@
+"""A key and all keys below it as one value of the application's type."""
+
+import math
+from collections.abc import Callable
+from functools import partial
+from time import monotonic
+from typing import Any, Generic, NamedTuple, TypeVar, cast
+
+from . import _document
+from ._cache import State
+from ._copy import Copy, Handle
+from ._errors import InvalidConfigError, KvsError, log
+from ._fork import guard
+from ._io import Io, run
+from ._schema import Schema
+from ._setting import File
+from ._values import node_of
+from ._worker import Worker
+
+T_co = TypeVar("T_co", covariant=True)
+
+# A validation that takes more seconds is reported.
+MAX_VALIDATION = 10
+
+
+class Valid(NamedTuple):
+    document: object
+    value: object
+
+
+class Binding(Copy):
+    is_strict = True
+
+    def __init__(self, io: Io, key: str, cache_file: File | None, annotation: object, defaults: object) -> None:
+        super().__init__(io, key, cache_file)
+        self._schema = Schema(Any if annotation is None else annotation)
+        self._defaults = None if defaults is None else _document.of_defaults(defaults)
+        self.on_change: Callable[[Any], object] | None = None
+        self.owner: object = None
+        self.valid: Valid | None = None
+        self._notified: Valid | None = None
+        # The content of the cache file at the start, and the last valid content of the store.
+        self._restored: State | None = None
+        self._last_valid = State(0, [], -math.inf)
+        # When the value was last current, or None if it stems from the newest content that was converted.
+        self._stale_since: float | None = -math.inf
+        self._converting_since: float | None = None
+        self._invalid: KvsError | None = None
+        # An outage is not over until the content that has ended it is converted.
+        self._ended_outage: KvsError | None = None
+        self._converter = Worker(lambda: self.content.has_news, self._convert)
+        self._notifier = Worker(lambda: self.on_change and self.valid is not self._notified, self._notify)
+
+    def error(self) -> KvsError | None:
+        return self.outage or self._invalid or self._ended_outage
+
+    def current_at(self) -> float:
+        if self._stale_since is not None:
+            return self._stale_since
+        return self.content.current_before if self.content.has_news else self.content.current_at
+
+    async def restore(self) -> None:
+        await super().restore()
+        if self.is_restored:
+            self._restored = self._state()
+
+    async def begin(self) -> bool:
+        if self.content.is_loaded:
+            await self._convert()
+        if not self.valid and self._restored:
+            await self._fall_back("the cache file does not suffice", self._restored)
+        if not self.valid and self._defaults is not None:
+            await self._fall_back("the defaults do not suffice", State(0, [], -math.inf))
+        if not self.valid and self._invalid:
+            raise self._invalid
+        if self.valid:
+            self._notified, self._restored = self.valid, None
+        return bool(self.valid)
+
+    def advance(self) -> None:
+        super().advance()
+        if self.is_in_use:
+            self._converter.poke(self.io)
+            self._notifier.poke(self.io)
+        if (since := self._converting_since) and monotonic() - since > MAX_VALIDATION:
+            self._reject(KvsError(f"the validation of {self.content.prefix!r} has not returned"), since)
+
+    def recover(self) -> None:
+        with guard():
+            if self.content.has_news or self._converting_since:
+                self._ended_outage = self.outage or self._ended_outage
+            super().recover()
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._notifier.after_fork()
+        if self._converter.after_fork():
+            self.content.version += 1
+
+    async def _convert(self) -> None:
+        with guard():
+            self._stale_since, state, is_loaded = self.current_at(), self._state(), self.content.is_loaded
+            since = self._converting_since = monotonic()
+            ended_outage = self._ended_outage
+            self.content.take_changed()
+        outcome = await self.io.offload(partial(self._validated, state))
+        if isinstance(outcome, KvsError):
+            self._reject(outcome, since)
+        with guard():
+            if self._converting_since == since:
+                if isinstance(outcome, Valid):
+                    self.valid, self._invalid, self._stale_since = outcome, None, None
+                    self._last_valid = state if is_loaded else self._last_valid
+                self._converting_since = None
+                if self._ended_outage is ended_outage or not self.content.has_news:
+                    self._ended_outage = None
+        self.advance()
+
+    async def _fall_back(self, remark: str, state: State) -> None:
+        outcome = await self.io.offload(partial(self._validated, state))
+        if isinstance(outcome, Valid):
+            self.valid, self._stale_since = outcome, state.current_at
+        else:
+            self.remarks[remark] = f"{remark}: {outcome}"
+
+    def _validated(self, state: State) -> Valid | InvalidConfigError:
+        key, nodes = (
+            self.content.prefix,
+            {self.content.name(entry.key): node_of(entry.value) for entry in state.entries},
+        )
+        try:
+            with _document.reporting(key):
+                document = _document.build(nodes, self._defaults, parses_text=self._schema.is_typed)
+                if self.valid and _document.is_same(document, self.valid.document):
+                    return self.valid
+            return Valid(document, self._schema.convert(key, document))
+        except InvalidConfigError as error:
+            return error
+
+    def _reject(self, error: KvsError, since: float) -> None:
+        with guard():
+            if self._converting_since != since or str(error) == str(self._invalid):
+                return
+            self._invalid = error
+        log.warning("%s", error)
+
+    async def _notify(self) -> None:
+        if (valid := self.valid) and self.on_change:
+            # A process that is forked during the call repeats it.
+            try:
+                await self._call(partial(self.on_change, valid.value))
+            finally:
+                self._notified = valid
+
+    def _state(self) -> State:
+        return State(self.content.version, list(self.content.entries.values()), self.content.current_at)
+
+    def _saved_version(self) -> int:
+        return self._last_valid.version
+
+    def _saved_state(self) -> State:
+        return self._last_valid._replace(current_at=max(self._last_valid.current_at, self.current_at()))
+
+
+class _Value(Handle[Binding], Generic[T_co]):
+    @property
+    def value(self) -> T_co:
+        """The last valid value. It is the same object until the next change and is shared, so do not modify it."""
+        self._copy.await_resumption()
+        return cast("T_co", cast("Valid", self._copy.valid).value)
+
+
+class Bound(_Value[T_co]):
+    """A configuration that stays current."""
+
+    def close(self) -> None:
+        """Stops the updates, and waits until the cache file is written."""
+        run(self._copy.close())
+
+
+class AsyncBound(_Value[T_co]):
+    """A configuration that stays current."""
+
+    async def aclose(self) -> None:
+        """Stops the updates, and waits until the cache file is written."""
+        await self._copy.close()

@@ -1,0 +1,112 @@
+"""A stream of bytes over TCP, with any number of layers of TLS."""
+
+import contextlib
+import re
+import ssl
+from collections.abc import Callable, Sequence
+from time import monotonic
+from typing import Protocol
+
+from ._fork import guard
+from ._io import READ_SIZE, Io, T
+from ._resolver import Address
+
+_CERTIFICATE_ALERT = re.compile("ALERT_.*(CERTIFICATE|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)")
+
+
+class CertificateRefusedError(OSError):
+    """The server has ended the handshake, so it has not read a request."""
+
+
+class Channel(Protocol):
+    async def send(self, data: bytes, deadline: float) -> None: ...
+
+    async def receive(self, deadline: float) -> bytes:
+        """All that has arrived, or nothing at the end."""
+
+
+class Tcp:
+    def __init__(self, io: Io, family: int) -> None:
+        self._io, self._socket = io, io.open(family)
+
+    @classmethod
+    async def connect(cls, io: Io, addresses: Sequence[Address], deadline: float) -> "Tcp":
+        """Tries the addresses in turn, each with its share of the time."""
+        failure = OSError("the name has no address")
+        for index, (family, address) in enumerate(addresses):
+            try:
+                with contextlib.ExitStack() as cleanup:
+                    cleanup.callback((tcp := cls(io, family)).close)
+                    share = (deadline - monotonic()) / (len(addresses) - index)
+                    await io.connect(tcp._socket, address, monotonic() + share)
+                    cleanup.pop_all()
+                    return tcp
+            except OSError as error:
+                failure = error
+        raise failure
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        await self._io.send(self._socket, data, deadline)
+
+    async def receive(self, deadline: float) -> bytes:
+        return await self._io.receive(self._socket, deadline)
+
+    def is_quiet(self) -> bool:
+        return self._io.is_quiet(self._socket)
+
+    def close(self) -> None:
+        self._io.close(self._socket)
+
+
+class Tls:
+    def __init__(self, below: Channel, context: ssl.SSLContext, host: str) -> None:
+        self._below, self._incoming, self._outgoing = below, ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._has_received = False
+        # Another thread may be loading a renewed certificate into the context.
+        with guard():
+            self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
+
+    async def shake_hands(self, deadline: float) -> "Tls":
+        await self._perform(self._tls.do_handshake, deadline)
+        return self
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        await self._perform(lambda: self._tls.write(data), deadline)
+        await self._flush(deadline)
+
+    async def receive(self, deadline: float) -> bytes:
+        parts = []
+        with contextlib.suppress(ssl.SSLEOFError, ssl.SSLZeroReturnError):  # HTTP notices a truncated message.
+            parts.append(await self._perform(lambda: self._tls.read(READ_SIZE), deadline))
+            self._has_received = True
+            with contextlib.suppress(ssl.SSLWantReadError):
+                while parts[-1]:
+                    parts.append(self._tls.read(READ_SIZE))
+        return b"".join(parts)
+
+    async def _perform(self, operation: Callable[[], T], deadline: float) -> T:
+        while True:
+            try:
+                return operation()
+            except ssl.SSLWantReadError:
+                pass
+            except ssl.SSLError as error:
+                # In TLS 1.3, the verdict on the client's certificate arrives instead of the first response.
+                if not self._has_received and _CERTIFICATE_ALERT.search(reason := str(error.reason)):
+                    raise CertificateRefusedError(_refusal(reason)) from error
+                raise
+            await self._flush(deadline)
+            if data := await self._below.receive(deadline):
+                self._incoming.write(data)
+            else:
+                self._incoming.write_eof()
+
+    async def _flush(self, deadline: float) -> None:
+        if data := self._outgoing.read():
+            await self._below.send(data, deadline)
+
+
+def _refusal(reason: str) -> str:
+    if reason.endswith("REQUIRED"):
+        return "it requires a client certificate (KVS_CERT)"
+    return f"it has refused the client certificate ({reason.partition('ALERT_')[2].lower().replace('_', ' ')})"

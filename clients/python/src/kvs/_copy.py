@@ -1,0 +1,165 @@
+"""What `live` and `bind` have in common, wherever their content comes from."""
+
+import inspect
+import logging
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic
+from typing import ClassVar, Generic, TypeVar
+
+from ._cache import Cache, State
+from ._content import Content
+from ._errors import KvsError, log
+from ._fork import guard
+from ._io import ClosedError, Io, run
+from ._request import prefix_of
+from ._setting import File
+from ._worker import Worker
+
+# So long, the first reads in a forked process wait for the copy to be current again.
+_RESUMPTION_SECONDS = 1
+
+
+class Copy(ABC):
+    is_strict: ClassVar[bool]
+    """Whether the start fails if the token's scopes do not reach the prefix."""
+
+    def __init__(self, io: Io, prefix: str, cache_file: File | None) -> None:
+        self.io, self.content = io, Content(prefix := prefix_of(prefix))
+        self.cache = Cache(Path(cache_file), prefix, self._saved_version, self._saved_state) if cache_file else None
+        self.is_restored = self.is_in_use = False
+        # Why the content is not current, and why the fallbacks cannot replace it at the start.
+        self.outage: KvsError | None = None
+        self.remarks: dict[str, str] = {}
+        self._logged_kinds: set[str] = set()
+        self._resumption: tuple[KvsError, float] | None = None
+        self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
+
+    @abstractmethod
+    async def begin(self) -> bool:
+        """Returns whether the store's content or a fallback is enough to start."""
+
+    @abstractmethod
+    def _saved_version(self) -> int: ...
+
+    @abstractmethod
+    def _saved_state(self) -> State: ...
+
+    def error(self) -> KvsError | None:
+        return self.outage
+
+    def current_at(self) -> float:
+        return self.content.current_at
+
+    async def restore(self) -> None:
+        try:
+            if self.cache and (saved := await self.io.offload(self.cache.load)):
+                self.content.restore(*saved)
+                self.is_restored = True
+        except KvsError as error:
+            log.warning("%s", error)
+            self.remarks["cache"] = str(error)
+
+    def advance(self) -> None:
+        """Starts the background work that the content now calls for."""
+        self.io.notify()
+        if self.is_in_use:
+            self._saver.poke(self.io)
+
+    def report(self, error: KvsError, kind: str = "", unless: Callable[[], object] = bool) -> None:
+        """Logs the beginning of an outage, and each new `kind` of error during it."""
+        with guard():
+            if self.io.is_cancelled or unless():
+                return
+            is_new = not self._logged_kinds or (kind and kind not in self._logged_kinds)
+            self.outage = error
+            self._logged_kinds.add(kind)
+        if is_new:
+            log.warning("the live copy of %r is not current: %s", self.content.prefix, error)
+
+    def recover(self) -> None:
+        with guard():
+            if not self.io.is_cancelled:
+                self.outage = None
+                self._logged_kinds.clear()
+
+    def stop(self, cause: str = "", level: int = logging.WARNING) -> None:
+        """Ends the updates without waiting. Only an explicit close has no cause, and is not logged."""
+        with guard():
+            if self.io.is_cancelled:
+                return
+            self.outage, self.io.is_cancelled = KvsError(f"the copy is closed{cause and ', since '}{cause}"), True
+        self.io.cancel()
+        if cause:
+            log.log(level, "the live copy of %r has stopped, since %s", self.content.prefix, cause)
+
+    async def finish(self) -> None:
+        await self.flush()
+        await self.io.join()
+
+    async def flush(self) -> None:
+        if self.cache and self.cache.is_due():
+            await self.io.offload(self.cache.flush)
+
+    async def close(self) -> None:
+        self.stop()
+        await self.finish()
+
+    def after_fork(self) -> None:
+        """Prepares a copy that will resume in this process."""
+        inherited, self.io = self.io, type(self.io)(self.io.context)
+        inherited.is_cancelled = True
+        self._saver.after_fork()
+        if self.cache:
+            self.cache.after_fork()
+        if self._resumption or not self.outage:
+            self.outage = KvsError("the copy is reconnecting after a fork")
+            self._resumption = self.outage, math.inf
+
+    def await_resumption(self) -> None:
+        guard()
+        if resumption := self._resumption:
+            reconnecting, deadline = resumption[0], min(resumption[1], monotonic() + _RESUMPTION_SECONDS)
+            self._resumption = reconnecting, deadline
+            with suppress(ClosedError):
+                run(self.io.until(lambda: self.error() is not reconnecting, deadline))
+            self._resumption = None
+
+    async def _call(self, callback: Callable[[], object]) -> None:
+        try:
+            if inspect.isawaitable(result := callback()) and not self.io.is_blocking:
+                await result
+        except Exception:
+            log.exception("on_change has failed")
+
+    async def _save(self) -> None:
+        await self.flush()
+        await self.io.sleep(1)
+
+
+C = TypeVar("C", bound=Copy)
+
+
+class Handle(Generic[C]):
+    """What the application holds of a copy."""
+
+    def __init__(self, copy: C, owner: object) -> None:
+        # A client closes its copies when it is collected.
+        self._copy, self._owner = copy, owner
+
+    @property
+    def age(self) -> float:
+        """The seconds since the values were last known to be current. Up to two are normal."""
+        self._copy.await_resumption()
+        with guard():
+            return max(0, monotonic() - self._copy.current_at())
+
+    @property
+    def error(self) -> KvsError | None:
+        """Why the values are not current."""
+        self._copy.await_resumption()
+        with guard():
+            return self._copy.error()

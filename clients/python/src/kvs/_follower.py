@@ -1,0 +1,234 @@
+"""Keeps copies current with streams."""
+
+import logging
+import math
+from collections.abc import Callable
+from functools import partial
+from time import monotonic
+
+from ._copy import Copy
+from ._errors import KvsError, UnavailableError
+from ._fork import guard, register
+from ._io import ClosedError, Io
+from ._orders import Orders
+from ._retry import Remedy, remedy_for
+from ._stream import CUT_OFF, CaughtUp, Repeated, Stream, Update
+from ._transport import FIRST_PATIENCE, Transport
+from ._values import Change
+
+# A change of permissions causes no events for the keys that it reveals or hides.
+_RELOAD_INTERVAL = 600
+# The seconds until the next reload if the node has lacked some of the copy's writes.
+_BEHIND_INTERVAL = 60
+_LAGGING = "the copy lags behind the node, which gets changes faster than it can send them"
+
+
+class Followers:
+    """The followers of one client."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport, self._running = transport, set[Follower]()
+
+    async def start(self, copy: Copy) -> None:
+        await copy.restore()
+        follower = Follower(self._transport, copy, self._running.discard)
+        with guard():
+            self._transport.io.check()
+            self._running.add(follower)
+        try:
+            await follower.start()
+        except BaseException:
+            self._running.discard(follower)
+            copy.stop()
+            await copy.io.join()
+            raise
+
+    def stop(self) -> list[Copy]:
+        """Ends all copies and connections of the client without waiting."""
+        with guard():
+            self._transport.io.cancel()
+            copies = [follower.copy for follower in self._running.copy()]
+        for copy in copies:
+            copy.stop("its client is closed", logging.INFO)
+        return copies
+
+
+class Follower:
+    def __init__(self, transport: Transport, copy: Copy, on_end: Callable[["Follower"], None]) -> None:
+        self.copy, self._content, self._timeout, self._on_end = copy, copy.content, transport.timeout, on_end
+        orders = Orders(keeps_all_values=True)
+        self._stream = Stream(transport, copy.io, copy.content.prefix, "start", orders, self._preferences)
+        self._refusal: KvsError | None = None
+        self._reload_at, self._reload_cursor = math.inf, ""
+        # The names that a reload has listed so far, or None outside of one.
+        self._listed: set[str] | None = None
+        self._is_caught_up = self._has_settled = self._is_applying = False
+        register(self)
+
+    async def start(self) -> None:
+        copy, began = self.copy, monotonic()
+        copy.io.spawn(partial(self._read, copy.io, self._stream))
+        for seconds in min(FIRST_PATIENCE, self._timeout), self._timeout:
+            await copy.io.until(lambda: self._content.is_loaded or self._refusal, began + seconds)
+            if self._refusal:
+                raise self._refusal
+            if await copy.begin():
+                break
+        else:
+            cause = copy.outage or KvsError("no response")
+            message = "; ".join([f"no node could serve the request: {cause}", *copy.remarks.values()])
+            raise UnavailableError(message, cause.code, cause.status)
+        copy.report(
+            KvsError("no node has delivered the content yet"), unless=lambda: self._content.is_loaded or copy.outage
+        )
+        await copy.flush()
+        copy.is_in_use = True
+        copy.advance()
+
+    def after_fork(self) -> Callable[[], None] | None:
+        copy = self.copy
+        # The sockets must be disowned first, since cancelling shuts down those that are still owned.
+        copy.io.after_fork()
+        if copy.io.is_cancelled:
+            return None
+        if not copy.io.is_blocking:
+            return partial(copy.stop, "an event loop does not survive a fork", logging.INFO)
+        copy.after_fork()
+        self._stream = self._stream.successor(copy.io)
+        if self._is_applying:
+            self._start_over()
+        return partial(copy.io.spawn, partial(self._read, copy.io, self._stream))
+
+    async def _read(self, io: Io, stream: Stream) -> None:
+        """After a fork, `io` and `stream` are no longer those of the copy."""
+        try:
+            while True:
+                await self._try_step(stream)
+        except ClosedError:
+            pass
+        except BaseException as error:
+            if not io.is_cancelled:
+                self.copy.stop(f"its task or thread was ended by {type(error).__name__}")
+            raise
+        finally:
+            stream.close()
+            if io is self.copy.io:
+                self._on_end(self)
+
+    async def _try_step(self, stream: Stream) -> None:
+        try:
+            self._content.drop_expired()
+            self.copy.advance()
+            await self._step(stream)
+        except ClosedError:
+            raise
+        except KvsError as error:
+            self._is_applying = False
+            self._fail(error)
+        except Exception as error:
+            # The text of the error may quote a value.
+            self._fail(KvsError(f"the reader has failed with {type(error).__name__}", "reader-failed"))
+            if self._is_applying:
+                self._start_over()
+            await self.copy.io.sleep(1)
+
+    async def _step(self, stream: Stream) -> None:
+        if not self.copy.outage and monotonic() > self._reload_at:
+            with guard():
+                stream.close()
+                self._reload_at, self._reload_cursor, stream.cursor = math.inf, stream.cursor, "start"
+        if await stream.connect():
+            self._connected()
+        events = await stream.receive()
+        # Meanwhile, the cursor can be ahead of the content.
+        self._is_applying = True
+        for event in events:
+            self._apply(stream.decode(event))
+        if events and "settle" not in stream.applied:
+            self._settle()
+        self._is_applying = False
+        if stream.cut_off_at is not None:
+            self._content.current_at = min(self._content.current_at, stream.cut_off_at)
+            self.copy.report(KvsError(CUT_OFF))
+
+    def _preferences(self) -> list[str]:
+        strict = ["handling=strict"] if self.copy.is_strict or self._content.is_loaded else []
+        reload = [f"reload={self._reload_cursor}"] if self._reload_cursor and self._stream.cursor == "start" else []
+        return ["settle=10", *strict, *reload]
+
+    def _connected(self) -> None:
+        self._has_settled = False
+        if self._stream.cursor == "start" and "reload" in self._stream.applied:
+            self._listed, self._is_caught_up = set(), False
+        elif self._stream.cursor == "start":
+            self._start_loading()
+
+    def _start_loading(self) -> None:
+        self._content.start_loading()
+        self._listed, self._is_caught_up, self._reload_at, self._reload_cursor = None, False, math.inf, ""
+
+    def _start_over(self) -> None:
+        self._stream.cursor, self._is_applying = "start", False
+        self._start_loading()
+
+    def _apply(self, update: Update) -> None:
+        match update:
+            case Change(op="reset"):
+                self._start_loading()
+            case Change(key=key) | Repeated(key=key):
+                if self._listed is not None:
+                    self._listed.add(self._content.name(key))
+                if isinstance(update, Change):
+                    self._content.collect(key, update.entry)
+            case CaughtUp(is_behind=is_behind):
+                self._catch_up(is_behind)
+            case "metadata" if self._is_caught_up:
+                self._reload_at = min(self._reload_at, monotonic() + 1)
+            case "settled":
+                self._settle()
+            case "heartbeat" if self._has_settled and (self._content.is_loading or not self._content.pending):
+                self._settle()
+            case "lagging":
+                self._has_settled = False
+                self.copy.report(KvsError(_LAGGING), "lagging")
+                if not self._content.is_loading:
+                    self._content.publish()
+
+    def _catch_up(self, is_behind: bool) -> None:
+        if self._listed is not None and not is_behind:
+            for name, entry in (self._content.entries | self._content.pending).items():
+                if entry and name not in self._listed:
+                    self._content.collect(entry.key, None)
+                    self._stream.orders.forget(entry.key)
+        is_first, self._listed, self._is_caught_up = not self._content.is_loaded, None, True
+        self._settle()
+        self._reload_at = monotonic() + (_BEHIND_INTERVAL if is_behind else _RELOAD_INTERVAL)
+        # Only a strict request tells an empty prefix from a forbidden one.
+        if is_first and not self.copy.is_strict and not self._content.entries:
+            self._reload_at = monotonic() + 1
+        if self.copy.cache:
+            self.copy.cache.renew()
+
+    def _settle(self) -> None:
+        content, cut_off_at = self._content, self._stream.cut_off_at
+        self._has_settled = True
+        # A node that is cut off may lack what the copy already has.
+        if content.is_loading and not (self._is_caught_up and (cut_off_at is None or content.covers_cache())):
+            return
+        if cut_off_at is not None:
+            self.copy.report(KvsError(CUT_OFF))
+        with guard():
+            if cut_off_at is None:
+                content.publish()
+                content.current_at = monotonic()
+                self.copy.recover()
+            else:
+                content.current_at = cut_off_at if content.is_loading else content.current_at
+                content.publish()
+
+    def _fail(self, error: KvsError) -> None:
+        self._stream.leave(error)
+        is_refusal = remedy_for(error) == Remedy.GIVE_UP
+        self.copy.report(error, error.code if is_refusal or not error.status else "")
+        if is_refusal and not self._content.is_loaded:
+            self._refusal = error

@@ -1,0 +1,91 @@
+"""Converts a document with pydantic 2, which only the application imports."""
+
+import contextlib
+import sys
+from typing import Any
+
+from . import _json
+from ._document import MismatchError, Path, Text, plain, without_values
+from ._scalars import Converter
+
+_MAX_ISSUES = 5
+
+
+def converter(annotation: Any) -> Converter | None:
+    if not isinstance(annotation, type) or not hasattr(annotation, "__pydantic_validator__"):
+        return None
+    pydantic = sys.modules["pydantic"]
+    adapter = pydantic.TypeAdapter(annotation)
+    is_strict = getattr(annotation, "model_config", {}).get("strict")
+
+    def validate(node: object) -> object:
+        # In strict mode, only JSON can become a tuple, an enumeration or a date.
+        if is_strict:
+            with contextlib.suppress(TypeError):
+                return adapter.validate_json(_json.dumps(node))
+        return adapter.validate_python(plain(node))
+
+    def convert(node: object, path: Path) -> object:
+        holder, first_issues = [_containers_copied(node)], list[Any]()
+        while True:
+            try:
+                return validate(holder[0])
+            except pydantic.ValidationError as error:
+                issues = error.errors(include_url=False)
+            except Exception as error:
+                raise failed_check(error, node, path) from None
+            first_issues = first_issues or issues
+            if not sum(_parse_text(holder, issue) for issue in issues):
+                raise _mismatch([_original(issue, first_issues) for issue in issues], node, path)
+
+    return convert
+
+
+def failed_check(error: Exception, node: object, path: Path) -> MismatchError:
+    """For an exception of the application's own validation."""
+    return MismatchError(path, f"fails its check: {without_values(f'{type(error).__name__}: {error}', node)}")
+
+
+def _containers_copied(node: object) -> object:
+    if isinstance(node, dict):
+        return {name: _containers_copied(member) for name, member in node.items()}
+    return [_containers_copied(item) for item in node] if isinstance(node, list) else node
+
+
+def _parse_text(holder: list[object], issue: Any) -> bool:
+    """Replaces the text that the issue is about. A location also has the tags of unions, which are no members."""
+    parent: Any = holder
+    name = 0
+    for part in issue["loc"]:
+        if isinstance(node := parent[name], dict | list) and part in (
+            node if isinstance(node, dict) else range(len(node))
+        ):
+            parent, name = node, part
+    if not isinstance(text := parent[name], Text) or issue["type"].startswith("string_"):
+        return False
+    parent[name] = text.parsed()
+    return parent[name] is not text
+
+
+def _original(issue: Any, first_issues: list[Any]) -> Any:
+    """A string that has failed a check is no string after it was parsed, which is not the application's problem."""
+    if issue["type"] != "string_type":
+        return issue
+    return next((first for first in first_issues if first["loc"] == issue["loc"]), issue)
+
+
+def _mismatch(issues: list[Any], node: object, path: Path) -> MismatchError:
+    first, *others = issues[:_MAX_ISSUES]
+    more = "".join(f"; {'/'.join(map(str, issue['loc']))}: {_message(issue, node)}" for issue in others)
+    return MismatchError((*path, *first["loc"]), f"is refused: {_message(first, node)}{more}")
+
+
+def _message(issue: Any, node: object) -> str:
+    message: str = issue["msg"]
+    # These name the limits of the type, and never the input.
+    if issue["type"].startswith(("greater_than", "less_than", "string_too", "literal_error", "enum", "missing")):
+        return message
+    # A parser quotes parts of its input, which cannot be recognised.
+    if issue["type"].endswith("_parsing") and (detail := issue.get("ctx", {}).get("error")):
+        message = message.removesuffix(f", {detail}")
+    return without_values(message, node)

@@ -1,0 +1,85 @@
+"""Bindings and live copies, fed by a fake store."""
+
+import asyncio
+
+import pytest
+
+import kvs
+
+
+def test_only_a_changed_document_is_a_new_value():
+    store, calls = kvs.FakeStore({"shop": {"a": 1}}), []
+    config = store.bind("shop", on_change=calls.append)
+    first = config.value
+    store.put("shop/a", 1)
+    assert (config.value is first, calls) == (True, [])
+    store.put("shop/a", True)
+    assert repr(calls) == "[{'a': True}]"
+
+
+def test_each_distinct_failure_is_logged_once(caplog):
+    store = kvs.FakeStore({"shop/a": 1})
+    config = store.bind("shop", dict[str, int])
+    for values in {"shop/a": "x"}, {"shop/a": "y"}, {"shop/a": 1, "shop/b": "x"}, {"shop/b": 2}:
+        store.update(values)
+    assert [message.split()[4] for message in caplog.messages] == ["shop/a", "shop/b"]
+    assert (config.value, config.error, config.age) == ({"a": 1, "b": 2}, None, 0)
+
+
+def test_a_copy_stands_still_for_its_callback_which_may_change_the_store():
+    store, seen = kvs.FakeStore({"shop/gone": 0}), []
+
+    def on_change(live, names):
+        if names == ["a"]:
+            store.update({"shop/a": 2, "shop/b": 2})
+            store.delete("shop/gone")
+        seen.append((names, dict(live), len(live), "b" in live))
+
+    store.live("shop", on_change=on_change)
+    store.put("shop/a", 1)
+    assert seen == [(["a"], {"a": 1, "gone": 0}, 2, False), (["a", "b", "gone"], {"a": 2, "b": 2}, 2, True)]
+
+
+def test_nobody_can_modify_the_values_or_the_defaults():
+    value, defaults = {"a": [1]}, {"b": [2]}
+    store = kvs.FakeStore({"shop": value, "shop/c": value})
+    live, config = store.live("shop", defaults=defaults), store.bind("shop", defaults=defaults)
+    for items in value["a"], defaults["b"], live["b"], config.value["a"], config.value["b"]:
+        items.clear()
+    store.put("shop/c", 3)
+    assert (dict(live), config.value) == ({"b": [2], "c": 3}, {"a": [1], "b": [2], "c": 3})
+
+
+def test_a_closed_binding_keeps_its_value_and_says_why(caplog, tmp_path):
+    store = kvs.FakeStore({"port": 1})
+    config = store.bind("port", int, cache_file=tmp_path / "cache")
+    config.close()
+    store.put("port", 2)
+    assert (config.value, str(config.error), caplog.messages) == (1, "the copy is closed", [])
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_fake_refuses_what_a_client_refuses():
+    store = kvs.FakeStore()
+    with pytest.raises(kvs.NotFoundError):
+        store.delete("a")
+    with pytest.raises(kvs.KvsError, match="is empty"):
+        store.bind("a//")
+    with pytest.raises(TypeError, match="default"):
+        store.bind("a", default={})
+
+
+def test_an_asynchronous_fake_awaits_callbacks():
+    async def on_change(port):
+        await asyncio.sleep(0)
+        calls.append(port)
+
+    async def main():
+        store = kvs.AsyncFakeStore()
+        config = await store.bind("port", int, defaults=80, on_change=on_change)
+        await store.put("port", 81)
+        await store.delete("port")
+        assert (calls, config.value) == ([81, 80], 80)
+
+    calls = []
+    asyncio.run(main())
