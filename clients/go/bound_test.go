@@ -65,6 +65,31 @@ func TestASingleNumberCanBeBound(t *testing.T) {
 	}
 }
 
+func TestWithoutATypeAnyMapOfDefaultsIsADocument(t *testing.T) {
+	store := NewFakeStore(map[string]any{"shop/db/host": "db1"})
+	config := must(Bind[any](background, store, "shop", Defaults(map[string]int{"db/port": 80})))
+	defer config.Close()
+	if got := fmt.Sprint(*config.Value()); got != "map[db:map[host:db1 port:80]]" {
+		t.Fatal(got)
+	}
+}
+
+type endless struct{}
+
+var endOfValidation = make(chan struct{})
+
+func (endless) Validate() error { <-endOfValidation; return nil }
+
+func TestAStartThatWaitsForAValidatorDoesNotBlameTheNode(t *testing.T) {
+	ctx, cancel := context.WithTimeout(background, time.Second)
+	defer cancel()
+	_, err := Bind[endless](ctx, NewFakeStore(nil), "shop")
+	endOfValidation <- struct{}{}
+	if !errors.Is(err, errSlowConversion) || errors.Is(err, ErrUnavailable) {
+		t.Fatal(err)
+	}
+}
+
 func TestOptionsThatDoNotFitAreRefused(t *testing.T) {
 	store := NewFakeStore(map[string]any{"shop/port": 80})
 	for name, option := range map[string]LiveOption{

@@ -2,6 +2,7 @@ package kvs
 
 import (
 	"fmt"
+	"reflect"
 
 	"kalzu.dev/kvs/internal/document"
 )
@@ -27,8 +28,10 @@ func newConverter[T any](key string, defaults any) (c converter[T], err error) {
 	if pointer, _ := defaults.(*T); pointer != nil {
 		base, isValue = *pointer, true
 	}
-	// T may be this type too, or an interface.
-	if _, isDocument := defaults.(map[string]any); isValue && !isDocument {
+	// A document would pass for a value of these types, and its names would not be expanded.
+	t := reflect.TypeFor[T]()
+	isUntyped := t == reflect.TypeFor[any]() || t == reflect.TypeFor[map[string]any]()
+	if isValue && !(isUntyped && isMapOfNames(defaults)) {
 		c.hasBase = true
 		if c.base, err = document.Clone(base); err != nil {
 			return c, fmt.Errorf("kvs: the defaults cannot be copied: %w", err)
@@ -36,7 +39,7 @@ func newConverter[T any](key string, defaults any) (c converter[T], err error) {
 		return c, nil
 	}
 	if defaults != nil && !isMapOfNames(defaults) {
-		return c, fmt.Errorf("kvs: the defaults must be a %T or a map from names to values, not %T", c.base, defaults)
+		return c, fmt.Errorf("kvs: the defaults must be a %v or a map from names to values, not %T", t, defaults)
 	}
 	c.defaults, err = defaultEntries(key, defaults)
 	return c, err

@@ -1,7 +1,6 @@
 package kvs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,12 @@ import (
 	"time"
 )
 
-// ownName is the name of the key that is the prefix itself.
-const ownName = ""
+const (
+	// ownName is the name of the key that is the prefix itself.
+	ownName = ""
+	// How long a start whose time is over still waits for the conversion of content that has arrived.
+	conversionGrace = 100 * time.Millisecond
+)
 
 var (
 	errClosed    = errors.New("kvs: the copy is closed")
@@ -106,8 +109,16 @@ func (r *replica) start(ctx, lifetime context.Context, fallback fallback) error 
 }
 
 func (r *replica) startWithoutNode(fallback fallback, deadline error) error {
-	cause := cmp.Or(r.err(), errNotLoaded)
-	if !errors.Is(cause, ErrUnavailable) {
+	cause := r.err()
+	if cause == nil {
+		// The content has arrived, so only its conversion can hold up the start.
+		select {
+		case err := <-r.started:
+			return err
+		case <-time.After(conversionGrace):
+			cause = errSlowConversion
+		}
+	} else if !errors.Is(cause, ErrUnavailable) {
 		cause = fmt.Errorf("%w: %w", ErrUnavailable, cause)
 	}
 	if !fallback.isAvailable {
@@ -139,7 +150,7 @@ func (r *replica) run() {
 		if _, hasDeadline := r.running.Deadline(); hasDeadline {
 			level = slog.LevelWarn
 		}
-		const message = "kvs: the live copy gets no more changes, since its context has ended; the context of Bind limits only the start"
+		const message = "kvs: the live copy has ended with its context; give Live one that lasts, or use Bind"
 		r.log.Log(r.running, level, message, "prefix", r.prefix, "error", cause)
 	}
 }

@@ -117,13 +117,14 @@ func (n *Node) parseTextAt(path []string) (hasChanged bool) {
 			return true
 		}
 	}
+	isOnPath := false
 	for name, member := range n.members {
 		if i := slices.IndexFunc(path, func(step string) bool { return strings.EqualFold(step, name) }); i >= 0 {
-			hasChanged = member.parseTextAt(path[i+1:]) || hasChanged
+			isOnPath, hasChanged = true, member.parseTextAt(path[i+1:]) || hasChanged
 		}
 	}
-	if hasChanged {
-		return true
+	if isOnPath {
+		return hasChanged
 	}
 	for _, member := range n.members {
 		hasChanged = member.parseTextAt(path) || hasChanged
