@@ -1,0 +1,7 @@
+module example/service
+
+go 1.23
+
+require kalzu.dev/kvs v0.0.0
+
+replace kalzu.dev/kvs => ../../../go
