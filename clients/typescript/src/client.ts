@@ -1,11 +1,20 @@
 import { batchRequest, type Operation, type Result, toResult } from "./batch.js";
-import { Live, type LiveOptions } from "./live.js";
-import { type CallOptions, type Copies, keyPath, type PutOptions, type WriteOptions, write } from "./request.js";
+import { Bytes } from "./bytes.js";
+import { originOf } from "./reader.js";
+import {
+  barePrefix,
+  type CallOptions,
+  type Copies,
+  keyPath,
+  type PutOptions,
+  type WriteOptions,
+  write,
+} from "./request.js";
 import type { Settings } from "./settings.js";
+import { Source } from "./source.js";
 import { Stream } from "./stream.js";
 import { Transport } from "./transport.js";
 import {
-  Bytes,
   type Change,
   type Child,
   type Entry,
@@ -15,17 +24,20 @@ import {
   toEntry,
   type Version,
 } from "./values.js";
+import { changesOf } from "./watch.js";
 
 /**
  * A client of one cluster. It reads its own writes on every node, changes nodes when one fails, and repeats requests where
  * that is safe.
  */
-export class Client {
+export class Client extends Source {
   readonly #transport: Transport;
 
   /** Checks the settings, and sends no request. */
   constructor(settings: Settings = {}) {
-    this.#transport = new Transport(settings);
+    const transport = new Transport(settings);
+    super(originOf(transport));
+    this.#transport = transport;
   }
 
   /** Reads a key, or a version from its history. Throws `NotFoundError` if there is no value. */
@@ -34,7 +46,10 @@ export class Client {
     return toEntry({ ...(await this.#transport.call<Fields>(request, options.signal)), key });
   }
 
-  /** Writes a key. {@link Bytes} and `Uint8Array` are stored as bytes, and any other value as JSON. */
+  /**
+   * Writes a key. {@link Bytes} and `Uint8Array` are stored as bytes, and any other value as JSON: a `Map` as an object,
+   * and a `Set` as an array. Throws a `TypeError` for a value that JSON cannot express.
+   */
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<Version> {
     return this.#transport.call(write("PUT", key, options, encode(value)), options.signal);
   }
@@ -53,14 +68,14 @@ export class Client {
   /** Yields the direct children of a prefix in order. The empty prefix is the root. */
   async *list(prefix = "", options: CallOptions = {}): AsyncGenerator<Child, void> {
     type Item = { name: string; key: string; value: boolean; children: boolean };
-    for await (const { name, key, value, children } of this.#pages<Item>(prefix, "/_ls", options)) {
+    for await (const { name, key, value, children } of this.#pages<Item>(barePrefix(prefix), "/_ls", options)) {
       yield { name, key, hasValue: value, hasChildren: children };
     }
   }
 
   /** Yields all values below a prefix in the order of their keys. */
   async *tree<T = unknown>(prefix = "", options: CallOptions = {}): AsyncGenerator<Entry<T>, void> {
-    for await (const fields of this.#pages<Fields>(prefix, "/_tree", options)) yield toEntry<T>(fields);
+    for await (const fields of this.#pages<Fields>(barePrefix(prefix), "/_tree", options)) yield toEntry<T>(fields);
   }
 
   /** Yields the versions of a key, the newest first. */
@@ -86,14 +101,10 @@ export class Client {
     { after, signal }: CallOptions & { after?: string } = {},
   ): Promise<AsyncGenerator<Change<T>, void>> {
     // "Now" is the time of this call, and not that of the first iteration.
-    const request = { path: keyPath(prefix, "/_changes"), query: { after: "now" } };
+    const request = { path: keyPath(barePrefix(prefix), "/_changes"), query: { after: "now" } };
     const now = await this.#transport.call<{ cursor: string }>(request, signal);
-    return new Stream(this.#transport, prefix, !after || after === "now" ? now.cursor : after).changes(signal);
-  }
-
-  /** Loads the values below a prefix, and keeps them current until the copy is closed. */
-  live(prefix: string, options: LiveOptions = {}): Promise<Live> {
-    return new Live(this.#transport, prefix, options).start();
+    const cursor = !after || after === "now" ? now.cursor : after;
+    return changesOf(new Stream(this.#transport, barePrefix(prefix), cursor), signal);
   }
 
   async *#pages<T>(key: string, route: string, { signal }: CallOptions): AsyncGenerator<T, void> {

@@ -1,78 +1,142 @@
-import { parse, stringify } from "./json.js";
+import type { Snapshot } from "./cache.js";
 import type { Update } from "./stream.js";
-import { type Entry, type Fields, toEntry, valueFields } from "./values.js";
+import type { Entry } from "./values.js";
 
 /** A change of permissions causes no events for the keys that it reveals or hides. */
 const RELOAD_INTERVAL = 600_000;
+/** The delay of the next reload, if the node has lacked writes that the copy has. */
+const RELOAD_RETRY = 60_000;
+/** The delay of a reload that has a reason. Further reasons in this time need no reload of their own. */
+const RELOAD_SOON = 1000;
 
-/** The content of a live copy. Methods return the names that they have changed. */
+/** What became visible in one step. */
+export interface Publication {
+  /** The names that have changed. The name of the prefix itself is empty. */
+  names: string[];
+  /** The keys that were removed because the caller may no longer read them. */
+  hidden: string[];
+  /** Whether the step completes a load or a reload. */
+  endsLoad: boolean;
+}
+
+/** The content of a copy. It holds changes back until the stream shows that they are complete. */
 export class Content {
   entries = new Map<string, Entry>();
   /** By the wall clock, which goes on while a laptop sleeps. */
-  currentAt = 0;
+  currentAt = -Infinity;
   reloadAt = Infinity;
   isLoaded = false;
-  isUnsaved = false;
+  /** Whether the node had more changes when it last ended a step. */
+  isLagging = false;
+  /** The changes that are held back. A removed key has no entry. */
+  readonly #pending = new Map<string, Entry | undefined>();
   /** This replaces the entries once it is complete. */
   #loading: Map<string, Entry> | undefined;
+  /** The names that a reload has listed so far. */
+  #listed: Set<string> | undefined;
   #isCaughtUp = false;
 
   constructor(readonly prefix: string) {}
 
-  startLoading(): void {
-    [this.#loading, this.#isCaughtUp, this.reloadAt] = [new Map(), false, Infinity];
-  }
-
-  apply(update: Update, cutOffAt: number | undefined): string[] {
-    let names: string[] = [];
-    if (update.op === "reset") this.startLoading();
-    if (update.op === "caught-up") [this.#isCaughtUp, this.reloadAt] = [true, performance.now() + RELOAD_INTERVAL];
-    if (update.op === "metadata" && this.#isCaughtUp) this.reloadAt = Math.min(this.reloadAt, performance.now() + 1000);
-    if ("key" in update && update.key !== this.prefix) {
-      const [name, entries] = [this.#name(update.key), this.#loading ?? this.entries];
-      const isChanged = update.op === "put" ? entries.set(name, update) : entries.delete(name);
-      if (isChanged && !this.#loading) names = [name];
-    }
-    // A node that is cut off may lack what the copy already has.
-    if (this.#loading && this.#isCaughtUp && (cutOffAt === undefined || this.#coversCache(this.#loading))) {
-      const [before, after] = [this.entries, this.#loading];
-      names = [...before.keys(), ...after.keys()].filter((name) => before.get(name)?.uuid !== after.get(name)?.uuid);
-      [this.entries, this.#loading, this.currentAt] = [after, undefined, Date.now()];
-      this.isLoaded = this.isUnsaved = true;
-    }
+  /** Returns a publication if the update ends a step that may be shown. */
+  apply(update: Update, cutOffAt: number | undefined): Publication | undefined {
     if (cutOffAt !== undefined) this.currentAt = Math.min(this.currentAt, cutOffAt);
-    else if (!this.#loading) this.currentAt = Date.now();
-    this.isUnsaved ||= names.length > 0;
-    return names;
+    if ("key" in update) this.#listed?.add(this.#name(update.key));
+    switch (update.op) {
+      case "put":
+      case "delete":
+      case "expire":
+        this.#pending.set(this.#name(update.key), update.op === "put" ? update : undefined);
+        break;
+      case "reset":
+      case "restart":
+      case "reload":
+        this.#beginListing(update.op === "reload" && !this.#loading);
+        break;
+      case "metadata":
+        if (this.#isCaughtUp) this.#reloadSoon();
+        break;
+      case "caught-up":
+        return this.#endListing(update.isBehind === true, cutOffAt);
+      case "settled":
+        this.isLagging = !update.isWhole;
+        return this.#publish(cutOffAt);
+      case "heartbeat":
+        if (!this.#pending.size) return this.#publish(cutOffAt);
+    }
+    return undefined;
   }
 
-  /** Does not rely on the node, which may be away or may never have had the value. */
+  has(key: string): boolean {
+    const name = this.#name(key);
+    return Boolean(this.#pending.has(name) ? this.#pending.get(name) : (this.#loading ?? this.entries).has(name));
+  }
+
+  /** Does not rely on the node, which may be away or may never have had the value. Returns the names. */
   dropExpired(): string[] {
-    const now = Date.now();
-    const names = [...this.entries].filter(([, { expires }]) => expires && expires <= now).map(([name]) => name);
+    const [now, names] = [Date.now(), [] as string[]];
+    for (const [name, { expires }] of this.entries) if (expires && expires <= now) names.push(name);
     for (const name of names) this.entries.delete(name);
     return names;
   }
 
-  /** The text of the cache, which is the same in all client libraries. */
-  serialize(): string {
-    const item = ({ key, uuid, timestamp, expires, value }: Entry) => ({
-      key,
-      uuid,
-      timestamp,
-      expires,
-      ...valueFields(value, "data"),
-    });
-    const items = Array.from(this.entries.values(), item);
-    return stringify({ prefix: this.prefix, current_at: this.currentAt, items }, { allowsInfinity: true });
+  snapshot(): Snapshot {
+    return { entries: [...this.entries.values()], currentAt: this.currentAt };
   }
 
-  restore(text: string): void {
-    const saved = parse<{ prefix: string; current_at: number; items: Fields[] }>(text.trim());
-    if (saved.prefix !== this.prefix) throw new Error(`it is not a copy of "${this.prefix}"`);
-    this.entries = new Map(saved.items.map((item) => [this.#name(item.key), toEntry(item)]));
-    this.currentAt = Number(saved.current_at) || 0;
+  restore({ entries, currentAt }: Snapshot): void {
+    this.entries = new Map(entries.map((entry) => [this.#name(entry.key), entry]));
+    this.currentAt = currentAt;
     this.dropExpired();
+  }
+
+  #reloadSoon(): void {
+    this.reloadAt = Math.min(this.reloadAt, performance.now() + RELOAD_SOON);
+  }
+
+  #beginListing(keepsEntries: boolean): void {
+    if (!keepsEntries) this.#pending.clear();
+    [this.#loading, this.#listed] = keepsEntries ? [undefined, new Set()] : [new Map(), undefined];
+    [this.#isCaughtUp, this.reloadAt] = [false, Infinity];
+  }
+
+  #endListing(isBehind: boolean, cutOffAt: number | undefined): Publication | undefined {
+    const listed = this.#listed;
+    const unlisted = listed && !isBehind ? [...this.entries].filter(([name]) => !listed.has(name)) : [];
+    for (const [name] of unlisted) this.#pending.set(name, undefined);
+    [this.#listed, this.#isCaughtUp, this.isLagging] = [undefined, true, false];
+    this.reloadAt = performance.now() + (isBehind ? RELOAD_RETRY : RELOAD_INTERVAL);
+    const publication = this.#publish(cutOffAt);
+    return publication && { names: publication.names, hidden: unlisted.map(([, { key }]) => key), endsLoad: true };
+  }
+
+  #publish(cutOffAt: number | undefined): Publication | undefined {
+    const loading = this.#loading;
+    const names = this.#applyPending(loading ?? this.entries);
+    // A node that is cut off may lack what the copy already has.
+    if (loading && !(this.#isCaughtUp && (cutOffAt === undefined || this.#coversCache(loading)))) return undefined;
+    if (loading || (cutOffAt === undefined && !this.isLagging)) this.currentAt = cutOffAt ?? Date.now();
+    return { names: loading ? this.#replace(loading) : names, hidden: [], endsLoad: loading !== undefined };
+  }
+
+  #applyPending(entries: Map<string, Entry>): string[] {
+    const names: string[] = [];
+    for (const [name, entry] of this.#pending) {
+      if (entries.get(name)?.uuid !== entry?.uuid) names.push(name);
+      if (entry) entries.set(name, entry);
+      else entries.delete(name);
+    }
+    this.#pending.clear();
+    return names;
+  }
+
+  #replace(after: Map<string, Entry>): string[] {
+    const before = this.entries;
+    // A prefix beyond the caller's scopes looks empty. The node refuses it at a reload, which is strict.
+    if (!this.isLoaded && !after.size) this.#reloadSoon();
+    [this.entries, this.#loading, this.isLoaded] = [after, undefined, true];
+    const names = new Set([...before.keys(), ...after.keys()]);
+    return [...names].filter((name) => before.get(name)?.uuid !== after.get(name)?.uuid);
   }
 
   /** Whether this is the first content, and has each saved value or a newer one. */

@@ -1,7 +1,13 @@
+import { brand } from "./brand.js";
+import type { Reply } from "./settings.js";
+
 const PREFIX = "urn:kvs:problem:";
 
 /** The base of all errors of the library. */
 export class KvsError extends Error {
+  static {
+    brand(KvsError, "KvsError");
+  }
   override name = "KvsError";
   /** The last part of the problem's type, such as "key-absent". It is empty unless a node has reported the error. */
   readonly code: string;
@@ -22,37 +28,66 @@ export class KvsError extends Error {
 
 /** The key or version does not exist. */
 export class NotFoundError extends KvsError {
+  static {
+    brand(NotFoundError, "NotFoundError");
+  }
   override name = "NotFoundError";
 }
 
 /** The condition of a write is not met. */
 export class ConditionFailedError extends KvsError {
+  static {
+    brand(ConditionFailedError, "ConditionFailedError");
+  }
   override name = "ConditionFailedError";
 }
 
 /** The credentials are missing or invalid. */
 export class UnauthenticatedError extends KvsError {
+  static {
+    brand(UnauthenticatedError, "UnauthenticatedError");
+  }
   override name = "UnauthenticatedError";
 }
 
 /** The request is not allowed. */
 export class ForbiddenError extends KvsError {
+  static {
+    brand(ForbiddenError, "ForbiddenError");
+  }
   override name = "ForbiddenError";
 }
 
 /** No node could serve the request in time. Nothing was written. */
 export class UnavailableError extends KvsError {
+  static {
+    brand(UnavailableError, "UnavailableError");
+  }
   override name = "UnavailableError";
 }
 
 /** The write may have been applied, or may still be applied later. */
 export class OutcomeUnknownError extends KvsError {
+  static {
+    brand(OutcomeUnknownError, "OutcomeUnknownError");
+  }
   override name = "OutcomeUnknownError";
 }
 
 /** The write was applied, but too few nodes or sites confirmed it. */
 export class UnacknowledgedError extends KvsError {
+  static {
+    brand(UnacknowledgedError, "UnacknowledgedError");
+  }
   override name = "UnacknowledgedError";
+}
+
+/** The content of the store does not fit the schema. The message contains no stored value. */
+export class InvalidConfigError extends KvsError {
+  static {
+    brand(InvalidConfigError, "InvalidConfigError");
+  }
+  override name = "InvalidConfigError";
 }
 
 const CLASSES = new Map<string | number, typeof KvsError>([
@@ -77,7 +112,7 @@ export function fromProblem({ type, status, detail, request_id }: Problem, retry
   return new Class(message, { code, status, requestId: request_id, retryAfter });
 }
 
-export function fromResponse({ status, headers }: Response, body: string): KvsError {
+export function fromResponse({ status, headers }: Reply, body: string): KvsError {
   const retryAfter = Number(headers.get("retry-after")) || 0;
   try {
     return fromProblem({ ...JSON.parse(body), status }, retryAfter);
@@ -89,6 +124,7 @@ export function fromResponse({ status, headers }: Response, body: string): KvsEr
 /** `fetch` wraps the error that has the reason. */
 export function fromNetwork(url: string, error: unknown): KvsError {
   if (error instanceof KvsError) return error;
-  const cause = (error instanceof Error && error.cause) || error;
-  return new KvsError(`no valid response from ${url}: ${cause}`, { cause });
+  const cause = Object(error).cause || error;
+  // A host with several addresses fails with an `AggregateError`, which has no message.
+  return new KvsError(`no valid response from ${url}: ${Object(cause).errors ?? cause}`, { cause });
 }

@@ -1,8 +1,13 @@
+// The declarations need these types, whatever the target of the application is.
+/// <reference lib="es2020" preserve="true" />
 export type { Operation, Result } from "./batch.js";
+export type { BindOptions, Bound, Defaults } from "./bound.js";
+export { Bytes } from "./bytes.js";
 export { Client } from "./client.js";
 export {
   ConditionFailedError,
   ForbiddenError,
+  InvalidConfigError,
   KvsError,
   NotFoundError,
   OutcomeUnknownError,
@@ -10,7 +15,10 @@ export {
   UnauthenticatedError,
   UnavailableError,
 } from "./errors.js";
+export { FakeStore } from "./fake.js";
 export type { Live, LiveOptions } from "./live.js";
 export type { CallOptions, Copies, PutOptions, WriteOptions } from "./request.js";
+export { decode, type Schema } from "./schema.js";
 export type { Settings } from "./settings.js";
-export { Bytes, type Change, type Child, type Entry, type Revision, type Version } from "./values.js";
+export type { Source } from "./source.js";
+export type { Change, Child, Entry, Revision, Version } from "./values.js";

@@ -1,10 +1,8 @@
-import { Content } from "./content.js";
-import { KvsError, UnavailableError } from "./errors.js";
-import { FIRST_PATIENCE, remedyFor } from "./retry.js";
-import { CUT_OFF, Stream, type Update } from "./stream.js";
-import { aborted, within } from "./time.js";
-import type { Transport } from "./transport.js";
-import { clone } from "./values.js";
+import type { Publication } from "./content.js";
+import type { KvsError } from "./errors.js";
+import { Follower, type Origin } from "./follower.js";
+import { clone, entriesOf } from "./objects.js";
+import { FIRST_PATIENCE } from "./retry.js";
 
 export interface LiveOptions {
   /**
@@ -12,7 +10,12 @@ export interface LiveOptions {
    * It is a file in Node.js, and a key of `localStorage` in a browser.
    */
   cache?: string;
-  /** Gets the names of the keys that have changed since the start. */
+  /** The values of names that the store lacks, such as "db/host". With them, the start waits three seconds at most. */
+  defaults?: Readonly<Record<string, unknown>> | ReadonlyMap<string, unknown>;
+  /**
+   * Gets the names of the keys that have changed since the start. The next call waits until the returned promise has
+   * settled, and gets all names that have changed meanwhile.
+   */
   onChange?: (config: Live, names: string[]) => unknown;
   /** Closes the copy. */
   signal?: AbortSignal;
@@ -20,133 +23,84 @@ export interface LiveOptions {
 
 /** The values below a prefix, by their names without the prefix. Each read returns a copy of the value. */
 export class Live {
-  readonly #content: Content;
-  readonly #transport: Transport;
+  readonly #follower: Follower;
   readonly #options: LiveOptions;
-  readonly #closing = new AbortController();
-  #running: Promise<void> | undefined;
-  #error: KvsError | undefined;
-  #tidiedAt = -Infinity;
+  readonly #defaults: Map<string, unknown>;
+  /** The names for the next call of the callback. */
+  readonly #changed = new Set<string>();
   #isInUse = false;
-  #loggedCode = "";
+  #hasAdvised = false;
 
   /** @internal */
-  constructor(transport: Transport, prefix: string, options: LiveOptions) {
-    this.#content = new Content(prefix.replace(/^\//, ""));
-    this.#transport = transport;
+  constructor(origin: Origin, prefix: string, options: LiveOptions) {
+    const view = { isStrict: false, update: (it: Publication) => this.#update(it), notify: () => this.#notify() };
+    this.#follower = new Follower(origin, prefix, view, options);
     this.#options = options;
+    this.#defaults = new Map(entriesOf(options.defaults ?? {}).map(([name, value]) => [name, clone(value)]));
   }
 
   /** Returns the value with a name such as "db/host". Its type is not checked. */
   get<T = unknown>(name: string): T | undefined {
-    return clone(this.#content.entries.get(name)?.value) as T | undefined;
+    const entry = name ? this.#follower.content.entries.get(name) : undefined;
+    return clone(entry ? entry.value : this.#defaults.get(name)) as T | undefined;
   }
 
   /** Returns all values at one moment. */
   snapshot(): Map<string, unknown> {
-    return new Map(Array.from(this.#content.entries, ([name, entry]) => [name, clone(entry.value)]));
+    const names = new Set([...this.#follower.content.entries.keys(), ...this.#defaults.keys()]);
+    names.delete("");
+    return new Map(Array.from(names, (name) => [name, this.get(name)]));
   }
 
   /** The time since the copy was last known to be current. Up to two seconds are normal. */
   get ageMs(): number {
-    return Math.max(0, Date.now() - this.#content.currentAt);
+    return Math.max(0, Date.now() - this.#follower.currentAt);
   }
 
   /** Why the copy is not current. */
   get error(): KvsError | undefined {
-    return this.#error;
+    return this.#follower.error;
   }
 
   /** Stops the updates, which keep Node.js running, and waits until the cache is written. */
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#running;
+  close(): Promise<void> {
+    return this.#follower.close();
   }
 
   /** @internal */
   async start(): Promise<this> {
-    const { signal } = this.#options;
-    const stream = new Stream(this.#transport, this.#content.prefix, "start");
-    const { isCached, remark = "" } = await this.#load();
-    signal?.throwIfAborted();
-    signal?.addEventListener("abort", () => this.#closing.abort(), { signal: this.#closing.signal });
-    const started = new Promise<KvsError | undefined>((resolve) => {
-      this.#running = this.#run(stream, resolve);
+    await this.#follower.start(async (saved) => {
+      const hasFallback = Boolean(saved || this.#options.defaults);
+      const isLoaded = await this.#follower.loadsWithin(hasFallback ? FIRST_PATIENCE : Infinity);
+      if (!isLoaded && !hasFallback) throw this.#follower.unavailable();
     });
-    const patience = Math.min(this.#transport.timeout, isCached ? FIRST_PATIENCE : Infinity);
-    const refusal = await within(patience, signal, (s) => Promise.race([started, aborted(s)]));
-    this.#isInUse = !refusal && !signal?.aborted && (isCached || this.#content.isLoaded);
-    if (this.#isInUse) return this;
-    const cause = this.#error ?? new KvsError("no response");
-    await this.close();
-    signal?.throwIfAborted();
-    throw refusal ?? new UnavailableError(`no node could serve the request: ${cause.message}${remark}`, cause);
+    this.#isInUse = true;
+    return this;
   }
 
-  async #run(stream: Stream, started: (refusal?: KvsError) => void): Promise<void> {
-    try {
-      while (true) {
-        stream.cursor = "start";
-        this.#content.startLoading();
-        for await (const update of stream.follow(this.#closing.signal)) {
-          await this.#step(update, stream.cutOffAt);
-          if (this.#content.isLoaded) started();
-          else if (this.#error && remedyFor(this.#error) === "give-up") started(this.#error);
-          if (!this.#error && performance.now() > this.#content.reloadAt) break;
-        }
-      }
-    } catch (cause) {
-      this.#error = new KvsError("the copy is closed", { cause });
-      await this.#save();
+  #update({ names }: Publication): void {
+    const { content, cache, callbacks } = this.#follower;
+    if (content.isLoaded) {
+      this.#adviseToBind();
+      const isBelow = ({ key }: { key: string }) => key !== content.prefix;
+      cache?.save(() => ({ entries: [...content.entries.values()].filter(isBelow), currentAt: content.currentAt }));
     }
+    if (!this.#isInUse || !this.#options.onChange) return;
+    for (const name of names) if (name) this.#changed.add(name);
+    if (this.#changed.size) callbacks.request();
   }
 
-  async #step(update: Update | KvsError, cutOffAt: number | undefined): Promise<void> {
-    const content = this.#content;
-    const wasLoaded = content.isLoaded;
-    let names = update instanceof KvsError ? [] : content.apply(update, cutOffAt);
-    const contactError = cutOffAt === undefined ? undefined : new KvsError(CUT_OFF);
-    const error = update instanceof KvsError ? update : contactError;
-    if (error && (!this.#error || (remedyFor(error) === "give-up" && error.code !== this.#loggedCode))) {
-      this.#loggedCode = error.code;
-      this.#transport.warn(`the live copy of "${content.prefix}" is not current: ${error.message}`);
-    }
-    this.#error = error;
-    const isTidying = performance.now() - this.#tidiedAt > 1000 || content.isLoaded !== wasLoaded;
-    if (isTidying) [names, this.#tidiedAt] = [names.concat(content.dropExpired()), performance.now()];
-    if (names.length && (wasLoaded || this.#isInUse)) void this.#notify([...new Set(names)].sort());
-    if (isTidying) await this.#save();
+  #notify(): unknown {
+    const names = [...this.#changed].sort();
+    this.#changed.clear();
+    return this.#options.onChange?.(this, names);
   }
 
-  async #notify(names: string[]): Promise<void> {
-    try {
-      await this.#options.onChange?.(this, names);
-    } catch (error) {
-      this.#transport.warn(`onChange has failed: ${error}`);
-    }
-  }
-
-  async #load(): Promise<{ isCached: boolean; remark?: string }> {
-    const { cache } = this.#options;
-    try {
-      const text = cache ? await this.#transport.platform.load(cache) : null;
-      if (text !== null) this.#content.restore(text);
-      return { isCached: text !== null };
-    } catch (error) {
-      const fault = `the cache file ${cache} is unusable: ${error}`;
-      this.#transport.warn(fault);
-      return { isCached: false, remark: `; ${fault}` };
-    }
-  }
-
-  async #save(): Promise<void> {
-    const { cache } = this.#options;
-    if (!cache || !this.#content.isUnsaved) return;
-    this.#content.isUnsaved = false;
-    try {
-      await this.#transport.platform.save(cache, this.#content.serialize());
-    } catch (error) {
-      this.#transport.warn(`cannot write the cache file ${cache}: ${error}`);
-    }
+  #adviseToBind(): void {
+    const { content, origin } = this.#follower;
+    if (this.#hasAdvised || content.entries.size !== 1 || !content.entries.has("")) return;
+    this.#hasAdvised = true;
+    const fact = `the live copy of "${content.prefix}" is empty, since it has only the keys below that key`;
+    origin.warn(`${fact}; use bind to follow the key's own value`);
   }
 }

@@ -1,14 +1,19 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
-import { readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { dirname } from "node:path";
 import { env } from "node:process";
+import { setImmediate } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
-// The global `fetch` has no options for TLS.
-import { Agent, fetch, type RequestInit } from "undici";
 import { KvsError } from "./errors.js";
-import { FIRST_PATIENCE } from "./retry.js";
+import { Pool } from "./node/pool.js";
+import { Proxies } from "./node/proxies.js";
+import { Resolver } from "./node/resolver.js";
 import { findSecret, Setting } from "./setting.js";
 import { baseUrls, checkedToken, type Platform, type Settings } from "./settings.js";
+
+// Jest's environment "jsdom" lacks the global classes.
+export { TextDecoder, TextEncoder } from "node:util";
 
 export function platform(settings: Settings): Platform {
   const [secret, certFile] = [findSecret(), settings.cert || env.KVS_CERT || undefined];
@@ -20,11 +25,9 @@ export function platform(settings: Settings): Platform {
   const ca = new Setting("certificate authority", parseAuthorities, settings.ca || env.KVS_CA || secret("ca.crt"));
   const cert = new Setting("client certificate", parseCertificate, certFile);
   const token = new Setting("token", checkedToken, given.token ? undefined : tokenOrigin);
-  const newAgent = () => {
-    const connect = { ca: ca.value, cert: cert.value, key: cert.value, timeout: FIRST_PATIENCE };
-    return new Agent({ connect, headersTimeout: 0, bodyTimeout: 0 });
-  };
-  let dispatcher = newAgent();
+  const [proxies, resolver] = [new Proxies(env), new Resolver()];
+  const newPool = () => new Pool({ ca: ca.value, cert: cert.value, key: cert.value }, proxies, resolver);
+  let pool = newPool();
   return {
     get servers() {
       return list || servers.value;
@@ -39,10 +42,12 @@ export function platform(settings: Settings): Platform {
       token.reload(warn);
       if (!changes.includes(true)) return false;
       // Requests and streams that are under way keep their connections, and idle ones time out.
-      dispatcher = newAgent();
+      pool = newPool();
       return true;
     },
-    fetch: (url, init) => fetch(url, { ...(init as RequestInit), dispatcher }) as Promise<unknown> as Promise<Response>,
+    send: (url, message, signal) => pool.send(url, message, signal),
+    proxyFor: (url) => proxies.for(new URL(url))?.address,
+    nextTurn: () => setImmediate(),
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),
     save,
   };
@@ -84,6 +89,7 @@ function checkedPem(text: string, fault: string, check: (pem: string) => void): 
 
 /** Writes a file that only its owner can read, and that is complete even after a crash. */
 async function save(file: string, text: string): Promise<void> {
+  await mkdir(dirname(file), { recursive: true, mode: 0o700 });
   const temporary = `${file}.${randomUUID()}`;
   try {
     await writeFile(temporary, text, { mode: 0o600, flush: true });

@@ -1,6 +1,6 @@
 // Requests, independent of the node that gets them.
+import type { Bytes } from "./bytes.js";
 import { KvsError } from "./errors.js";
-import type { Bytes } from "./values.js";
 
 export interface CallOptions {
   /** Ends the call with the signal's reason. A write may be applied nevertheless. */
@@ -31,6 +31,8 @@ export interface Request {
   path: string;
   query?: Record<string, string | number | undefined>;
   headers?: Record<string, string | undefined>;
+  /** For the header Prefer (RFC 7240). */
+  preferences?: string[];
   body?: Bytes;
   /** Whether a write can be repeated if its response is lost. A read has none. */
   effect?: "idempotent" | "once";
@@ -46,6 +48,16 @@ export function keyPath(key: string, route = ""): string {
     throw new KvsError(message, { code: "key-malformed", status: 400 });
   }
   return `/kv/${segments.map(encodeURIComponent).join("/")}${route}`;
+}
+
+/** A prefix may begin and end with a slash. */
+export function barePrefix(prefix: string): string {
+  return prefix.replace(/([^/])\/$/, "$1").replace(/^\//, "");
+}
+
+/** Whether a key is at or below a prefix. */
+export function isWithin(key: string, prefix: string): boolean {
+  return key.startsWith(prefix && `${prefix}/`) || key === prefix;
 }
 
 export function conditions({ ifMatch, ifAbsent }: PutOptions): { if_match?: string; if_none_match?: string } {

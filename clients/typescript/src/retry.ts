@@ -1,12 +1,13 @@
 // What can help after a failed attempt. Times are milliseconds.
 import type { KvsError } from "./errors.js";
 
+export const DEFAULT_TIMEOUT = 30_000;
 /** A node that takes longer for a read counts as frozen. The time doubles with each such attempt. */
 export const FIRST_PATIENCE = 3000;
 /** How long a node that is cut off is used before another one is tried. */
 export const CUT_OFF_TURN = 5000;
-/** The connection or its TLS handshake has failed. */
-const NOT_CONNECTED = /ECONNREFUSED|CONNECT_TIMEOUT|connect|getaddrinfo|CERT|UNABLE_TO_VERIFY|WRONG_VERSION_NUMBER/;
+/** The errors of connections that have failed before a node could read a request. Browsers do not reveal that. */
+export const unsent = new WeakSet<object>();
 
 /** With "wait", the same node will accept the request later. With "other-node", it never will. */
 export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "other-node" {
@@ -19,7 +20,7 @@ export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "o
 
 /** Whether the error proves that the request was not executed. A 503 from a proxy does not. */
 export function isRefusal(error: KvsError): boolean {
-  if (!error.status) return NOT_CONNECTED.test(reason(error));
+  if (!error.status) return unsent.has(Object(error.cause));
   return error.status < 500 || (error.status > 500 && error.code !== "");
 }
 

@@ -28,10 +28,38 @@ export interface Platform extends Pick<Settings, "servers" | "token"> {
   readonly isTokenFromVariable?: boolean;
   /** Reads all files again, and returns whether the servers or the certificates have changed. */
   reload?(warn: (message: string) => void): boolean;
-  fetch(url: string, init: RequestInit): Promise<Response>;
+  /** Follows no redirect. The signal also ends the body, whose reads then fail with the signal's reason. */
+  send(url: string, message: Message, signal: AbortSignal): Promise<Reply>;
+  /** The address of the proxy for a server, without credentials. */
+  proxyFor?(url: string): string | undefined;
+  /** Resolves in a later turn of the event loop. */
+  nextTurn(): Promise<void>;
   /** Returns null if nothing was saved under the name. */
   load(name: string): Promise<string | null>;
   save(name: string, text: string): Promise<void>;
+}
+
+export interface Message {
+  method: string;
+  headers: [string, string][];
+  body?: Uint8Array;
+}
+
+export interface Reply {
+  status: number;
+  headers: { get(name: string): string | null; has(name: string): boolean };
+  /** Returns the next part of the body, or undefined at its end. */
+  read(): Promise<Uint8Array | undefined>;
+  /** Discards the rest of the body. */
+  cancel(): void;
+}
+
+export function parseUrl(text: string): URL | undefined {
+  try {
+    return new URL(text);
+  } catch {
+    return undefined;
+  }
 }
 
 export function baseUrls(servers: Settings["servers"]): string[] {
@@ -43,7 +71,7 @@ export function baseUrls(servers: Settings["servers"]): string[] {
 function baseUrl(server: string): string {
   const withPort = (host: string) => (/:\d+$/.test(host) ? host : `${host}:8080`);
   const url = server.includes("://") ? server : `http://${server.replace(/^[^/]*/, withPort)}`;
-  if (/^https?:\/\/[^?#@]+$/.test(url) && URL.canParse(url)) return url.replace(/\/+$/, "");
+  if (/^https?:\/\/[^?#@]+$/.test(url) && parseUrl(url)) return url.replace(/\/+$/, "");
   throw new KvsError(`"${server}" is not an address such as db1:8080 or https://db1`);
 }
 

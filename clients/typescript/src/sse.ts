@@ -1,3 +1,5 @@
+import { TextDecoder } from "#platform";
+
 /** A block of a stream of server-sent events. In a heartbeat, all fields are empty. */
 export interface Event {
   name: string;

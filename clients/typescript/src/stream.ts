@@ -1,19 +1,36 @@
-import { fromNetwork, KvsError } from "./errors.js";
+import { KvsError } from "./errors.js";
 import { parse } from "./json.js";
+import { Orders } from "./orders.js";
 import { keyPath } from "./request.js";
-import { backoff, CUT_OFF_TURN, remedyFor } from "./retry.js";
+import { backoff, CUT_OFF_TURN } from "./retry.js";
+import type { Reply } from "./settings.js";
 import { type Event, Parser } from "./sse.js";
-import { sleep, within } from "./time.js";
-import type { Transport } from "./transport.js";
+import { link, sleep, within } from "./time.js";
+import { bodyOf, type Transport } from "./transport.js";
 import { type Change, type Fields, toEntry } from "./values.js";
 
 export const CUT_OFF = "the node reaches no other member";
+export const UNDECODABLE = "an event cannot be decoded";
 /** The milliseconds of three heartbeats. */
 const MAX_SILENCE = 6000;
-/** A stream remembers the order of at least so many keys, and at most twice as many. */
-const REMEMBERED_KEYS = 50_000;
 
-export type Update = Change | { op: "metadata" | "alive" };
+/** The updates with a cursor are those that a watch delivers. */
+export type Update =
+  | (Change & { isBehind?: boolean })
+  // All keys follow. After "restart" they replace the content, and after "reload" they are ordinary changes.
+  | { op: "restart" | "reload" }
+  // A change that is not newer than an earlier one.
+  | { op: "repeated"; key: string }
+  // The changes so far belong together. Unless they are whole, the node has more.
+  | { op: "settled"; isWhole: boolean }
+  | { op: "metadata" | "heartbeat" | "other" };
+
+/** What a stream needs to know about the live copy that it serves. */
+export interface Copy {
+  /** Whether the node should refuse a prefix that no scope of the caller reaches. */
+  isStrict(): boolean;
+  has(key: string): boolean;
+}
 
 /** Follows the changes of a prefix from node to node. */
 export class Stream {
@@ -23,25 +40,32 @@ export class Stream {
   #node: string;
   #needsSession: boolean;
   #hasSearched = false;
-  /** The order of the newest change of each key. After a change of nodes, older ones may follow. */
-  #recent = new Map<string, string>();
-  #earlier = new Map<string, string>();
+  readonly #orders: Orders;
+  readonly #copy: Copy | undefined;
+  /** The last cursor before a reload. */
+  #reloadFrom: string | undefined;
 
   constructor(
     readonly transport: Transport,
     prefix: string,
     public cursor: string,
+    copy?: Copy,
   ) {
     this.#path = keyPath(prefix, "/_changes");
     this.#node = transport.node;
     this.#needsSession = cursor === "start";
+    this.#orders = new Orders((key) => copy?.has(key) ?? false);
+    this.#copy = copy;
   }
 
-  async *changes<T>(signal?: AbortSignal): AsyncGenerator<Change<T>, void> {
-    for await (const update of this.follow(signal)) {
-      if ("cursor" in update) yield update as Change<T>;
-      else if (update instanceof KvsError && remedyFor(update) === "give-up") throw update;
-    }
+  /** Makes the next connection list all keys again. */
+  reload(): void {
+    if (this.cursor !== "start") [this.#reloadFrom, this.cursor] = [this.cursor, "start"];
+  }
+
+  /** Lets the last change of each of these keys pass again. */
+  forget(keys: string[]): void {
+    for (const key of keys) this.#orders.forget(key);
   }
 
   /** Yields an update for each event, and an error for each failed connection. */
@@ -62,31 +86,46 @@ export class Stream {
 
   /** Yields the events of one connection, and returns why that has ended. */
   async *#read(signal?: AbortSignal): AsyncGenerator<Update, KvsError> {
-    const [connection, parser] = [new AbortController(), new Parser()];
+    const [connection, parser] = [link(new AbortController(), signal), new Parser()];
     try {
-      const reader = await within(MAX_SILENCE, signal, (s) => this.#open(s), connection);
+      const response = await within(MAX_SILENCE, undefined, (s) => this.#open(s), connection);
+      const applied: string[] = response.headers.get("preference-applied")?.match(/[^,\s=]+/g) ?? [];
+      if (this.cursor === "start") yield this.#beginListing(applied.includes("reload"));
       const turnEnd = performance.now() + CUT_OFF_TURN;
       while (this.cutOffAt === undefined || performance.now() < turnEnd) {
-        const chunk = await within(MAX_SILENCE, signal, () => reader.read(), connection);
-        if (chunk.done) return new KvsError(`the stream from ${this.#node} has ended`);
-        for (const event of parser.feed(chunk.value)) {
+        const chunk = await within(MAX_SILENCE, undefined, () => response.read(), connection);
+        if (!chunk) return new KvsError(`the stream from ${this.#node} has ended`);
+        for (const event of parser.feed(chunk)) {
           signal?.throwIfAborted();
           const update = this.#decode(event);
           this.cursor = event.id || this.cursor;
           yield update;
         }
+        // A node of 0.2 does not mark the end of a write.
+        if (!applied.includes("settle")) yield { op: "settled", isWhole: true };
       }
       return new KvsError(CUT_OFF);
     } catch (error) {
-      return fromNetwork(this.#node, error);
+      signal?.throwIfAborted();
+      return this.transport.failureAt(this.#node, error);
     } finally {
       connection.abort();
     }
   }
 
-  async #open(signal: AbortSignal): Promise<ReadableStreamDefaultReader<Uint8Array>> {
+  #beginListing(isReload: boolean): Update {
+    if (!isReload) this.#orders.clear();
+    return { op: isReload ? "reload" : "restart" };
+  }
+
+  #preferences(): string[] {
+    if (!this.#copy) return [];
+    const reload = this.cursor === "start" && this.#reloadFrom ? [`reload=${this.#reloadFrom}`] : [];
+    return ["settle=10", ...reload, ...(this.#copy.isStrict() ? ["handling=strict"] : [])];
+  }
+
+  async #open(signal: AbortSignal): Promise<Reply> {
     const isStart = this.cursor === "start";
-    if (isStart) this.#forgetOrder();
     const query = { values: "true", after: isStart ? "start" : undefined };
     const headers = {
       accept: "text/event-stream",
@@ -94,38 +133,50 @@ export class Stream {
       "last-event-id": isStart ? undefined : this.cursor,
     };
     const session = this.#needsSession ? await this.transport.sessionFor(this.#node, signal) : [];
-    const response = await this.transport.open(this.#node, { path: this.#path, query, headers }, session, signal);
-    if (!response.body || !response.headers.get("content-type")?.startsWith("text/event-stream")) {
-      throw this.transport.errorFor(response, await response.text());
+    const request = { path: this.#path, query, headers, preferences: this.#preferences() };
+    const response = await this.transport.open(this.#node, request, session, signal);
+    if (!response.headers.get("content-type")?.startsWith("text/event-stream")) {
+      throw this.transport.errorFor(response, await bodyOf(response));
     }
     const seconds = response.headers.get("kvs-cut-off");
     this.cutOffAt = seconds ? Date.now() - Number(seconds) * 1000 : undefined;
     if (seconds && isStart && !this.#hasSearched) {
       this.#hasSearched = true;
-      await response.body.cancel();
+      response.cancel();
       this.#node = (await this.transport.findInContact(this.transport.others(this.#node), signal)) ?? this.#node;
       return this.#open(signal);
     }
-    return response.body.getReader();
+    return response;
   }
 
-  #decode({ name: op, id: cursor, data }: Event): Update {
+  #decode(event: Event): Update {
+    try {
+      return this.#interpret(event);
+    } catch (cause) {
+      throw new KvsError(`${UNDECODABLE}: ${cause}, in "${event.name}" from ${this.#node}`, { cause });
+    }
+  }
+
+  #interpret({ name: op, id: cursor, data }: Event): Update {
     switch (op) {
       case "put":
       case "delete":
       case "expire": {
         const fields = parse<Fields & { order: string }>(data);
+        if (typeof fields.key !== "string") throw new TypeError("the key is missing");
         const change = op === "put" ? { op, ...toEntry(fields), cursor } : { op, key: fields.key, cursor };
         // An expiry has the order of its put, and follows it.
-        if (this.#isNew(fields.key, fields.order + (op === "expire" ? "+" : ""))) return change;
-        break;
+        const isNew = this.#orders.advance(fields.key, fields.order + (op === "expire" ? "+" : ""));
+        return isNew ? change : { op: "repeated", key: fields.key };
       }
       case "reset":
-        this.#forgetOrder();
+        this.#orders.clear();
         return { op, cursor };
       case "caught-up":
         this.#needsSession = false;
-        return { op, cursor };
+        return parse<{ behind?: boolean }>(data || "{}").behind ? { op, cursor, isBehind: true } : { op, cursor };
+      case "settled":
+        return { op, isWhole: parse<{ whole: boolean }>(data).whole };
       case "metadata":
         return { op };
       case "cut-off":
@@ -134,18 +185,7 @@ export class Stream {
       case "in-contact":
         this.cutOffAt = undefined;
     }
-    return { op: "alive" };
-  }
-
-  #isNew(key: string, order: string): boolean {
-    if (order <= (this.#recent.get(key) ?? this.#earlier.get(key) ?? "")) return false;
-    if (this.#recent.size >= REMEMBERED_KEYS) [this.#recent, this.#earlier] = [new Map(), this.#recent];
-    this.#recent.set(key, order);
-    return true;
-  }
-
-  #forgetOrder(): void {
-    this.#recent.clear();
-    this.#earlier.clear();
+    // A connection begins with a bare id, which does not show that the node has nothing more to send.
+    return { op: op || cursor ? "other" : "heartbeat" };
   }
 }

@@ -20,7 +20,23 @@ export async function within<T>(
 }
 
 export function aborted(signal: AbortSignal): Promise<undefined> {
+  if (signal.aborted) return Promise.resolve(undefined);
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(undefined)));
+}
+
+/** Returns undefined if the promise is not settled in time, or when the signal aborts. */
+export function atMost<T>(milliseconds: number, promise: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  if (signal.aborted) return Promise.race([promise, undefined]);
+  return within(milliseconds, signal, (s) => Promise.race([promise, aborted(s)]));
+}
+
+/** Aborts the controller when the signal aborts. The listener is removed once the controller has aborted. */
+export function link(controller: AbortController, signal: AbortSignal | undefined): AbortController {
+  const abort = () => controller.abort(signal?.reason);
+  signal?.addEventListener("abort", abort);
+  controller.signal.addEventListener("abort", () => signal?.removeEventListener("abort", abort));
+  if (signal?.aborted) abort();
+  return controller;
 }
 
 export async function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {

@@ -1,4 +1,4 @@
-import { platform } from "#platform";
+import { platform, TextDecoder } from "#platform";
 import { batchRequest } from "./batch.js";
 import {
   fromNetwork,
@@ -11,9 +11,10 @@ import {
 } from "./errors.js";
 import { parse } from "./json.js";
 import type { Request } from "./request.js";
-import { backoff, CUT_OFF_TURN, FIRST_PATIENCE, isRefusal, isTimeout, remedyFor } from "./retry.js";
-import { baseUrls, checkedToken, type Platform, type Settings } from "./settings.js";
+import { backoff, CUT_OFF_TURN, DEFAULT_TIMEOUT, FIRST_PATIENCE, isRefusal, isTimeout, remedyFor } from "./retry.js";
+import { baseUrls, checkedToken, type Platform, type Reply, type Settings } from "./settings.js";
 import { sleep, within } from "./time.js";
+import { warnerOf } from "./warnings.js";
 
 /** Proxies commonly allow 8 KiB for a header. */
 const MAX_SESSION_BYTES = 6000;
@@ -34,11 +35,11 @@ export class Transport {
   readonly #session = new Set<string>();
 
   constructor(settings: Settings) {
-    this.warn = settings.warn ?? ((message) => console.warn(`kvs: ${message}`));
+    this.warn = warnerOf(settings);
     this.platform = platform(settings);
     this.urls = [...new Set(baseUrls(this.platform.servers))];
     this.node = this.urls[0] as string;
-    this.timeout = settings.timeoutMs ?? 30_000;
+    this.timeout = settings.timeoutMs ?? DEFAULT_TIMEOUT;
     this.#authorization();
   }
 
@@ -60,7 +61,7 @@ export class Transport {
         const limit = isSent ? left() : Math.min(patience, left());
         return decode(...(await within(limit, signal, (s) => this.#exchange(node, request, session, s))));
       } catch (thrown) {
-        const error = fromNetwork(node, thrown);
+        const error = this.failureAt(node, thrown);
         const remedy = remedyFor(error);
         // A caller with a short timeout of its own has to get past a frozen node too.
         if (signal?.aborted ? isTimeout(error) : remedy.endsWith("node")) this.#move(node, this.after(node));
@@ -99,7 +100,14 @@ export class Transport {
     if (!this.urls.includes(this.node)) this.#move(this.node, this.after(this.node));
   }
 
-  errorFor(response: Response, body: string): KvsError {
+  /** Names the proxy in an error that no node has reported. */
+  failureAt(node: string, thrown: unknown): KvsError {
+    const [error, proxy] = [fromNetwork(node, thrown), this.platform.proxyFor?.(node)];
+    if (proxy && !error.code) error.message += ` (through the proxy ${proxy})`;
+    return error;
+  }
+
+  errorFor(response: Reply, body: string): KvsError {
     const error = fromResponse(response, body);
     if (error.status === 401 && this.platform.isTokenFromVariable) error.message += `; ${TOKEN_ADVICE}`;
     return error;
@@ -123,20 +131,20 @@ export class Transport {
     return tokens;
   }
 
-  open(node: string, request: Request, session: string[], signal: AbortSignal): Promise<Response> {
+  open(node: string, request: Request, session: string[], signal: AbortSignal): Promise<Reply> {
     const headers = present({
       ...request.headers,
       authorization: this.#authorization(),
       "content-type": request.body?.contentType,
       "kvs-session": session.join() || undefined,
       // Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
-      prefer: request.effect ? undefined : "wait=1",
+      prefer: request.effect ? undefined : ["wait=1", ...(request.preferences ?? [])].join(", "),
     });
     const [invalid] = headers.find(([, value]) => /[^ -~]/.test(value)) ?? [];
     if (invalid) throw new KvsError(`${invalid} must be printable ASCII`, { code: "header-malformed", status: 400 });
     const query = String(new URLSearchParams(present(request.query ?? {})));
-    const init = { method: request.method, headers, body: request.body?.data as BodyInit | undefined, signal };
-    return this.platform.fetch(node + request.path + (query && `?${query}`), { ...init, redirect: "manual" });
+    const message = { method: request.method ?? "GET", headers, body: request.body?.data };
+    return this.platform.send(node + request.path + (query && `?${query}`), message, signal);
   }
 
   /** A write cannot be taken back from a frozen node, and a read can tie the session to one that is cut off. */
@@ -153,7 +161,7 @@ export class Transport {
     return node === this.node;
   }
 
-  async #exchange(node: string, request: Request, session: string[], signal: AbortSignal): Promise<[Response, string]> {
+  async #exchange(node: string, request: Request, session: string[], signal: AbortSignal): Promise<[Reply, string]> {
     const response = await this.open(node, request, session, signal);
     if (node === this.node) [this.#heardAt, this.#isCutOff] = [performance.now(), response.headers.has("kvs-cut-off")];
     if (!this.#isCutOff) this.#searchAt = 0;
@@ -161,8 +169,8 @@ export class Transport {
     if (lost) this.warn(`members were removed with writes that this client has seen: ${lost}`);
     if (received.length || lost) for (const token of session) this.#session.delete(token);
     for (const token of received) this.#session.add(token);
-    const body = await response.text();
-    if (!response.ok) throw this.errorFor(response, body);
+    const body = await bodyOf(response);
+    if (response.status < 200 || response.status > 299) throw this.errorFor(response, body);
     return [response, body];
   }
 
@@ -216,7 +224,16 @@ export class Transport {
   }
 }
 
-function decode<T>(response: Response, body: string): T {
+export async function bodyOf(response: Reply): Promise<string> {
+  const decoder = new TextDecoder();
+  let text = "";
+  for (let part = await response.read(); part; part = await response.read()) {
+    text += decoder.decode(part, { stream: true });
+  }
+  return text + decoder.decode();
+}
+
+function decode<T>(response: Reply, body: string): T {
   if (response.status === 202) {
     const message = "the write was applied, but too few nodes or sites confirmed it";
     throw new UnacknowledgedError(`${message} (nodes that have it: ${response.headers.get("kvs-acks")})`, {
@@ -230,7 +247,7 @@ function decode<T>(response: Response, body: string): T {
   }
 }
 
-function sessionOf(response: Response): string[] {
+function sessionOf(response: Reply): string[] {
   return response.headers.get("kvs-session")?.match(/[^,\s]+/g) ?? [];
 }
 

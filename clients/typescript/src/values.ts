@@ -1,15 +1,10 @@
 // What the store returns, and its form in JSON.
+import { TextDecoder } from "#platform";
+import { Bytes, toUint8Array } from "./bytes.js";
 import { parse, stringify } from "./json.js";
+import { isUint8Array } from "./objects.js";
 
 const JSON_TYPE = "application/json";
-
-/** A value that is stored as bytes instead of JSON. */
-export class Bytes {
-  constructor(
-    readonly data: Uint8Array,
-    readonly contentType = "application/octet-stream",
-  ) {}
-}
 
 /** Identifies a write. */
 export interface Version {
@@ -20,7 +15,7 @@ export interface Version {
 
 export interface Entry<T = unknown> extends Version {
   key: string;
-  /** Parsed JSON, or {@link Bytes}. Its type is not checked. */
+  /** Parsed JSON, or {@link Bytes}. Its type is not checked. `decode` turns text into a string. */
   value: T;
   /** In Unix milliseconds. `get` and batches do not report it. */
   expires?: number;
@@ -59,12 +54,13 @@ export interface Fields extends Version {
 }
 
 export function encode(value: unknown): Bytes {
-  if (value instanceof Uint8Array) return new Bytes(value);
-  return value instanceof Bytes ? value : new Bytes(new TextEncoder().encode(stringify(value)), JSON_TYPE);
+  if (isUint8Array(value)) return new Bytes(value);
+  if (value instanceof Bytes) return new Bytes(toUint8Array(value.data), value.contentType);
+  return new Bytes(toUint8Array(stringify(value)), JSON_TYPE);
 }
 
 export function valueFields(value: unknown, jsonField: string): object {
-  if (!(value instanceof Bytes || value instanceof Uint8Array)) return { [jsonField]: value };
+  if (!(value instanceof Bytes || isUint8Array(value))) return { [jsonField]: value };
   const { data, contentType } = encode(value);
   return {
     content_type: contentType,
@@ -80,8 +76,4 @@ export function toEntry<T>({ key, uuid, timestamp, expires, data, content_type, 
     data = content_type === JSON_TYPE ? parse(new TextDecoder().decode(bytes)) : new Bytes(bytes, content_type);
   }
   return { key, uuid, timestamp, value: data as T, ...(expires && { expires }) };
-}
-
-export function clone(value: unknown): unknown {
-  return value instanceof Bytes ? new Bytes(value.data.slice(), value.contentType) : structuredClone(value);
 }

@@ -1,12 +1,23 @@
 // The driver of the conformance suite, whose README describes the commands.
 import { EventEmitter, on } from "node:events";
 import { createInterface } from "node:readline";
-import { Bytes, Client, KvsError } from "../dist/index.js";
+import { z } from "zod";
+import { Bytes, Client, decode, FakeStore, KvsError } from "../dist/index.js";
 import { parse, stringify } from "../dist/json.js";
 
 const emitter = new EventEmitter();
 const changed = on(emitter, "change");
-let client, changes, live;
+const calls = [];
+let client, fake, changes, live, bound, lastCopy, held, release;
+
+const Settings = z.object({
+  name: z.string().min(1),
+  port: z.int().min(1).max(65535),
+  ratio: z.number().default(0),
+  debug: z.boolean().default(false),
+  tags: z.array(z.string()).default([]),
+  db: z.object({ user: z.string().default(""), password: z.string().default("") }).prefault({}),
+});
 
 const plain = (value) =>
   value instanceof Bytes ? { type: value.contentType, base64: Buffer.from(value.data).toString("base64") } : value;
@@ -14,6 +25,8 @@ const show = ({ uuid, value = null }) => ({ uuid, value: plain(value) });
 const failure = ({ name, code, message }) => ({
   error: `${name.replace("Error", "").replace("Kvs", "Other")} [${code}] ${message}`,
 });
+const valuesOf = (copy) => Object.fromEntries(Array.from(copy.snapshot(), ([name, value]) => [name, plain(value)]));
+const ageOf = (copy) => Math.min(copy.ageMs / 1000, 1e9);
 const translate = (c) => ({
   ...c,
   value: c.type ? new Bytes(Buffer.from(c.base64, "base64"), c.type) : c.value,
@@ -26,6 +39,11 @@ async function all(items, show) {
   const shown = [];
   for await (const item of items) shown.push(show(item));
   return shown;
+}
+
+function record(call) {
+  calls.push(call);
+  return held;
 }
 
 const commands = {
@@ -49,15 +67,44 @@ const commands = {
     changes = await client.watch(c.key, c);
   },
   next: () => changes.next().then(({ value: change }) => ({ key: "", ...change, ...show(change) })),
-  async live(c) {
-    live = await client.live(c.key, { cache: c.cache, onChange: (_, names) => emitter.emit("change", names) });
+  async live({ key, cache, defaults }) {
+    const onChange = (copy, names) => {
+      emitter.emit("change", names);
+      return record({ names, values: valuesOf(copy) });
+    };
+    lastCopy = live = await (fake ?? client).live(key, { cache, defaults, onChange });
   },
   changed: async () => (await changed.next()).value[0],
-  copy() {
-    const values = Object.fromEntries(Array.from(live.snapshot(), ([name, value]) => [name, plain(value)]));
-    return { values, age: live.ageMs / 1000, failing: Boolean(live.error) };
+  copy: () => ({
+    values: valuesOf(live),
+    age: ageOf(live),
+    failing: Boolean(live.error),
+    error: live.error?.message ?? "",
+  }),
+  async bind({ key, cache, defaults, untyped }) {
+    const [source, options] = [fake ?? client, { cache, defaults, onChange: (value) => record({ value }) }];
+    lastCopy = bound = await (untyped ? source.bind(key, options) : source.bind(key, Settings, options));
   },
-  close: () => live.close(),
+  bound() {
+    const { value, error } = bound;
+    return { value, age: ageOf(bound), error: error ? failure(error).error : "", shared: value === bound.value };
+  },
+  hold() {
+    held = new Promise((resolve) => {
+      release = resolve;
+    });
+  },
+  release: () => release(),
+  calls: () => calls,
+  close: () => lastCopy.close(),
+  async decode(c) {
+    const value = decode((await client.get(c.key)).value);
+    return value instanceof Uint8Array ? { base64: Buffer.from(value).toString("base64") } : value;
+  },
+  fake(c) {
+    fake = new FakeStore(c.values);
+  },
+  update: (c) => (c.values ? fake.update(c.values) : fake.delete(c.key)),
 };
 
 async function outcome(command) {

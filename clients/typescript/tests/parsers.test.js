@@ -1,16 +1,12 @@
-// Properties of the parsers. KVS_FUZZ_RUNS tries so many new inputs instead of the fixed ones.
+// Properties of the parsers.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { parse, stringify } from "../dist/json.js";
 import { baseUrls } from "../dist/settings.js";
 import { Parser } from "../dist/sse.js";
+import { property, textOf } from "./properties.js";
 
-const numRuns = Number(process.env.KVS_FUZZ_RUNS);
-fc.configureGlobal(numRuns ? { numRuns } : { numRuns: 1000, seed: 1 });
-
-const property = (name, ...parts) => test(name, () => fc.assert(fc.property(...parts)));
-const textOf = (...pieces) => fc.string({ unit: fc.constantFrom(...pieces) });
 const sizes = fc.integer({ min: 1, max: 40 });
 
 function events(bytes, size) {

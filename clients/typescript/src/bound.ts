@@ -1,0 +1,196 @@
+import type { Snapshot } from "./cache.js";
+import type { Publication } from "./content.js";
+import { Document, expandDefaults } from "./document.js";
+import { InvalidConfigError, type KvsError } from "./errors.js";
+import { Follower, type Origin } from "./follower.js";
+import type { LiveOptions } from "./live.js";
+import { frozenCopy, isEqual, isPlainObject } from "./objects.js";
+import { FIRST_PATIENCE } from "./retry.js";
+import { convert, isSchema, type Schema } from "./schema.js";
+import { Serial } from "./serial.js";
+import { atMost } from "./time.js";
+import type { Entry } from "./values.js";
+
+type Part<T> = T extends readonly unknown[] ? T : T extends object ? { [Name in keyof T]?: Part<T[Name]> } : T;
+
+/** A part of a document, in which a name such as "db/host" stands for a nested member. */
+export type Defaults<T> = Part<T> | (Part<T> & Record<`${string}/${string}`, unknown>) | ReadonlyMap<string, unknown>;
+
+export interface BindOptions<T = unknown, Input = T> extends Pick<LiveOptions, "signal"> {
+  /**
+   * The values beneath those of the store. If they are valid by themselves, the start waits three seconds at most.
+   * `{}` stands for the schema's own defaults.
+   */
+  defaults?: Defaults<Input>;
+  /**
+   * Keeps the last valid content, and is used if no node delivers valid content within three seconds at the start.
+   * It is a file in Node.js, and a key of `localStorage` in a browser.
+   */
+  cache?: string;
+  /** Gets each new value. The next call waits until the returned promise has settled, and gets the newest value. */
+  onChange?: (value: T) => unknown;
+}
+
+/** Valid content, and what it was converted to. */
+interface Valid extends Snapshot {
+  document: Document;
+  value: unknown;
+}
+
+/** The last valid configuration at and below a key. */
+export class Bound<T = unknown> {
+  readonly #follower: Follower;
+  readonly #schema: Schema | undefined;
+  readonly #options: BindOptions;
+  readonly #defaults: unknown;
+  readonly #converter: Serial;
+  /** It is set before the start returns. */
+  #valid!: Valid;
+  #invalid: KvsError | undefined;
+  /** When the value was last current, if the follower has other content by now. */
+  #outdatedAt: number | undefined;
+  #hasUnconverted = false;
+  #hasConvertedStore = false;
+  #isInUse = false;
+
+  private constructor(origin: Origin, key: string, schema: Schema | undefined, options: BindOptions) {
+    const view = {
+      isStrict: true,
+      update: (publication: Publication, wasCurrentAt: number) => this.#update(publication, wasCurrentAt),
+      shown: () => this.#converter.idle,
+      notify: () => options.onChange?.(this.value),
+    };
+    this.#follower = new Follower(origin, key, view, options);
+    this.#converter = new Serial(() => this.#convertChange(), origin.nextTurn);
+    [this.#schema, this.#options, this.#defaults] = [schema, options, expandDefaults(options.defaults)];
+  }
+
+  /** @internal */
+  static async start(origin: Origin, key: string, first?: Schema | BindOptions, second?: BindOptions): Promise<Bound> {
+    const [schema, options] = isSchema(first) ? [first, second] : [undefined, checkedOptions(first) ?? second];
+    const bound = new Bound(origin, key, schema, options ?? {});
+    await bound.#follower.start((saved) => bound.#findFirstValue(saved));
+    bound.#isInUse = true;
+    if (bound.#hasUnconverted) bound.#converter.request();
+    return bound;
+  }
+
+  /** The same object until the next change. It is shared, so its plain objects and arrays are frozen. */
+  get value(): T {
+    return this.#valid.value as T;
+  }
+
+  /** The time since the value was last known to be current. Up to two seconds are normal. */
+  get ageMs(): number {
+    return Math.max(0, Date.now() - (this.#outdatedAt ?? this.#follower.currentAt));
+  }
+
+  /** Why the value is not current. It is an `InvalidConfigError` if the content of the store does not fit the schema. */
+  get error(): KvsError | undefined {
+    return this.#follower.error ?? this.#invalid;
+  }
+
+  /** Stops the updates, which keep Node.js running, and waits until the cache is written. */
+  close(): Promise<void> {
+    return this.#follower.close();
+  }
+
+  /** Takes the first valid content of the store, the cache and the defaults. */
+  async #findFirstValue(saved: Snapshot | undefined): Promise<void> {
+    const follower = this.#follower;
+    const isLoaded = await follower.loadsWithin(FIRST_PATIENCE);
+    let fallback = isLoaded ? undefined : await this.#fallback(saved);
+    if (fallback && !Array.isArray(fallback)) return this.#fallBackTo(fallback);
+    if (!isLoaded && !(await follower.loadsWithin(Infinity))) throw follower.unavailable(fallback);
+    const outcome = await this.#convertContent();
+    if (!(outcome instanceof InvalidConfigError)) return this.#accept(outcome);
+    fallback ??= await this.#fallback(saved);
+    if (Array.isArray(fallback)) throw outcome;
+    this.#fallBackTo(fallback);
+    this.#reject(outcome);
+  }
+
+  /** Returns the cache's content or the defaults if they are valid, and otherwise what is wrong with them. */
+  async #fallback(saved: Snapshot | undefined): Promise<Valid | string[]> {
+    const defaults = this.#defaults === undefined ? undefined : { entries: [], currentAt: -Infinity };
+    const remarks: string[] = [];
+    for (const [content, fault] of [
+      [saved, `the cache file ${this.#options.cache} does not suffice`],
+      [defaults, "the defaults do not suffice"],
+    ] as const) {
+      const outcome = content && (await this.#convert(content));
+      if (outcome instanceof InvalidConfigError) remarks.push(`${fault}, since ${outcome.message}`);
+      else if (outcome) return outcome;
+    }
+    return remarks;
+  }
+
+  #fallBackTo(valid: Valid): void {
+    [this.#valid, this.#outdatedAt] = [valid, valid.currentAt];
+  }
+
+  #update({ names }: Publication, wasCurrentAt: number): void {
+    if (names.length || !this.#hasConvertedStore) {
+      this.#hasUnconverted = true;
+      this.#outdatedAt ??= wasCurrentAt;
+      if (this.#isInUse) this.#converter.request();
+    } else if (this.#isInUse && this.#outdatedAt === undefined) {
+      // A reload has confirmed the content, so the cache gets a newer time.
+      this.#save(this.#valid.entries, this.#follower.currentAt);
+    }
+  }
+
+  async #convertChange(): Promise<void> {
+    const outcome = await this.#convertContent();
+    if (outcome instanceof InvalidConfigError) return this.#reject(outcome);
+    const last = this.#valid;
+    const isChanged = !isEqual(last.document.plain(), outcome.document.plain());
+    this.#accept(isChanged ? outcome : { ...outcome, value: last.value });
+    if (isChanged) this.#follower.callbacks.request();
+  }
+
+  #convertContent(): Promise<Valid | InvalidConfigError> {
+    const { content, currentAt } = this.#follower;
+    [this.#hasUnconverted, this.#hasConvertedStore] = [false, content.isLoaded];
+    return this.#convert({ ...content.snapshot(), currentAt });
+  }
+
+  /** Never fails, and gives up on a schema that does not finish, which would block all later changes. */
+  async #convert(snapshot: Snapshot): Promise<Valid | InvalidConfigError> {
+    const { content, origin, signal } = this.#follower;
+    try {
+      const document = new Document(content.prefix, snapshot.entries, this.#defaults);
+      const converted = await atMost(origin.timeout, Promise.resolve(convert(document, this.#schema)), signal);
+      if (!converted) return document.invalid(`the schema has not finished within ${origin.timeout} ms`);
+      return { ...snapshot, document, value: frozenCopy(converted.value) };
+    } catch (error) {
+      if (error instanceof InvalidConfigError) return error;
+      return new InvalidConfigError(`the configuration "${content.prefix}" cannot be converted: ${Object(error).name}`);
+    }
+  }
+
+  #accept(valid: Valid): void {
+    [this.#valid, this.#invalid] = [valid, undefined];
+    this.#outdatedAt = this.#hasUnconverted ? valid.currentAt : undefined;
+    if (this.#hasConvertedStore) this.#save(valid.entries, valid.currentAt);
+  }
+
+  #reject(error: InvalidConfigError): void {
+    const { origin, signal } = this.#follower;
+    if (signal.aborted) return;
+    if (error.message !== this.#invalid?.message) origin.warn(`keeping the last valid value, since ${error.message}`);
+    this.#invalid = error;
+  }
+
+  #save(entries: Entry[], currentAt: number): void {
+    this.#follower.cache?.save(() => ({ entries, currentAt }));
+  }
+}
+
+/** Something that was meant as a schema must not pass for options, since nothing would be validated. */
+function checkedOptions(options: BindOptions | undefined): BindOptions | undefined {
+  if (options === undefined) return undefined;
+  const isOption = (name: string) => ["defaults", "cache", "onChange", "signal"].includes(name);
+  if (isPlainObject(options) && Object.keys(options).every(isOption)) return options;
+  throw new TypeError("bind needs a Standard Schema, or the options defaults, cache, onChange and signal");
+}

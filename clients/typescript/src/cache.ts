@@ -1,0 +1,100 @@
+import { parse, stringify } from "./json.js";
+import { isWithin } from "./request.js";
+import { Serial } from "./serial.js";
+import type { Platform } from "./settings.js";
+import { aborted, within } from "./time.js";
+import { type Entry, type Fields, toEntry, valueFields } from "./values.js";
+
+/** The least milliseconds between two writes. */
+const WRITE_INTERVAL = 1000;
+
+export type Storage = Pick<Platform, "load" | "save">;
+
+/** The entries at and below a prefix at one moment. */
+export interface Snapshot {
+  entries: Entry[];
+  currentAt: number;
+}
+
+/** The cache file of a copy, whose text is the same in all client libraries. It is written in the background. */
+export class Cache {
+  /** Why the file could not be loaded. */
+  fault: string | undefined;
+  /** Settles when the first write has succeeded or failed. */
+  firstWrite: Promise<void> | undefined;
+  #unsaved: (() => Snapshot) | undefined;
+  #loggedCause: string | undefined;
+  readonly #writer = new Serial(() => this.#writeAndPause());
+  readonly #closing = new AbortController();
+
+  constructor(
+    readonly name: string,
+    readonly prefix: string,
+    readonly storage: Storage,
+    readonly warn: (message: string) => void,
+  ) {}
+
+  async load(): Promise<Snapshot | undefined> {
+    try {
+      const text = await this.storage.load(this.name);
+      return text === null ? undefined : this.#parse(text);
+    } catch (error) {
+      this.fault = `the cache file ${this.name} is unusable: ${error}`;
+      this.warn(this.fault);
+      return undefined;
+    }
+  }
+
+  /** The snapshot is taken when the write begins, so frequent changes cost nothing. */
+  save(snapshot: () => Snapshot): void {
+    this.#unsaved = snapshot;
+    this.firstWrite ??= this.#write();
+    this.#writer.request();
+  }
+
+  /** Writes what is unsaved. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#writer.idle;
+  }
+
+  async #writeAndPause(): Promise<void> {
+    const { signal } = this.#closing;
+    await this.firstWrite;
+    await this.#write();
+    if (signal.aborted) return;
+    if (this.#unsaved) this.#writer.request();
+    await within(WRITE_INTERVAL, signal, aborted);
+  }
+
+  async #write(): Promise<void> {
+    const snapshot = this.#unsaved;
+    if (!snapshot) return;
+    this.#unsaved = undefined;
+    try {
+      await this.storage.save(this.name, this.#serialize(snapshot()));
+      this.#loggedCause = undefined;
+    } catch (error) {
+      this.#unsaved ??= snapshot;
+      // The message names a temporary file, which is another one each time.
+      const cause = String(Object(error).code ?? error);
+      if (cause !== this.#loggedCause) this.warn(`cannot write the cache file ${this.name}: ${error}`);
+      this.#loggedCause = cause;
+    }
+  }
+
+  #serialize({ entries, currentAt }: Snapshot): string {
+    const items = entries.map(({ key, uuid, timestamp, expires, value }) => {
+      return { key, uuid, timestamp, expires, ...valueFields(value, "data") };
+    });
+    return stringify({ prefix: this.prefix, current_at: currentAt, items }, { allowsInfinity: true });
+  }
+
+  #parse(text: string): Snapshot {
+    const saved = parse<{ prefix: string; current_at: number; items: Fields[] }>(text.trim());
+    if (saved.prefix !== this.prefix || !saved.items.every(({ key }) => isWithin(key, this.prefix))) {
+      throw new Error(`it is not a copy of "${this.prefix}"`);
+    }
+    return { entries: saved.items.map((item) => toEntry(item)), currentAt: Number(saved.current_at) || 0 };
+  }
+}

@@ -1,0 +1,192 @@
+import { Cache, type Snapshot, type Storage } from "./cache.js";
+import { Content, type Publication } from "./content.js";
+import { KvsError, UnavailableError } from "./errors.js";
+import { barePrefix, keyPath } from "./request.js";
+import { remedyFor } from "./retry.js";
+import { Serial } from "./serial.js";
+import { CUT_OFF, UNDECODABLE, type Update } from "./stream.js";
+import { atMost, link } from "./time.js";
+import { describe } from "./warnings.js";
+
+const LAGGING = "the copy lags behind the node";
+/** The milliseconds between two searches for expired values. */
+const EXPIRY_INTERVAL = 1000;
+
+/** Where a copy gets its content: from nodes, or from a `FakeStore`. */
+export interface Origin {
+  timeout: number;
+  warn(message: string): void;
+  /** Without this, a cache is ignored. */
+  storage?: Storage;
+  /** Whether each change arrives at once, so that a copy needs no heartbeats to stay current. */
+  isLocal?: boolean;
+  /** Lets the reader take all that has arrived, before code of the application may block the event loop. */
+  nextTurn?(): Promise<void>;
+  /** Passes updates to the follower until that ends. */
+  feed(follower: Follower): Promise<void>;
+}
+
+/** What `Live` and `Bound` add to a follower. */
+export interface View {
+  /** Whether a prefix beyond the caller's scopes fails the start. */
+  isStrict: boolean;
+  /** Reacts to a publication. The earlier content was last current at the given time. */
+  update(publication: Publication, wasCurrentAt: number): void;
+  /** Settles when the view shows all publications. */
+  shown?(): Promise<void>;
+  /** Calls the application's callback. */
+  notify(): unknown;
+}
+
+/** Keeps the content of a prefix current, and reports whatever prevents that. */
+export class Follower {
+  readonly content: Content;
+  readonly cache: Cache | undefined;
+  readonly callbacks: Serial;
+  /** Why the content is not current. */
+  error: KvsError | undefined;
+  readonly #ending = new AbortController();
+  readonly #callerSignal: AbortSignal | undefined;
+  /** The kinds of errors that were logged since the content was last current. */
+  readonly #logged = new Set<string>();
+  #running: Promise<void> | undefined;
+  #startedAt = 0;
+  #endStart: (refusal?: KvsError) => void = () => {};
+  readonly #started = new Promise<KvsError | undefined>((resolve) => {
+    this.#endStart = resolve;
+  });
+  #isClosedOnPurpose = false;
+  #expiryCheckedAt = -Infinity;
+
+  constructor(
+    readonly origin: Origin,
+    prefix: string,
+    readonly view: View,
+    { cache, signal }: { cache?: string; signal?: AbortSignal },
+  ) {
+    this.content = new Content(barePrefix(prefix));
+    this.cache =
+      cache && origin.storage ? new Cache(cache, this.content.prefix, origin.storage, origin.warn) : undefined;
+    this.callbacks = new Serial(() => this.#notify(), origin.nextTurn);
+    this.#callerSignal = signal;
+  }
+
+  /** Aborts when the copy ends. */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get currentAt(): number {
+    return this.origin.isLocal && !this.signal.aborted ? Date.now() : this.content.currentAt;
+  }
+
+  /**
+   * Begins to follow, and runs the rest of the start, which gets the content of the cache. If that fails, nothing is
+   * left running.
+   */
+  async start(complete: (saved: Snapshot | undefined) => Promise<void>): Promise<void> {
+    keyPath(this.content.prefix, "/_changes");
+    const saved = await this.cache?.load();
+    this.#callerSignal?.throwIfAborted();
+    if (saved) this.content.restore(saved);
+    const restored = saved && this.content.snapshot();
+    link(this.#ending, this.#callerSignal);
+    this.#startedAt = performance.now();
+    this.#running = this.#run();
+    try {
+      await complete(restored);
+      await this.cache?.firstWrite;
+      this.#callerSignal?.throwIfAborted();
+    } catch (error) {
+      await this.close();
+      this.#callerSignal?.throwIfAborted();
+      throw error;
+    }
+    if (!this.content.isLoaded && !this.error) this.#report(new KvsError("no node has responded yet"));
+  }
+
+  /** Returns whether the content is loaded within so many milliseconds of the start. Throws if a node refuses it. */
+  async loadsWithin(patience: number): Promise<boolean> {
+    const left = this.#startedAt + Math.min(patience, this.origin.timeout) - performance.now();
+    const refusal = await atMost(left, this.#started, this.signal);
+    if (refusal) throw refusal;
+    this.signal.throwIfAborted();
+    return this.content.isLoaded;
+  }
+
+  /** The error of a start without content. The remarks explain why no fallback helps. */
+  unavailable(remarks: string[] = []): UnavailableError {
+    const cause = this.error ?? new KvsError("no response");
+    const reasons = [cause.message, this.cache?.fault, ...remarks].filter(Boolean);
+    return new UnavailableError(`no node could serve the request: ${reasons.join("; ")}`, cause);
+  }
+
+  /** Takes an update or a failure of the stream. Returns the keys that turned out to be hidden. */
+  receive(update: Update | KvsError, cutOffAt?: number): string[] {
+    const wasCurrentAt = this.currentAt;
+    const publication = update instanceof KvsError ? undefined : this.content.apply(update, cutOffAt);
+    if (update instanceof KvsError) this.#report(update);
+    else if (cutOffAt !== undefined) this.#report(new KvsError(CUT_OFF));
+    else if (publication) this.#report(this.content.isLagging ? new KvsError(LAGGING) : undefined);
+    const { names = [], hidden = [], endsLoad = false } = publication ?? {};
+    const changed = names.concat(this.#dropExpired(endsLoad));
+    if (changed.length || endsLoad) this.view.update({ names: changed, hidden, endsLoad }, wasCurrentAt);
+    if (this.content.isLoaded) this.#endStart();
+    else if (this.error && remedyFor(this.error) === "give-up") this.#endStart(this.error);
+    return hidden;
+  }
+
+  /** Waits until the cache is written, but not for a callback, which may be the caller. */
+  async close(): Promise<void> {
+    this.#isClosedOnPurpose ||= !this.signal.aborted;
+    this.#ending.abort();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    try {
+      await this.origin.feed(this);
+    } catch (cause) {
+      this.#stop(cause);
+    }
+    await this.view.shown?.();
+    await this.cache?.close();
+  }
+
+  #stop(cause: unknown): void {
+    const reason = this.signal.aborted ? "its signal has aborted" : describe(cause);
+    this.error = new KvsError(`the copy is closed${this.#isClosedOnPurpose ? "" : `: ${reason}`}`, { cause });
+    if (!this.#isClosedOnPurpose) this.origin.warn(`the live copy of "${this.content.prefix}" has stopped: ${reason}`);
+    if (!this.signal.aborted) this.#endStart(this.error);
+    if (this.origin.isLocal) this.content.currentAt = Date.now();
+    this.#ending.abort();
+  }
+
+  #report(error: KvsError | undefined): void {
+    this.error = error;
+    if (!error) this.#logged.clear();
+    if (!error || this.#logged.has(kindOfError(error))) return;
+    this.#logged.add(kindOfError(error));
+    this.origin.warn(`the live copy of "${this.content.prefix}" is not current: ${error.message}`);
+  }
+
+  #dropExpired(isDue: boolean): string[] {
+    if (!isDue && performance.now() - this.#expiryCheckedAt < EXPIRY_INTERVAL) return [];
+    this.#expiryCheckedAt = performance.now();
+    return this.content.dropExpired();
+  }
+
+  async #notify(): Promise<void> {
+    try {
+      if (!this.signal.aborted) await this.view.notify();
+    } catch (error) {
+      this.origin.warn(`onChange has failed: ${describe(error)}`);
+    }
+  }
+}
+
+/** The errors of one outage vary, but are logged as one. */
+function kindOfError(error: KvsError): string {
+  if (remedyFor(error) === "give-up") return error.code;
+  return [CUT_OFF, LAGGING, UNDECODABLE].find((text) => error.message.startsWith(text)) ?? "outage";
+}

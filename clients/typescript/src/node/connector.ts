@@ -1,0 +1,84 @@
+import type { EventEmitter } from "node:events";
+import http from "node:http";
+import net, { type Socket } from "node:net";
+import tls, { type SecureContext, type SecureContextOptions } from "node:tls";
+import { FIRST_PATIENCE } from "../retry.js";
+import { within } from "../time.js";
+import type { Endpoint, HttpProxy } from "./proxies.js";
+import type { Resolver } from "./resolver.js";
+
+/** Opens connections, directly or through a proxy. A socket that it does not return is closed. */
+export class Connector {
+  #context: SecureContext | undefined;
+
+  constructor(
+    readonly certificates: SecureContextOptions,
+    readonly resolver: Resolver,
+  ) {}
+
+  /** Plain HTTP is sent to the proxy itself, and TLS through a tunnel. */
+  async connect(target: Endpoint, proxy: HttpProxy | undefined, signal: AbortSignal): Promise<Socket> {
+    let socket = await this.#dial(proxy ?? target, signal);
+    // The certificates of the settings are meant for the nodes.
+    if (proxy?.isTls) socket = await secure(socket, proxy, undefined, signal);
+    if (!target.isTls) return socket;
+    if (proxy) await tunnel(socket, target, proxy, signal);
+    this.#context ??= tls.createSecureContext(this.certificates);
+    return secure(socket, target, this.#context, signal);
+  }
+
+  async #dial({ host, port }: Endpoint, signal: AbortSignal): Promise<Socket> {
+    const { lookup } = this.resolver;
+    const socket = net.connect({ host, port, lookup, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
+    // The time for a lookup does not count, since it says nothing about the node.
+    if (!net.isIP(host)) await finish(socket, "lookup", signal);
+    try {
+      await within(FIRST_PATIENCE, signal, (s) => finish(socket, "connect", s));
+      return socket;
+    } catch (error) {
+      if (!signal.aborted) this.resolver.forget(host);
+      throw error;
+    }
+  }
+}
+
+async function secure(
+  plain: Socket,
+  { host }: Endpoint,
+  secureContext: SecureContext | undefined,
+  signal: AbortSignal,
+): Promise<Socket> {
+  const socket = tls.connect({ socket: plain, host, servername: net.isIP(host) ? undefined : host, secureContext });
+  await within(FIRST_PATIENCE, signal, (s) => finish(socket, "secureConnect", s));
+  return socket;
+}
+
+/** Only the signal limits this step, since the proxy may need a slow lookup of its own. */
+async function tunnel(socket: Socket, { host, port }: Endpoint, proxy: HttpProxy, signal: AbortSignal): Promise<void> {
+  const path = `${net.isIPv6(host) ? `[${host}]` : host}:${port}`;
+  const headers = { host: path, connection: "keep-alive", ...proxy.headers };
+  const request = http.request({ method: "CONNECT", path, headers, createConnection: () => socket }).end();
+  const { statusCode } = await finish<http.IncomingMessage>(request, "connect", signal);
+  if (statusCode === 200) return;
+  socket.destroy();
+  throw new Error(`the proxy has refused a tunnel with the status ${statusCode}`);
+}
+
+/** Waits for an event. If an error or the signal comes first, the source is destroyed. */
+function finish<T>(source: EventEmitter & { destroy(): void }, event: string, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => fail(signal.reason);
+    const fail = (error: unknown) => {
+      signal.removeEventListener("abort", abort);
+      source.destroy();
+      reject(error);
+    };
+    // This listener stays, so that an error between two steps does not end the program.
+    source.on("error", fail).once(event, (result) => {
+      signal.removeEventListener("abort", abort);
+      resolve(result);
+    });
+    signal.addEventListener("abort", abort);
+    if (signal.aborted) abort();
+  });
+}

@@ -1,0 +1,31 @@
+import type { Follower, Origin } from "./follower.js";
+import { Stream } from "./stream.js";
+import type { Transport } from "./transport.js";
+
+/** The origin whose content comes from the nodes of a client. */
+export function originOf(transport: Transport): Origin {
+  const { timeout, warn, platform } = transport;
+  return {
+    timeout,
+    warn,
+    storage: platform,
+    nextTurn: platform.nextTurn,
+    feed: (follower) => read(transport, follower),
+  };
+}
+
+async function read(transport: Transport, follower: Follower): Promise<never> {
+  const { content, view } = follower;
+  const stream = new Stream(transport, content.prefix, "start", {
+    isStrict: () => view.isStrict || content.isLoaded,
+    has: (key) => content.has(key),
+  });
+  while (true) {
+    for await (const update of stream.follow(follower.signal)) {
+      stream.forget(follower.receive(update, stream.cutOffAt));
+      if (!follower.error && performance.now() > content.reloadAt) break;
+    }
+    stream.reload();
+    content.reloadAt = Infinity;
+  }
+}

@@ -1,0 +1,194 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as v from "valibot";
+import { z } from "zod";
+import { Bytes, FakeStore, InvalidConfigError } from "../dist/index.js";
+
+const text = (string) => new Bytes(Buffer.from(string));
+const schemaOf = (validate) => ({ "~standard": { version: 1, vendor: "test", validate } });
+
+function fake(values) {
+  const log = [];
+  return [new FakeStore(values, { warn: (message) => log.push(message) }), log];
+}
+
+async function refusalOf(values, schema) {
+  const error = await new FakeStore(values).bind("shop", schema).catch((error) => error);
+  assert.ok(error instanceof InvalidConfigError);
+  return error.message;
+}
+
+for (const [vendor, s] of Object.entries({ zod: z, valibot: v })) {
+  test(`text is parsed only where a schema of ${vendor} rejects it`, async () => {
+    const store = new FakeStore({
+      "shop/port": text("80"),
+      "shop/pin": text("1234"),
+      "shop/on": text("FALSE"),
+      "shop/db": text(`{"hosts": ["a"]}`),
+      "shop/either/size": text("1"),
+    });
+    const schema = s.object({
+      port: s.number(),
+      pin: s.string(),
+      on: s.boolean(),
+      db: s.object({ hosts: s.array(s.string()), user: s.string() }),
+      either: s.union([s.object({ size: s.number() }), s.object({ name: s.string() })]),
+    });
+    const { value } = await store.bind("shop", schema, { defaults: { "db/user": "ann" } });
+    assert.deepEqual(value, {
+      port: 80,
+      pin: "1234",
+      on: false,
+      db: { hosts: ["a"], user: "ann" },
+      either: { size: 1 },
+    });
+  });
+
+  test(`an issue of ${vendor} names the field and its key, but not the value`, async () => {
+    for (const pin of ["hunter2", 'a"b', text("hunter2"), 98765.5]) {
+      const message = await refusalOf(
+        { "shop/db": { pin: 1 }, "shop/db/pin": pin },
+        s.object({ db: s.object({ pin: s.boolean() }) }),
+      );
+      assert.match(message, /"shop" is invalid: field db.pin of key shop\/db\/pin: .*boolean/);
+      assert.doesNotMatch(message, /hunter2|a\\?"b|98765/);
+    }
+  });
+}
+
+test("a text that fails a check of strings is reported for that check", async () => {
+  assert.match(
+    await refusalOf({ "shop/pin": text("123") }, z.object({ pin: z.string().min(8, "short") })),
+    /pin: short$/,
+  );
+});
+
+test("values are removed from the application's own messages", async () => {
+  const values = { shop: { pin: 77, password: "hunter2" } };
+  const complaint = ({ pin, password }) => `${pin} and ${password} do not match`;
+  const reporting = schemaOf((value) => ({ issues: [{ message: complaint(value) }] }));
+  const throwing = schemaOf((value) => assert.fail(complaint(value)));
+  const rejecting = schemaOf(async (value) => assert.fail(complaint(value)));
+  for (const schema of [reporting, throwing, rejecting])
+    assert.match(await refusalOf(values, schema), /… and … do not match$/);
+});
+
+test("an invalid change is logged once, and a return to the last document calls no callback", async () => {
+  const [[store, log], calls] = [fake({ "shop/port": 80 }), []];
+  const config = await store.bind("shop", z.object({ port: z.number() }), { onChange: (value) => calls.push(value) });
+  const { value } = config;
+  for (const port of ["a", "b"]) await store.put("shop/port", port);
+  assert.ok(config.error instanceof InvalidConfigError);
+  await store.put("shop/port", text("80"));
+  assert.deepEqual([config.value === value, config.error, calls, log.length], [true, undefined, [], 1]);
+});
+
+test("a slow schema converts one content at a time, and ends with the newest", async () => {
+  const [store, seen] = [new FakeStore({ shop: 0 }), []];
+  const [begun, released] = [gate(), gate()];
+  const schema = schemaOf(async (value) => {
+    seen.push(value);
+    if (value === 1) await Promise.all([begun.open(), released.opened]);
+    return { value };
+  });
+  const config = await store.bind("shop", schema);
+  const changes = [store.put("shop", 1)];
+  await begun.opened;
+  changes.push(store.put("shop", 2), store.put("shop", 3));
+  assert.equal(config.value, 0);
+  released.open();
+  await Promise.all(changes);
+  assert.deepEqual([config.value, seen], [3, [0, 1, 3]]);
+});
+
+test("a schema that never finishes is given up", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const [store] = fake({ shop: 0 });
+  const hang = () => new Promise(() => queueMicrotask(() => t.mock.timers.tick(30_000)));
+  const config = await store.bind(
+    "shop",
+    schemaOf((value) => (value === 1 ? hang() : { value })),
+  );
+  await store.put("shop", 1);
+  assert.match(config.error.message, /has not finished/);
+  await store.put("shop", 2);
+  assert.equal(config.value, 2);
+});
+
+test("the value is frozen, but neither the application's objects nor instances of classes are", async () => {
+  const [defaults, own] = [{ db: { hosts: ["a"] } }, { list: [] }];
+  own.list.push(own);
+  const schema = schemaOf((value) => ({ value: { ...value, own, date: new Date(0), set: new Set() } }));
+  const { value } = await new FakeStore({ "shop/logo": Uint8Array.of(0) }).bind("shop", schema, { defaults });
+  assert.ok([value, value.db.hosts, value.own.list[0]].every(Object.isFrozen));
+  assert.ok(![defaults, defaults.db.hosts, own, own.list, value.date, value.set].some(Object.isFrozen));
+  assert.deepEqual([value.logo, value.date.getTime()], [Uint8Array.of(0), 0]);
+});
+
+test("a schema that modifies its input changes neither the content nor the defaults", async () => {
+  const store = new FakeStore({ "shop/a": [] });
+  const schema = schemaOf((value) => ({ value: [value.a.push(1), value.b.push(1)] }));
+  const config = await store.bind("shop", schema, { defaults: { b: [] } });
+  await store.put("shop/c", 1);
+  assert.deepEqual(config.value, [1, 1]);
+});
+
+test("__proto__ and constructor are ordinary names", async () => {
+  const store = new FakeStore({ shop: JSON.parse(`{"__proto__": {"a": 1}}`), "shop/constructor/b": 2 });
+  const { value } = await store.bind("shop", { defaults: { "__proto__/c": 3 } });
+  assert.deepEqual(value, JSON.parse(`{"__proto__": {"a": 1, "c": 3}, "constructor": {"b": 2}}`));
+  assert.equal({}.c, undefined);
+});
+
+test("a single value can have a default", async () => {
+  const store = new FakeStore();
+  const config = await store.bind("open", z.boolean(), { defaults: false });
+  assert.deepEqual([config.value, config.error], [false, undefined]);
+  await store.put("open", text("True"));
+  assert.equal(config.value, true);
+});
+
+test("what is neither a schema nor options is refused", async () => {
+  for (const schema of [{ port: z.number() }, class {}])
+    await assert.rejects(new FakeStore().bind("shop", schema), TypeError);
+});
+
+test("a callback may fail, change the store and close its copy", async () => {
+  const [[store, log], seen] = [fake({ shop: 0 }), []];
+  async function onChange(value) {
+    seen.push(value);
+    if (value === 1) throw Object.create(null);
+    await (value === 2 ? store.put("shop", 3) : config.close());
+  }
+  const config = await store.bind("shop", { onChange });
+  for (const value of [1, 2, 4]) await store.put("shop", value);
+  assert.deepEqual(
+    [seen, log, config.error.message],
+    [[1, 2, 3], ["onChange has failed: object"], "the copy is closed"],
+  );
+});
+
+test("a signal that ends a copy shows in its error and in the log", async () => {
+  const [[store, log], controller] = [fake(), new AbortController()];
+  const copies = [await store.live("shop", controller), await store.bind("shop", { signal: controller.signal })];
+  controller.abort();
+  await Promise.all(copies.map((copy) => copy.close()));
+  for (const message of [...copies.map((copy) => copy.error.message), log[0], log[1]]) assert.match(message, /signal/);
+});
+
+test("a fake store refuses a whole change if a client would refuse a part", async () => {
+  const store = new FakeStore();
+  const live = await store.live("shop/");
+  await assert.rejects(store.update({ "shop/a": 1, "shop/b": /a/ }), TypeError);
+  await assert.rejects(store.update({ "shop/a": 1, "shop//b": 1 }), { code: "key-malformed" });
+  await store.put("shop/date", new Date(0));
+  assert.deepEqual(live.snapshot(), new Map([["date", "1970-01-01T00:00:00.000Z"]]));
+});
+
+function gate() {
+  let open;
+  const opened = new Promise((resolve) => {
+    open = resolve;
+  });
+  return { open, opened };
+}
