@@ -4,6 +4,7 @@ import contextlib
 import functools
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -23,8 +24,9 @@ PAGE = """<script type="importmap">{"imports": {"#platform": "./dist/browser.js"
 import { Client } from "./dist/index.js";
 const client = new Client({ servers: "SERVERS", token: () => "TOKEN" });
 await client.put("page/a", 2n ** 70n, { ifAbsent: true });
-const onChange = (config) => client.put("seen", [config.get("a"), config.get("b"), "page" in localStorage]);
-await client.live("page", { cache: "page", onChange });
+const live = await client.live("page");
+const onChange = (value) => client.put("seen", [live.get("a"), value.b, "page" in localStorage]);
+await client.bind("page", { cache: "page", onChange });
 const changes = await client.watch("watched");
 await client.put("watched", 7);
 await client.put("page/b", (await changes.next()).value.value);
@@ -69,14 +71,37 @@ def test_python(source, built, shell, tmp_path):
 def test_typescript(source, built, shell, tmp_path):
     shell("npm init --yes")
     if source == "package":
-        shell(f"npm install {built}/*.tgz")
+        shell(f"npm install {built}/*.tgz zod")
     else:
         shell(f"git clone file://{built}/kvs.git kvs && npm ci --prefix kvs/clients/typescript")
-        shell("npm pack ./kvs/clients/typescript && npm install ./*.tgz")
+        shell("npm pack ./kvs/clients/typescript && npm install ./*.tgz zod")
     for example in examples("clients/typescript", "ts"):
         (tmp_path / "example.mts").write_text(example)
         shell(f"{CLIENTS}/typescript/node_modules/.bin/tsc --strict --module nodenext example.mts >&2")
         assert shell("node example.mjs") == "db1\n"
+
+
+def test_typescript_loads_with_common_tools(built, shell, tmp_path):
+    shutil.copytree(CLIENTS / "typescript/tests/consumers", tmp_path, dirs_exist_ok=True)
+    shell(f"npm install {built}/*.tgz && cp program.ts program.cts && cp program.ts program.mts")
+    for environment in "node", "jsdom":
+        shell(f"npx jest --env={environment} --cacheDirectory=cache jest.test.js")
+        shell(f"npx vitest run --environment={environment} vitest.test.mjs >&2")
+
+    tsc = f"{CLIENTS}/typescript/node_modules/.bin/tsc --strict"
+    for options in "node16", "commonjs", "preserve --moduleResolution bundler", "nodenext":
+        shell(f"{tsc} --skipLibCheck --target es2022 --module {options} program.cts program.mts >&2")
+    assert shell("node program.cjs && node program.mjs") == "db1\ndb1\n"
+    # The declarations are valid by themselves, also for the oldest target.
+    shell(f"echo 'export * from \"kalzu-kvs\"' >all.ts && {tsc} --noEmit --typeRoots none all.ts >&2")
+
+    for source in "program.cjs", "program.mjs":
+        for kind, bundle in ("cjs", "bundle.cjs"), ("esm", "bundle.mjs"):
+            shell(f"npx esbuild {source} --bundle --platform=node --format={kind} --outfile={bundle}")
+            assert shell(f"node {bundle}") == "db1\n"
+        # A custom condition turns the condition "module" off, so that `require` gets CommonJS.
+        for options in "", "--conditions=custom":
+            assert "localStorage" in shell(f"npx esbuild {source} --bundle --platform=browser {options}")
 
 
 @sources
