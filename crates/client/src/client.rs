@@ -17,6 +17,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use self::servers::Servers;
 use self::session::Sessions;
+use crate::transport::{Proxies, Tls, Transport, Via};
 use crate::{CUT_OFF_HEADER, ClientError, JSON_CONTENT_TYPE, PROBLEM_CONTENT_TYPE, Problem};
 
 mod accounts;
@@ -67,7 +68,7 @@ pub fn http_client(
 /// what this client wrote and read before. Clones share their connections and this session.
 #[derive(Clone, Debug)]
 pub struct Client {
-    http: reqwest::Client,
+    http: Transport,
     base: Url,
     /// Marked as sensitive, so that debug output does not contain it.
     authorization: Option<HeaderValue>,
@@ -109,9 +110,9 @@ impl Client {
     /// # Errors
     /// [`ClientError::BaseUrl`] and [`ClientError::Token`].
     pub fn new(base_url: &str, token: Option<&str>) -> Result<Self, ClientError> {
-        let http = http_client(base_url, http_builder)
+        let http = Transport::new(http_builder(), &Tls::default(), Proxies::from_env())
             .map_err(|error| invalid_base(base_url, error.to_string()))?;
-        Self::with_http(base_url, token, http)
+        Self::with_transport(base_url, token, http)
     }
 
     /// As [`Client::new`], with another HTTP client, for example for other timeouts or for TLS settings.
@@ -122,6 +123,18 @@ impl Client {
         base_url: &str,
         token: Option<&str>,
         http: reqwest::Client,
+    ) -> Result<Self, ClientError> {
+        Self::with_transport(base_url, token, http.into())
+    }
+
+    /// As [`Client::with_http`], with this library's handling of TLS, proxies and slow name servers.
+    ///
+    /// # Errors
+    /// [`ClientError::BaseUrl`] and [`ClientError::Token`].
+    pub fn with_transport(
+        base_url: &str,
+        token: Option<&str>,
+        http: Transport,
     ) -> Result<Self, ClientError> {
         let base = parse_base(base_url)?;
         let authorization = token.map(bearer).transpose()?;
@@ -240,9 +253,7 @@ impl Client {
     }
 
     async fn execute(&self, request: reqwest::Request) -> Result<Response, ClientError> {
-        let url = request.url().clone();
-        let response = self.http.execute(request).await;
-        let mut response = response.map_err(|error| ClientError::transport(url, error))?;
+        let mut response = self.http.execute(request).await?;
         if let (StatusCode::UNAUTHORIZED, Some(advice)) = (response.status(), self.token_advice) {
             response.extensions_mut().insert(TokenAdvice(advice));
         }
@@ -356,14 +367,16 @@ fn with_json_as<T: Serialize + ?Sized>(
 }
 
 async fn read_body(response: Response) -> Result<Bytes, ClientError> {
-    let url = response.url().clone();
-    response.bytes().await.map_err(|error| ClientError::transport(url, error))
+    let (url, via) = (response.url().clone(), via(&response));
+    response.bytes().await.map_err(|error| ClientError::transport(url, error).through(via.as_ref()))
 }
 
 async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, ClientError> {
     let (url, status) = (response.url().clone(), response.status().as_u16());
-    serde_json::from_slice(&read_body(response).await?)
-        .map_err(|error| ClientError::unexpected(url, status, error.to_string()))
+    let via = via(&response);
+    serde_json::from_slice(&read_body(response).await?).map_err(|error| {
+        ClientError::unexpected(url, status, error.to_string()).through(via.as_ref())
+    })
 }
 
 /// Converts a response with an error status.
@@ -372,6 +385,7 @@ async fn failure(response: Response) -> ClientError {
     let is_problem =
         content_type(&response).is_some_and(|kind| kind.starts_with(PROBLEM_CONTENT_TYPE));
     let advice = response.extensions().get::<TokenAdvice>().copied();
+    let via = via(&response);
     let body = match read_body(response).await {
         Ok(body) => body,
         Err(error) => return error,
@@ -383,8 +397,12 @@ async fn failure(response: Response) -> ClientError {
             }
             ClientError::Problem(Box::new(problem))
         }
-        _ => ClientError::unexpected(url, status, excerpt(&body)),
+        _ => ClientError::unexpected(url, status, excerpt(&body)).through(via.as_ref()),
     }
+}
+
+fn via(response: &Response) -> Option<Via> {
+    response.extensions().get().cloned()
 }
 
 fn content_type(response: &Response) -> Option<&str> {

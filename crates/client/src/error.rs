@@ -3,6 +3,7 @@
 use kvs_types::KeyError;
 use reqwest::Url;
 
+use crate::transport::{self, TlsFault, Via};
 use crate::types::{Absence, ErrorCode, Problem};
 
 /// Why a request failed, and whether the node may have changed something.
@@ -38,8 +39,8 @@ pub enum ClientError {
     /// The body cannot be serialised as JSON. Nothing was sent.
     #[error("cannot serialise the body of the request as JSON")]
     Body(#[source] serde_json::Error),
-    /// The connection failed. Nothing was sent.
-    #[error("cannot connect to {url}")]
+    /// The connection failed, or the server refused the client certificate. It has read no request.
+    #[error("cannot connect to {url}{}", details(url, source))]
     Connect {
         /// The URL of the request.
         url: Box<Url>,
@@ -47,7 +48,7 @@ pub enum ClientError {
         source: reqwest::Error,
     },
     /// The connection failed or timed out before the response was complete. The node may have executed the request.
-    #[error("no complete response from {url}")]
+    #[error("no complete response from {url}{}", details(url, source))]
     Interrupted {
         /// The URL of the request.
         url: Box<Url>,
@@ -98,10 +99,41 @@ impl ClientError {
         self.problem().and_then(|problem| problem.absence)
     }
 
+    /// Why TLS has failed, if that is the error.
+    pub fn tls_fault(&self) -> Option<TlsFault> {
+        TlsFault::of(self)
+    }
+
+    /// The proxy through which the connection has failed, without its credentials.
+    pub fn proxy(&self) -> Option<&Url> {
+        match self {
+            Self::Connect { url, source } | Self::Interrupted { url, source } => proxy(url, source),
+            _ => None,
+        }
+    }
+
+    /// Adds the proxy that the request has used. The variants cannot gain a field, so it becomes the URL of their source.
+    pub(crate) fn through(self, via: Option<&Via>) -> Self {
+        let Some(Via(proxy)) = via else { return self };
+        match self {
+            Self::Connect { url, source } => {
+                Self::Connect { url, source: source.with_url(proxy.clone()) }
+            }
+            Self::Interrupted { url, source } => {
+                Self::Interrupted { url, source: source.with_url(proxy.clone()) }
+            }
+            Self::UnexpectedAnswer { url, status, mut detail } => {
+                detail.extend(["; the request went", &transport::through(Some(proxy))]);
+                Self::UnexpectedAnswer { url, status, detail }
+            }
+            other => other,
+        }
+    }
+
     /// Distinguishes errors before anything was sent from later ones.
     pub(crate) fn transport(url: Url, source: reqwest::Error) -> Self {
         let (url, source) = (Box::new(url), source.without_url());
-        if source.is_connect() {
+        if source.is_connect() || TlsFault::of(&source).is_some_and(|fault| fault.is_refusal()) {
             Self::Connect { url, source }
         } else {
             Self::Interrupted { url, source }
@@ -111,4 +143,13 @@ impl ClientError {
     pub(crate) fn unexpected(url: Url, status: u16, detail: impl Into<String>) -> Self {
         Self::UnexpectedAnswer { url: Box::new(url), status, detail: detail.into() }
     }
+}
+
+fn details(url: &Url, source: &reqwest::Error) -> String {
+    let fault = TlsFault::of(source).map(|fault| format!(": {fault}"));
+    transport::through(proxy(url, source)) + &fault.unwrap_or_default()
+}
+
+fn proxy<'a>(url: &Url, source: &'a reqwest::Error) -> Option<&'a Url> {
+    source.url().filter(|proxy| *proxy != url)
 }

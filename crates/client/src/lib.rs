@@ -22,6 +22,7 @@
 pub mod cluster_file;
 #[cfg(feature = "peer")]
 pub mod peer;
+pub mod transport;
 pub mod types;
 
 mod client;

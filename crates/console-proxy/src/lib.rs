@@ -20,7 +20,9 @@ use http::header::{
     LOCATION, ORIGIN, REFERER, TRANSFER_ENCODING,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
-use kvs_client::{ErrorCode, PROBLEM_CONTENT_TYPE};
+use kvs_client::transport::Transport;
+use kvs_client::{ClientError, ErrorCode, PROBLEM_CONTENT_TYPE};
+use kvs_types::causes::with_root_cause;
 use reqwest::Url;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::net::TcpListener;
@@ -45,7 +47,7 @@ const NOT_FORWARDED: [HeaderName; 7] =
 pub struct Node {
     /// The address of its API, with a slash at the end.
     pub base: Url,
-    pub http: reqwest::Client,
+    pub http: Transport,
     /// The value of `Authorization`. `None` if the connection authenticates the user.
     pub authorization: Option<HeaderValue>,
     /// The node's address as the option `--server` of commands takes it.
@@ -185,7 +187,8 @@ impl Gate {
         }
         let body = axum::body::to_bytes(body, MAX_BODY).await?;
         let request = self.node.http.request(parts.method, url).headers(headers).body(body);
-        let response: Response<reqwest::Body> = request.send().await?.into();
+        let response = self.node.http.execute(request.build()?).await;
+        let response: Response<reqwest::Body> = response.map_err(|error| explain(&error))?.into();
         let (mut parts, body) = response.into_parts();
         for name in [CONNECTION, TRANSFER_ENCODING] {
             parts.headers.remove(name);
@@ -197,6 +200,13 @@ impl Gate {
     /// Compares hashes, so that the time tells nothing about the token.
     fn is_token(&self, given: &[u8]) -> bool {
         blake3::hash(given) == blake3::hash(self.token.as_bytes())
+    }
+}
+
+fn explain(error: &ClientError) -> String {
+    match error.tls_fault() {
+        Some(fault) => format!("{error}; {}", fault.remedy("--ca or KVS_CA")),
+        None => with_root_cause(error),
     }
 }
 
@@ -222,7 +232,7 @@ mod tests {
     fn node() -> Node {
         Node {
             base: "http://127.0.0.1:1/".parse().unwrap(),
-            http: reqwest::Client::new(),
+            http: reqwest::Client::new().into(),
             authorization: Some(HeaderValue::from_static("Bearer secret")),
             server: "db1".to_owned(),
         }

@@ -109,6 +109,13 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         ClientError::Problem(problem) if problem.kind == OUTCOME_UNKNOWN => {
             return Failure::not_running(reason);
         }
+        error if let Some(fault) = error.tls_fault() => {
+            let remedy = fault.remedy("--ca or KVS_CA");
+            return Failure::not_running(format!("{error}; {remedy}"));
+        }
+        error if error.proxy().is_some() => {
+            "; check that proxy, or list the node in NO_PROXY".to_owned()
+        }
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }

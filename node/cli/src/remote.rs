@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use clap::Args;
 use http::HeaderValue;
-use kvs_client::{Client, http_client, with_scheme};
+use kvs_client::transport::{Proxies, Tls, Transport};
+use kvs_client::{Client, with_scheme};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::SOCKET;
 
 pub use self::sources::Authorities;
-pub(crate) use self::sources::Certificates;
 use self::sources::Sources;
 use crate::failure::Failure;
 use crate::local_nodes::{self, LocalNode, LocalNodes};
@@ -28,7 +28,7 @@ const UNIX: &str = "unix:";
 /// Requests to an admin socket need a host, which is ignored.
 const SOCKET_URL: &str = "http://localhost";
 
-/// As in `kvs_client`, whose own HTTP client has no setting for proxies.
+/// As in `kvs_client`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long to wait for one of several nodes before the next one is tried.
@@ -183,10 +183,10 @@ impl Remote {
         let (base, http, server) = match self.address(environment).await? {
             Address::Socket(path) => {
                 let server = format!("{UNIX}{}", path.display());
-                (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?, server)
+                (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?.into(), server)
             }
             Address::Url(url) => {
-                let http = http(&url, &self.certificates(environment)?, READ_TIMEOUT)?;
+                let http = transport(&self.tls(environment)?, READ_TIMEOUT)?;
                 (url.clone(), http, url)
             }
         };
@@ -248,8 +248,7 @@ impl Remote {
             Address::Socket(path) => return connect_socket(path, READ_TIMEOUT),
             Address::Url(url) => url,
         };
-        let client =
-            connect(url, token.as_deref(), &self.certificates(environment)?, READ_TIMEOUT)?;
+        let client = connect(url, token.as_deref(), &self.tls(environment)?, READ_TIMEOUT)?;
         Ok(client.with_token_advice(self.token_advice()))
     }
 }
@@ -277,38 +276,18 @@ fn socket_http(path: &Path, timeout: Duration) -> Result<reqwest::Client, Failur
     Ok(builder(timeout).no_proxy().tls_certs_only([]).unix_socket(path).build()?)
 }
 
-/// Connects to an address, without a proxy if it is on this machine.
+/// Connects to an address, through the proxy that the environment names for it.
 pub(crate) fn connect(
     server: &str,
     token: Option<&str>,
-    certificates: &Certificates,
+    tls: &Tls,
     timeout: Duration,
 ) -> Result<Client, Failure> {
-    Ok(Client::with_http(server, token, http(server, certificates, timeout)?)?)
+    Ok(Client::with_transport(server, token, transport(tls, timeout)?)?)
 }
 
-fn http(
-    server: &str,
-    certificates: &Certificates,
-    timeout: Duration,
-) -> Result<reqwest::Client, Failure> {
-    let Certificates { authorities, trusts_system, identity } = certificates;
-    let builder = || {
-        let mut http = builder(timeout);
-        if is_local(server) {
-            http = http.no_proxy();
-        }
-        http = match authorities.clone() {
-            Some(authorities) if *trusts_system => http.tls_certs_merge(authorities),
-            Some(authorities) => http.tls_certs_only(authorities),
-            None => http,
-        };
-        if let Some(identity) = identity {
-            http = http.identity(identity.clone());
-        }
-        http
-    };
-    Ok(http_client(server, builder)?)
+fn transport(tls: &Tls, timeout: Duration) -> Result<Transport, Failure> {
+    Ok(Transport::new(builder(timeout), tls, Proxies::from_env())?)
 }
 
 fn builder(timeout: Duration) -> reqwest::ClientBuilder {
@@ -316,12 +295,6 @@ fn builder(timeout: Duration) -> reqwest::ClientBuilder {
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .read_timeout(timeout)
         .redirect(reqwest::redirect::Policy::none())
-}
-
-fn is_local(server: &str) -> bool {
-    let url = reqwest::Url::parse(server).ok();
-    let host = url.as_ref().and_then(reqwest::Url::host_str).unwrap_or_default();
-    host == "localhost" || host == "[::1]" || host.starts_with("127.")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use kvs_client::Client;
 use kvs_client::full::{ClusterStatus, NodeProblem, StreamState};
+use kvs_client::transport::Tls;
 use kvs_system::config::Environment;
 use kvs_system::daemon::{InstanceName, InstanceRecord, Registry, State};
 use kvs_system::data_dir::SOCKET;
@@ -16,7 +17,7 @@ use crate::cluster::status::{is_lag_known, lag};
 use crate::failure::NOT_RUNNING;
 use crate::local_nodes::{self, LocalNode, LocalNodes};
 use crate::output::{self, Table};
-use crate::remote::{self, Certificates};
+use crate::remote;
 use crate::site::report;
 use crate::{CommandResult, Failure, format, problems};
 
@@ -178,7 +179,7 @@ fn client(record: &InstanceRecord) -> Result<Client, Failure> {
     if socket.exists() {
         return remote::connect_socket(&socket, TIMEOUT);
     }
-    remote::connect(&record.url, None, &Certificates::default(), TIMEOUT)
+    remote::connect(&record.url, None, &Tls::default(), TIMEOUT)
 }
 
 impl ClusterSummary {

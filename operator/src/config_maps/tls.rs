@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::ByteString;
-use rustls::client::WebPkiServerVerifier;
+use kvs_client::transport::Trust;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 /// TLS settings from the data of the Secret of `spec.tls`.
 pub(super) fn client_config(secret: &BTreeMap<String, ByteString>) -> Result<ClientConfig, Error> {
@@ -27,7 +25,7 @@ pub(super) fn client_config(secret: &BTreeMap<String, ByteString>) -> Result<Cli
 #[derive(Debug)]
 struct Verifier {
     leaf: CertificateDer<'static>,
-    authorities: Option<Arc<WebPkiServerVerifier>>,
+    authorities: Arc<dyn ServerCertVerifier>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -42,12 +40,8 @@ impl Verifier {
         };
         let mut chain = read("tls.crt").into_iter();
         let leaf = chain.next().ok_or(Error::NoCertificatesPresented)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(read("ca.crt").into_iter().chain(chain));
-        // Fails without authorities.
-        let authorities =
-            WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
-        Ok(Self { leaf, authorities: authorities.build().ok(), provider })
+        let authorities = Trust::only(read("ca.crt").into_iter().chain(chain)).verifier();
+        Ok(Self { leaf, authorities, provider })
     }
 }
 
@@ -63,9 +57,7 @@ impl ServerCertVerifier for Verifier {
         if *certificate == self.leaf {
             return Ok(ServerCertVerified::assertion());
         }
-        let unknown = Error::InvalidCertificate(CertificateError::UnknownIssuer);
-        let authorities = self.authorities.as_ref().ok_or(unknown)?;
-        authorities.verify_server_cert(certificate, intermediates, name, ocsp, now)
+        self.authorities.verify_server_cert(certificate, intermediates, name, ocsp, now)
     }
 
     fn verify_tls12_signature(

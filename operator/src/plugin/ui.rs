@@ -39,7 +39,7 @@ pub(super) async fn ui(
     let http = reqwest::Client::builder().no_proxy().tls_danger_accept_invalid_certs(has_tls);
     let node = kvs_ui::Node {
         base: format!("{server}/").parse().map_err(|error| failed(&error))?,
-        http: http.build().map_err(|error| failed(&error))?,
+        http: http.build().map_err(|error| failed(&error))?.into(),
         authorization: HeaderValue::try_from(format!("Bearer {token}")).ok(),
         server,
     };

@@ -10,6 +10,7 @@ use reqwest::{Method, StatusCode, header::CONNECTION};
 use tokio::time::{sleep, timeout};
 
 use super::Client;
+use crate::transport;
 use crate::{ClientError, ErrorClass};
 
 /// How long a probe waits for each response.
@@ -78,6 +79,22 @@ impl Endpoint {
             }
         }
         found.into_iter().min()
+    }
+
+    /// Waits until the name of the node has been looked up, and returns whether that was under way. Until then, the node
+    /// counts as [silent](Readiness::Silent).
+    pub async fn finish_lookup(&self) -> bool {
+        self.client.http.finish_lookup(&self.client.base).await
+    }
+
+    pub(super) fn is_looking_up(&self) -> bool {
+        self.client.http.is_looking_up(&self.client.base)
+    }
+
+    /// The name of the node, and that of its proxy.
+    pub(super) fn describe(&self) -> String {
+        let via = self.client.http.via(&self.client.base);
+        format!("{}{}", self.name, transport::through(via.as_ref().map(|via| &via.0)))
     }
 
     pub(super) fn of(client: Client) -> Self {

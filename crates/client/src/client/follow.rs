@@ -284,6 +284,10 @@ impl Follow {
         };
         let client = self.client_of(&node);
         let opened = timeout(MAX_SILENCE, self.open(&client, &node.name)).await;
+        if opened.is_err() && self.rotation.count == 1 && node.is_looking_up() {
+            // The name server is slow, and there is no other node to try.
+            return Ok(None);
+        }
         opened.map_err(|_elapsed| self.no_response())??;
         let connection = self.connection.insert(Connection::new());
         connection.note_contact(client.cut_off().filter(|_| self.watch.is_some()));
@@ -326,7 +330,7 @@ impl Follow {
     }
 
     fn no_response(&self) -> ClientError {
-        let name = self.rotation.current.as_ref().map_or("the node", |node| &node.name);
+        let name = self.rotation.current.as_ref().map_or("the node".to_owned(), Endpoint::describe);
         retry::unavailable(format!("{name} does not respond"))
     }
 }

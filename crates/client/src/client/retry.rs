@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use kvs_types::causes::with_causes;
+use kvs_types::causes::{root_cause, with_causes};
 use reqwest::{
-    Method, Request, Url,
+    Method, Request,
     header::{IF_MATCH, IF_NONE_MATCH},
 };
 use uuid::Uuid;
 
+use super::Client;
+use crate::transport::TlsFault;
 use crate::{BatchItem, BatchRequest, ClientError, ErrorCode, Problem, SESSION_INVALID};
 
 /// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
@@ -72,8 +74,7 @@ impl ClientError {
     /// Whether waiting or another node can help.
     pub fn class(&self) -> ErrorClass {
         match (self, self.status(), self.code()) {
-            // The HTTP client has no type for this error.
-            (Self::Connect { .. }, ..) if with_causes(self).contains("certificate") => {
+            (Self::Connect { source, .. }, ..) if is_about_certificate(source) => {
                 ErrorClass::NodeFault
             }
             (.., Some(ErrorCode::SessionInvalid)) => ErrorClass::OtherStore,
@@ -89,6 +90,14 @@ impl ClientError {
             | (.., Some(ErrorCode::TooSlow | ErrorCode::BodyBrokeOff)) => ErrorClass::Unavailable,
             _ => ErrorClass::Refused,
         }
+    }
+}
+
+fn is_about_certificate(error: &reqwest::Error) -> bool {
+    match TlsFault::of(error) {
+        Some(fault) => fault.is_refusal() || matches!(fault, TlsFault::Certificate(_)),
+        // The HTTP client of an application may use another library for TLS.
+        None => root_cause(error).contains("certificate"),
     }
 }
 
@@ -117,10 +126,18 @@ pub(super) fn backoff(failures: usize, servers: usize, class: ErrorClass) -> Opt
 
 pub(super) async fn within<T>(
     limit: Duration,
-    node: &Url,
+    node: &Client,
     step: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
-    let silent = |_elapsed| ClientError::unexpected(node.clone(), TIMED_OUT, "timed out");
+    let silent = |_elapsed| {
+        let Client { http, base, .. } = node;
+        let detail = if http.is_looking_up(base) {
+            "timed out in the lookup of a name"
+        } else {
+            "timed out"
+        };
+        ClientError::unexpected(base.clone(), TIMED_OUT, detail).through(http.via(base).as_ref())
+    };
     tokio::time::timeout(limit, step).await.map_err(silent)?
 }
 

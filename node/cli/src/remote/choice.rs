@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kvs_client::{Client, Endpoint, Readiness};
 use kvs_system::config::Environment;
 use tokio::time::timeout;
@@ -80,6 +81,17 @@ impl Remote {
         if nodes.len() == 1 {
             return None;
         }
-        Endpoint::fittest(nodes, &self.saved_session(environment).text()).await
+        let session = self.saved_session(environment).text();
+        let mut fittest = Endpoint::fittest(nodes, &session).await;
+        // The name server may be slow, rather than the nodes.
+        let mut lookups: FuturesUnordered<_> = nodes.iter().map(Endpoint::finish_lookup).collect();
+        while fittest.is_some_and(|(readiness, _)| readiness >= Readiness::Silent)
+            && let Some(has_waited) = lookups.next().await
+        {
+            if has_waited {
+                fittest = Endpoint::fittest(nodes, &session).await;
+            }
+        }
+        fittest
     }
 }

@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use kvs_client::transport::{Identity, Tls, Trust};
 use kvs_client::{Secret, Setting, SettingsError};
 use kvs_system::config::Environment;
-use reqwest::{Certificate, Identity, Url};
+use reqwest::Url;
 
 use super::{Address, Remote, UNIX};
 use crate::failure::Failure;
@@ -22,17 +23,8 @@ pub(super) struct Sources {
     secret: OnceLock<Option<Secret>>,
     servers: Lazy<Vec<Url>>,
     token: Lazy<String>,
-    authorities: Lazy<Vec<Certificate>>,
+    authorities: Lazy<Trust>,
     identity: Lazy<Identity>,
-}
-
-/// What connections with TLS use.
-#[derive(Debug, Default)]
-pub(crate) struct Certificates {
-    pub(super) authorities: Option<Vec<Certificate>>,
-    /// Whether the authorities of the system are trusted beside these.
-    pub(super) trusts_system: bool,
-    pub(super) identity: Option<Identity>,
 }
 
 /// Where CA certificates in PEM are.
@@ -88,15 +80,15 @@ impl Remote {
         self.sources.token.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.advice()
     }
 
-    pub(super) fn certificates(&self, environment: &Environment) -> Result<Certificates, Failure> {
+    pub(super) fn tls(&self, environment: &Environment) -> Result<Tls, Failure> {
         let (file, secret) = (self.ca_file(environment), self.secret(environment));
+        let trust = current(&self.sources.authorities, || Setting::authorities(file, secret))?;
+        let trust = trust.unwrap_or_default();
+        // A server that is named apart from the Secret may have a public certificate.
+        let trusts_system = file.is_none() && self.server(environment).is_some();
         let cert = self.cert_file(environment);
-        Ok(Certificates {
-            authorities: current(&self.sources.authorities, || Setting::authorities(file, secret))?,
-            // A server that is named apart from the Secret may have a public certificate.
-            trusts_system: file.is_none() && self.server(environment).is_some(),
-            identity: current(&self.sources.identity, || Setting::identity(cert))?,
-        })
+        let identity = current(&self.sources.identity, || Setting::identity(cert))?;
+        Ok(Tls::new(if trusts_system { trust.with_system() } else { trust }, identity))
     }
 
     /// The Secret, unless the command is for a node of this machine. Such a node comes first, since the commands that

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kvs_client::http_client;
+use kvs_client::transport::{Tls, TlsFault, Trust};
 use kvs_core::causes::root_cause;
 use kvs_system::text;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
@@ -147,26 +147,19 @@ impl Fetcher {
 
     /// Creates a client for one request, since the files may have changed. There are few requests.
     async fn client(&self, url: &Url) -> Result<Client, FetchError> {
-        let mut authorities = None;
-        if let Some(path) = &self.ca_file {
-            let refused = |reason: String| FetchError::File { path: path.clone(), reason };
-            let pem = kvs_system::text::pem(&read(path).await?);
-            let found = reqwest::Certificate::from_pem_bundle(pem.as_bytes());
-            authorities = Some(found.map_err(|error| refused(error.to_string()))?);
+        let mut trust = Trust::default();
+        if let Some(path) = self.ca_file.as_ref().filter(|_| url.scheme() == "https") {
+            let refused =
+                |error| FetchError::File { path: path.clone(), reason: format!("it {error}") };
+            trust = Trust::from_pem(&text::pem(&read(path).await?)).map_err(refused)?;
         }
-        let builder = || {
-            let builder = Client::builder()
-                .timeout(TIMEOUT)
-                .no_proxy()
-                .referer(false)
-                .redirect(redirect::Policy::none())
-                .https_only(url.scheme() == "https");
-            match &authorities {
-                Some(authorities) => builder.tls_certs_only(authorities.clone()),
-                None => builder,
-            }
-        };
-        http_client(url.as_str(), builder).map_err(|error| failed(url, &error))
+        let builder = Client::builder()
+            .timeout(TIMEOUT)
+            .no_proxy()
+            .referer(false)
+            .redirect(redirect::Policy::none())
+            .https_only(url.scheme() == "https");
+        Tls::from(trust).client(builder).map_err(|error| failed(url, &error))
     }
 }
 
@@ -207,7 +200,11 @@ pub(super) async fn read(path: &Path) -> Result<Vec<u8>, FetchError> {
     read.map_err(|error| FetchError::File { path: path.to_owned(), reason: error.to_string() })
 }
 
-fn failed(url: &Url, error: &reqwest::Error) -> FetchError {
-    // The innermost cause says more than that a request failed.
-    FetchError::Failed { url: url.to_string(), reason: root_cause(error) }
+fn failed(url: &Url, error: &(dyn std::error::Error + 'static)) -> FetchError {
+    let reason = match TlsFault::of(error) {
+        Some(fault) => format!("{fault}; {}", fault.remedy("the issuer's ca_file")),
+        // The innermost cause says more than that a request failed.
+        None => root_cause(error),
+    };
+    FetchError::Failed { url: url.to_string(), reason }
 }

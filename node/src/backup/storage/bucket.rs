@@ -76,7 +76,7 @@ impl Bucket {
             .with_endpoint(endpoint)
             // Both addresses were checked: plain HTTP is only allowed within this machine.
             .with_allow_http(true)
-            .with_http_connector(Connector(origins))
+            .with_http_connector(Connector::new(origins, variables.ca_bundle.as_deref()))
             .with_retry(retry::of_request());
         if !variables.no_checksums {
             // Buckets with Object Lock refuse uploads without a checksum. Requests are signed with the same hash.

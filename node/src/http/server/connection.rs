@@ -18,7 +18,7 @@ use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use kvs_config::Settings;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
@@ -98,7 +98,7 @@ impl Connections {
         let connection = self.connection(Requests::new(app, unread));
         match self.tls.clone() {
             None => self.spawn(serve(stream, connection)),
-            Some(tls) => self.spawn(serve_tls(tls, stream, connection)),
+            Some(tls) => self.spawn(serve_tls(tls, stream, address, connection)),
         }
     }
 
@@ -142,12 +142,26 @@ fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
 }
 
 /// Serves a connection with TLS. Closes it if the handshake fails or takes too long.
-async fn serve_tls(tls: Tls, stream: Socket<TcpStream>, mut connection: Connection) {
+async fn serve_tls(
+    tls: Tls,
+    stream: Socket<TcpStream>,
+    address: IpAddr,
+    mut connection: Connection,
+) {
     // Subscribed before the handshake, so that no change is missed.
     let mut changes = tls.changes();
-    let accepting = tls.acceptor().accept(stream);
+    let accepting = tls.acceptor().accept(stream).into_fallible();
     let accepting = tokio::time::timeout(connection.timeouts.request, accepting);
-    let Ok(Ok(stream)) = accepting.await else { return };
+    let stream = match accepting.await {
+        Ok(Ok(stream)) => stream,
+        Ok(Err((error, mut stream))) => {
+            tls.refusals.log(&error, address);
+            // The client may be sending its request, and a reset would discard the alert that tells it the reason.
+            let _closed = connection.shutdown.run_until_cancelled(stream.shutdown()).await;
+            return;
+        }
+        Err(_elapsed) => return,
+    };
     let certificate = client_certificate(&tls, &stream);
     let has_certificate = certificate.is_some();
     connection.requests = connection.requests.with_certificate(certificate);

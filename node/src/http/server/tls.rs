@@ -2,6 +2,7 @@
 
 mod client;
 mod files;
+mod refusals;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub use self::files::TlsError;
+use self::refusals::Refusals;
 use crate::node::loaded::{FileSet, Loaded};
 use crate::node::{Node, expiry};
 use crate::storage::caller::Certificate;
@@ -28,6 +30,7 @@ pub struct Tls {
     loaded: Arc<Mutex<Loaded>>,
     /// The files as they were before the first load. They may change while the store is being opened.
     first_state: Arc<files::FileState>,
+    pub(super) refusals: Arc<Refusals>,
 }
 
 impl Tls {
@@ -38,7 +41,7 @@ impl Tls {
         let current = Arc::new(watch::Sender::new(Arc::new(config)));
         let files = Arc::new(Mutex::new(settings.clone()));
         let loaded = Arc::new(Mutex::new(Loaded::with(expiry::of_tls(settings))));
-        Ok(Some(Self { files, current, loaded, first_state }))
+        Ok(Some(Self { files, current, loaded, first_state, refusals: Arc::default() }))
     }
 
     /// The acceptor for new connections.

@@ -1,8 +1,10 @@
 //! The requests of an edge to its hub: addresses, the token, the session, and what each failure means.
 
-use std::path::Path;
+mod advice;
+
 use std::time::{Duration, Instant};
 
+use kvs_client::transport::{Proxies, Tls, Transport, Trust};
 use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
@@ -10,9 +12,10 @@ use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{LoggedIn, Login, Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
 use kvs_system::time::monotonic;
-use reqwest::{Certificate, Method};
+use reqwest::Method;
 use tokio_util::task::AbortOnDropHandle;
 
+use self::advice::Adviser;
 use crate::database::edges::OwnMirror;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +29,7 @@ type Answer = Result<Response, Fault>;
 
 pub struct HubConnection {
     invitation: Invitation,
-    http: reqwest::Client,
+    http: Transport,
     /// The index of the address in use.
     address: usize,
     next_search: Instant,
@@ -51,7 +54,7 @@ impl HubConnection {
     pub fn new(invitation: &Invitation, saved: &OwnMirror) -> Result<Self, Fault> {
         let (http, address) =
             (http(invitation, READ_TIMEOUT)?, rand::random_range(..invitation.hub.len()));
-        let session = Client::with_http(&invitation.hub[address], None, http.clone())
+        let session = Client::with_transport(&invitation.hub[address], None, http.clone())
             .map_err(|error| fault(&error))?;
         session.join_session(saved.session.as_deref().unwrap_or_default());
         let renewed_token = renewed_token(invitation, saved);
@@ -148,19 +151,19 @@ impl HubConnection {
             enrolment: enrolment.clone(),
         };
         let sending = async {
-            let client = Client::with_http(&hub[self.address], None, self.http.clone())?;
+            let client = Client::with_transport(&hub[self.address], None, self.http.clone())?;
             client.call_route(Method::POST, "api/mirror/login", &login).await
         };
         // Another node of the hub may know the secret already.
-        let LoggedIn { token } =
-            sending.await.map_err(|error| Fault::Unavailable(fault(&error).to_string()))?;
+        let unavailable = |error| Fault::Unavailable(self.adviser().fault(&error).to_string());
+        let LoggedIn { token } = sending.await.map_err(unavailable)?;
         self.renewed_token = token;
         Ok(())
     }
 
     async fn send_in_time(&self, request: Request) -> Answer {
         match time_limit(&request) {
-            None => send(self.client(self.http.clone())?, request).await,
+            None => send(self.client(self.http.clone())?, request, self.adviser()).await,
             Some(limit) => {
                 // The hub is silent while a large push is on its way.
                 let http = if limit > READ_TIMEOUT {
@@ -169,8 +172,8 @@ impl HubConnection {
                     self.http.clone()
                 };
                 let late = format!("the hub did not answer within {} seconds", limit.as_secs());
-                let sending = tokio::time::timeout(limit, send(self.client(http)?, request));
-                sending.await.unwrap_or(Err(Fault::Unavailable(late)))
+                let sending = send(self.client(http)?, request, self.adviser());
+                tokio::time::timeout(limit, sending).await.unwrap_or(Err(Fault::Unavailable(late)))
             }
         }
     }
@@ -181,8 +184,9 @@ impl HubConnection {
             Some(waiting) if waiting.0 == request => waiting,
             _ => {
                 let (client, sent) = (self.client(self.http.clone()), request.clone());
-                let sending =
-                    tokio::runtime::Handle::current().spawn(async { send(client?, sent).await });
+                let adviser = self.adviser();
+                let sending = async { send(client?, sent, adviser).await };
+                let sending = tokio::runtime::Handle::current().spawn(sending);
                 (request, AbortOnDropHandle::new(sending))
             }
         };
@@ -194,11 +198,6 @@ impl HubConnection {
     fn finish(&mut self, mut answer: Answer) -> Answer {
         if let Err(Fault::TokenRefused(cause)) = answer {
             answer = Err(Fault::Unavailable(cause));
-        }
-        if let Err(Fault::Unavailable(cause)) = &mut answer
-            && let Some(advice) = advice(cause, &self.invitation, self.is_on_trial)
-        {
-            *cause = format!("{cause}; {advice}");
         }
         self.is_disconnected = matches!(answer, Err(Fault::Unavailable(_)));
         match &answer {
@@ -217,6 +216,10 @@ impl HubConnection {
         if self.session.take_lost_members().is_some() { Err(Fault::WritesLost) } else { answer }
     }
 
+    fn adviser(&self) -> Adviser {
+        Adviser::new(&self.invitation, self.is_on_trial)
+    }
+
     /// With new connections, which a load balancer may give to another node.
     fn change_node(&mut self) -> Result<(), Fault> {
         self.address = (self.address + 1) % self.invitation.hub.len();
@@ -225,7 +228,7 @@ impl HubConnection {
         Ok(())
     }
 
-    fn client(&self, http: reqwest::Client) -> Result<Client, Fault> {
+    fn client(&self, http: Transport) -> Result<Client, Fault> {
         let token = match &self.invitation.token_file {
             Some(path) => Some(kvs_system::text::read(path).map_err(|error| {
                 Fault::Unavailable(format!("cannot read the token in {}: {error}", path.display()))
@@ -235,7 +238,7 @@ impl HubConnection {
         let token = token
             .ok_or_else(|| Fault::TokenRefused("this device has not enrolled yet".to_owned()))?;
         let client =
-            Client::with_http(&self.invitation.hub[self.address], Some(token.trim()), http);
+            Client::with_transport(&self.invitation.hub[self.address], Some(token.trim()), http);
         Ok(client
             .map_err(|error| fault(&error))?
             .with_session_of(&self.session)
@@ -255,32 +258,24 @@ fn time_limit(request: &Request) -> Option<Duration> {
     Some(ANSWER_TIMEOUT + transfer_time(bytes as u64))
 }
 
-async fn send(client: Client, request: Request) -> Answer {
-    client.call_route(Method::POST, "api/mirror", &request).await.map_err(|error| fault(&error))
+async fn send(client: Client, request: Request, adviser: Adviser) -> Answer {
+    let answer = client.call_route(Method::POST, "api/mirror", &request).await;
+    answer.map_err(|error| adviser.fault(&error))
 }
 
-fn http(invitation: &Invitation, read_timeout: Duration) -> Result<reqwest::Client, Fault> {
-    let authorities = invitation
-        .ca
-        .as_ref()
-        .map(|pem| Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default());
-    if authorities.as_ref().is_some_and(Vec::is_empty) {
-        return Err(Fault::Unavailable(
-            "the authority of the hub has no certificate in PEM".to_owned(),
-        ));
-    }
-    let builder = || {
-        let http = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(read_timeout)
-            // Probes would add a third to the traffic of an idle edge.
-            .tcp_keepalive(None)
-            .tcp_keepalive_interval(None)
-            .tcp_keepalive_retries(None)
-            .redirect(reqwest::redirect::Policy::none());
-        authorities.iter().cloned().fold(http, reqwest::ClientBuilder::tls_certs_only)
-    };
-    kvs_client::http_client(&invitation.hub[0], builder)
+fn http(invitation: &Invitation, read_timeout: Duration) -> Result<Transport, Fault> {
+    let trust = invitation.ca.as_deref().map(Trust::from_pem).transpose();
+    let trust =
+        trust.map_err(|error| Fault::Unavailable(format!("the authority of the hub {error}")))?;
+    let builder = reqwest::Client::builder()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(read_timeout)
+        // Probes would add a third to the traffic of an idle edge.
+        .tcp_keepalive(None)
+        .tcp_keepalive_interval(None)
+        .tcp_keepalive_retries(None)
+        .redirect(reqwest::redirect::Policy::none());
+    Transport::new(builder, &Tls::from(trust.unwrap_or_default()), Proxies::from_env())
         .map_err(|error| Fault::Unavailable(with_root_cause(&error)))
 }
 
@@ -320,44 +315,5 @@ fn fault(error: &ClientError) -> Fault {
         (_, ErrorCode::HubBusy) => Fault::Busy,
         (403 | 409 | 413 | 422 | 500 | 507, _) | (_, ErrorCode::NotCopied) => Fault::Refused(text),
         _ => Fault::Unavailable(text),
-    }
-}
-
-/// What a person can do about a failed connection. The causes are texts of rustls and hyper.
-fn advice(cause: &str, invitation: &Invitation, is_on_trial: bool) -> Option<String> {
-    let change = |what: &str, file: Option<&Path>, option: &str| match file {
-        Some(file) => format!("put {what} into {} at the edge", file.display()),
-        None if is_on_trial => format!("give it {what}, with `kvs edge update {option}`"),
-        None => {
-            format!("give the edge a new invitation, with {what} in `kvs edge invite {option}`")
-        }
-    };
-    let address = |what| change(what, invitation.url_file.as_deref(), "--hub");
-    let has = |texts: &[&str]| texts.iter().any(|text| cause.contains(text));
-    // A renewed authority often has the name of the old one, and then only the signature is wrong.
-    if has(&["UnknownIssuer", "BadSignature"]) {
-        let what = "the authority of the hub's present certificate";
-        Some(change(what, invitation.ca_file.as_deref(), "--hub-ca"))
-    } else if has(&["certificate not valid for name", "NotValidForName"]) {
-        let other = address("an address that it has");
-        Some(format!("add this name to the hub's certificate, or {other}"))
-    } else if has(&["certificate expired", "certificate not valid yet"]) {
-        Some("check the clock of the edge, and renew the hub's certificate".to_owned())
-    } else if has(&["invalid HTTP version"]) {
-        Some(format!("if the hub uses TLS, {}", address("its address with https://")))
-    } else if has(&["InvalidContentType"]) {
-        Some(format!("if the hub does not use TLS, {}", address("its address with http://")))
-    } else if has(&["cannot connect"]) {
-        let own =
-            if invitation.hub[0].starts_with("https:") { "HTTPS_PROXY" } else { "HTTP_PROXY" };
-        let mut names =
-            [own, "ALL_PROXY"].into_iter().flat_map(|name| [name.to_owned(), name.to_lowercase()]);
-        let set =
-            names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))?;
-        Some(format!(
-            "also check the proxy in {set}, which the edge uses unless NO_PROXY names the hub"
-        ))
-    } else {
-        None
     }
 }

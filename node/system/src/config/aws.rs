@@ -13,6 +13,8 @@ pub struct AwsVariables {
     pub region: Option<String>,
     /// Whether `AWS_REQUEST_CHECKSUM_CALCULATION` is `when_required`: uploads then have no checksum.
     pub no_checksums: bool,
+    /// `AWS_CA_BUNDLE`.
+    pub ca_bundle: Option<PathBuf>,
     /// `AWS_ACCESS_KEY_ID`.
     pub access_key_id: Option<String>,
     /// `AWS_SECRET_ACCESS_KEY`.
@@ -56,6 +58,7 @@ impl AwsVariables {
             endpoint: named("AWS_ENDPOINT_URL_S3").or_else(|| named("AWS_ENDPOINT_URL")),
             region: named("AWS_REGION").or_else(|| named("AWS_DEFAULT_REGION")),
             no_checksums: is("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required"),
+            ca_bundle: named("AWS_CA_BUNDLE").map(PathBuf::from),
             access_key_id: named("AWS_ACCESS_KEY_ID"),
             secret_access_key: named("AWS_SECRET_ACCESS_KEY"),
             session_token: named("AWS_SESSION_TOKEN"),

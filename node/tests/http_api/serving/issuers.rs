@@ -6,12 +6,13 @@ use std::path::Path;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use kvs_client::transport::{Tls, Trust};
 use kvs_config::OidcIssuer;
 use serde_json::json;
 use tempfile::TempDir;
 
 use super::served::{NOW, Served, serve_with};
-use super::tls::certify;
+use super::tls::{certify, certify_as_authority};
 
 /// An issuer with its signing key.
 struct Issuer {
@@ -23,13 +24,12 @@ struct Issuer {
 impl Issuer {
     async fn start() -> Self {
         let (dir, key) = (tempfile::tempdir().unwrap(), Ed25519KeyPair::generate().unwrap());
-        let served = serve_with(|settings| settings.tls = certify(dir.path())).await;
+        let served = serve_with(|settings| settings.tls = certify_as_authority(dir.path())).await;
         let issuer = Self { served, key, dir };
         let x = BASE64.encode(issuer.key.public_key().as_ref());
         let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "kid": "one", "x": x }] });
-        let trusting = fs::read(issuer.certificate()).unwrap();
-        let trusting = reqwest::Certificate::from_pem(&trusting).unwrap();
-        let http = reqwest::Client::builder().tls_certs_only([trusting]).build().unwrap();
+        let trust = Trust::from_pem(&fs::read_to_string(issuer.certificate()).unwrap()).unwrap();
+        let http = Tls::from(trust).client(reqwest::Client::builder()).unwrap();
         let put = http.put(issuer.url("/kv/keys")).body(keys.to_string()).send().await.unwrap();
         assert_eq!(put.status(), 201);
         issuer

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_client::Client;
 use kvs_node::http::server::{Tls, TlsError};
-use rcgen::{CertifiedKey, generate_simple_self_signed};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -16,8 +16,20 @@ use super::served::{Served, serve_with};
 
 /// Writes a self-signed certificate for `localhost`.
 pub(crate) fn certify(dir: &Path) -> kvs_config::Tls {
+    certify_as(dir, IsCa::NoCa)
+}
+
+/// As `openssl req -x509` does, which marks the certificate as an authority.
+pub(crate) fn certify_as_authority(dir: &Path) -> kvs_config::Tls {
+    certify_as(dir, IsCa::Ca(BasicConstraints::Unconstrained))
+}
+
+fn certify_as(dir: &Path, is_ca: IsCa) -> kvs_config::Tls {
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
-    let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
+    let (mut params, signing_key) =
+        (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
+    params.is_ca = is_ca;
+    let cert = params.self_signed(&signing_key).unwrap();
     let (cert_file, key_file) = (dir.join("cert.pem"), dir.join("key.pem"));
     fs::write(&cert_file, pem("CERTIFICATE", cert.der())).unwrap();
     fs::write(&key_file, pem("PRIVATE KEY", signing_key.serialized_der())).unwrap();

@@ -21,7 +21,7 @@ pub(super) struct Rotation {
     /// The node of the present connection, or of the next one if that is decided.
     pub(super) current: Option<Endpoint>,
     /// How many nodes the source listed last.
-    count: usize,
+    pub(super) count: usize,
     /// Nodes that are not tried again before all others have failed too.
     failed: BTreeMap<String, ErrorClass>,
     /// Nodes that do not know the session.

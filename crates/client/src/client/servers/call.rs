@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{FIRST_PATIENCE, SECOND, Servers, redirect};
 use crate::client::retry::{self, Effect, within};
-use crate::client::{Client, failure, read_body, seconds, watch::EVENT_STREAM};
+use crate::client::{Client, failure, read_body, seconds, via, watch::EVENT_STREAM};
 use crate::{ClientError, ErrorClass};
 
 pub(super) struct Call<'a> {
@@ -152,7 +152,7 @@ impl<'a> Call<'a> {
                 (self.servers.at(node, self.client), self.patience.min(self.left()));
             let probe = client.execute(Request::new(Method::GET, client.route("livez")));
             let probe = async { self.receive(node, probe.await?).await };
-            match within(limit, &client.base, probe).await {
+            match within(limit, &client, probe).await {
                 Err(error) if error.class() != ErrorClass::Refused => return Err(error),
                 // A proxy may refuse this route, which shows nothing.
                 _ => {}
@@ -181,7 +181,7 @@ impl<'a> Call<'a> {
         let request = redirect(self.request.try_clone().ok_or_else(no_copy)?, self.client, &client);
         let exchange =
             async { self.receive(node, client.execute_in_session(request).await?).await };
-        within(limit, &client.base, exchange).await
+        within(limit, &client, exchange).await
     }
 
     /// Reads the body, so that a failure in it leads to a retry too.
@@ -196,7 +196,10 @@ impl<'a> Call<'a> {
         if self.request.headers().get(ACCEPT).is_some_and(|kind| kind == EVENT_STREAM) {
             return Ok(response);
         }
-        let head = http::Response::builder().status(status).url(response.url().clone());
+        let mut head = http::Response::builder().status(status).url(response.url().clone());
+        if let Some(via) = via(&response) {
+            head = head.extension(via);
+        }
         let headers = response.headers().clone();
         let mut complete = head.body(read_body(response).await?).unwrap_or_default();
         *complete.headers_mut() = headers;

@@ -1,20 +1,21 @@
 //! Turns the settings of a client into its endpoints, and again whenever a file has changed.
 
-use reqwest::{Certificate, Identity, Url};
+use reqwest::Url;
 
 use super::{Secret, Setting, Settings, SettingsError, parse_urls, variable};
 use crate::client::servers::FIRST_PATIENCE;
-use crate::client::{Client, http_builder, http_client, invalid_base};
+use crate::client::{Client, http_builder, invalid_base};
+use crate::transport::{Identity, Proxies, Tls, Transport, Trust};
 use crate::{ClientError, Endpoint};
 
 #[derive(Debug)]
 pub(in crate::client) struct Connector {
     servers: Setting<Vec<Url>>,
     token: Setting<String>,
-    authorities: Setting<Vec<Certificate>>,
+    authorities: Setting<Trust>,
     identity: Setting<Identity>,
     /// `None` after a change that needs new connections. Requests and streams that are under way keep theirs.
-    http: Option<reqwest::Client>,
+    http: Option<Transport>,
 }
 
 impl Connector {
@@ -65,25 +66,18 @@ impl Connector {
         self.http = Some(http.clone());
         let token = self.token.value().map(String::as_str);
         let endpoint = |url: &Url| {
-            let client = Client::with_http(url.as_str(), token, http.clone())?;
+            let client = Client::with_transport(url.as_str(), token, http.clone())?;
             Ok(Endpoint::of(client.with_token_advice(self.token.advice())))
         };
         urls.iter().map(endpoint).collect()
     }
 
-    fn new_http(&self, urls: &[Url]) -> Result<reqwest::Client, ClientError> {
-        let mut hosts = urls.iter().filter_map(Url::host_str);
-        let is_local =
-            hosts.all(|host| matches!(host, "localhost" | "[::1]") || host.starts_with("127."));
-        let (identity, authorities) = (self.identity.value(), self.authorities.value());
-        let builder = || {
-            // With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
-            let http = http_builder().http1_only().connect_timeout(FIRST_PATIENCE);
-            let http = if is_local { http.no_proxy() } else { http };
-            let http = identity.into_iter().cloned().fold(http, reqwest::ClientBuilder::identity);
-            authorities.into_iter().cloned().fold(http, reqwest::ClientBuilder::tls_certs_only)
-        };
-        let url = urls[0].as_str();
-        http_client(url, builder).map_err(|error| invalid_base(url, error.to_string()))
+    fn new_http(&self, urls: &[Url]) -> Result<Transport, ClientError> {
+        let trust = self.authorities.value().cloned().unwrap_or_default();
+        // With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
+        let tls = Tls::new(trust, self.identity.value().cloned()).http1_only();
+        let builder = http_builder().http1_only().connect_timeout(FIRST_PATIENCE);
+        Transport::new(builder, &tls, Proxies::from_env())
+            .map_err(|error| invalid_base(urls[0].as_str(), error.to_string()))
     }
 }

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use reqwest::{Certificate, Identity, Url};
+use reqwest::Url;
 
 use super::secret::{self, Entry, Secret};
 use super::{EMPTY, SettingsError, parse_urls};
+use crate::transport::{Identity, Trust};
 
 /// Returns the value of a text, or what is wrong with it.
 type Parse<T> = fn(&str) -> Result<T, String>;
@@ -43,7 +44,7 @@ impl Setting<String> {
     }
 }
 
-impl Setting<Vec<Certificate>> {
+impl Setting<Trust> {
     /// The certificate authorities in a PEM file, or else in the Secret.
     pub fn authorities(
         file: Option<&Path>,
@@ -173,21 +174,10 @@ fn parse_token(text: &str) -> Result<String, String> {
     }
 }
 
-fn parse_authorities(text: &str) -> Result<Vec<Certificate>, String> {
-    let found = Certificate::from_pem_bundle(text.as_bytes()).unwrap_or_default();
-    // Only building an HTTP client decodes the certificates.
-    let is_valid = !found.is_empty()
-        && reqwest::Client::builder().tls_certs_only(found.clone()).build().is_ok();
-    is_valid
-        .then_some(found)
-        .ok_or_else(|| "has no certificate in PEM, or a damaged one".to_owned())
+fn parse_authorities(text: &str) -> Result<Trust, String> {
+    Trust::from_pem(text).map_err(|error| error.to_string())
 }
 
 fn parse_identity(text: &str) -> Result<Identity, String> {
-    // Only building an HTTP client compares the key with the certificate.
-    let is_valid = |identity: &Identity| {
-        reqwest::Client::builder().tls_certs_only([]).identity(identity.clone()).build().is_ok()
-    };
-    let identity = Identity::from_pem(text.as_bytes()).ok().filter(is_valid);
-    identity.ok_or_else(|| "needs a certificate and its key in PEM".to_owned())
+    Identity::from_pem(text).map_err(|error| error.to_string())
 }

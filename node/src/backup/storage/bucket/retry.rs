@@ -9,6 +9,8 @@ use std::time::Duration;
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::{Error, RetryConfig};
 
+use super::transport::TransportError;
+
 /// Total time that a transfer waits for a busy or unreachable server.
 const MAX_WAIT: Duration = Duration::from_hours(1);
 /// The first and the longest pause between attempts. Each is twice as long as the one before.
@@ -61,8 +63,12 @@ async fn repeat<T, F: Future<Output = Result<T, Error>>>(
 
 /// Whether another attempt may succeed. The transport reports such errors, but no refusals.
 fn is_transient(error: &Error, phase: Phase) -> bool {
-    let mut causes = successors(error.source(), |error| (*error).source());
-    let transport = causes.find_map(|cause| cause.downcast_ref::<HttpError>());
+    let causes = || successors(error.source(), |error| (*error).source());
+    // A server that has worked may have a wrong certificate only for a while.
+    if causes().any(|cause| matches!(cause.downcast_ref(), Some(TransportError::Tls { .. }))) {
+        return phase == Phase::Transfer;
+    }
+    let transport = causes().find_map(|cause| cause.downcast_ref::<HttpError>());
     match transport.map(HttpError::kind) {
         None | Some(HttpErrorKind::Unknown | HttpErrorKind::Decode) => false,
         Some(HttpErrorKind::Connect) => phase == Phase::Transfer,
@@ -74,6 +80,8 @@ fn is_transient(error: &Error, phase: Phase) -> bool {
 mod tests {
     use std::iter::repeat_n;
     use std::sync::atomic::{AtomicU32, Ordering};
+
+    use kvs_client::transport::TlsFault;
 
     use super::*;
 
@@ -126,5 +134,14 @@ mod tests {
         let unreachable = || interrupted(HttpErrorKind::Connect);
         assert_eq!(attempts(Phase::Start, 1, unreachable).await, (1, false));
         assert_eq!(attempts(Phase::Transfer, 1, unreachable).await, (2, true));
+    }
+
+    #[tokio::test]
+    async fn a_fault_of_tls_is_waited_for_only_during_a_transfer() {
+        let fault =
+            || TransportError::Tls { fault: TlsFault::ServerWithoutTls, remedy: String::new() };
+        let untrusted = || error(HttpError::new(HttpErrorKind::Unknown, fault()));
+        assert_eq!(attempts(Phase::Start, 1, untrusted).await, (1, false));
+        assert_eq!(attempts(Phase::Transfer, 1, untrusted).await, (2, true));
     }
 }

@@ -2,6 +2,7 @@
 //! environment are allowed. Timeouts restart whenever data is transferred.
 
 use std::fmt;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, StreamBody};
-use kvs_client::http_client;
+use kvs_client::transport::{self, Proxies, TlsFault, Trust};
+use kvs_system::text;
 use object_store::client::{
     ClientOptions, HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest,
     HttpRequestBody, HttpResponse, HttpResponseBody, HttpService,
@@ -43,43 +45,71 @@ fn origin(url: &Url) -> String {
 }
 
 /// Creates clients that only send requests to these origins.
-#[derive(Debug)]
-pub(super) struct Connector(pub(super) AllowedOrigins);
+#[derive(Clone, Debug)]
+pub(super) struct Connector {
+    origins: AllowedOrigins,
+    /// The error says why `AWS_CA_BUNDLE` cannot be used. That matters only to servers that the system does not trust.
+    trust: Result<Trust, String>,
+}
 
-impl HttpConnector for Connector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        let builder = || {
-            reqwest::Client::builder()
-                .connect_timeout(CONNECT_TIMEOUT)
-                .redirect(reqwest::redirect::Policy::none())
-                .user_agent(concat!("kvs/", env!("CARGO_PKG_VERSION")))
-                .no_proxy()
-        };
-        let secure = self.0.0.iter().find(|origin| origin.starts_with("https:"));
-        let client = http_client(secure.map_or("", String::as_str), builder);
-        let failed = |error| object_store::Error::Generic { store: "S3", source: Box::new(error) };
-        Ok(HttpClient::new(Transport { client: client.map_err(failed)?, origins: self.0.clone() }))
+impl Connector {
+    /// The authorities in `bundle` are trusted beside those of the system, since credentials may come from a public service.
+    pub(super) fn new(origins: AllowedOrigins, bundle: Option<&Path>) -> Self {
+        Self { origins, trust: bundle.map_or_else(|| Ok(Trust::default()), read_bundle) }
+    }
+
+    /// A fault of TLS needs a person, so `object_store` does not repeat the request.
+    fn explain(&self, error: reqwest::Error) -> HttpError {
+        let Some(fault) = TlsFault::of(&error) else { return broken(error) };
+        let mut remedy = fault.remedy("AWS_CA_BUNDLE, or on Kubernetes in spec.caConfigMap");
+        if let Err(reason) = &self.trust {
+            remedy.extend(["; ", reason]);
+        }
+        unsendable(TransportError::Tls { fault, remedy })
     }
 }
 
+impl HttpConnector for Connector {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        let builder = reqwest::Client::builder()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .redirect(reqwest::redirect::Policy::none())
+            .user_agent(concat!("kvs/", env!("CARGO_PKG_VERSION")));
+        let tls = self.trust.clone().unwrap_or_default().into();
+        let client = transport::Transport::new(builder, &tls, Proxies::default());
+        let failed = |error| object_store::Error::Generic { store: "S3", source: Box::new(error) };
+        Ok(HttpClient::new(Transport { client: client.map_err(failed)?, connector: self.clone() }))
+    }
+}
+
+fn read_bundle(path: &Path) -> Result<Trust, String> {
+    let unusable = |fault: String| format!("the file {} in AWS_CA_BUNDLE {fault}", path.display());
+    let bytes =
+        std::fs::read(path).map_err(|error| unusable(format!("cannot be read: {error}")))?;
+    let trust = Trust::from_pem(&text::pem(&bytes)).map_err(|error| unusable(error.to_string()))?;
+    Ok(trust.with_system())
+}
+
 struct Transport {
-    client: reqwest::Client,
-    origins: AllowedOrigins,
+    client: transport::Transport,
+    connector: Connector,
 }
 
 impl fmt::Debug for Transport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Transport({:?})", self.origins)
+        write!(f, "Transport({:?})", self.connector.origins)
     }
 }
 
 /// Why a request got no response.
 #[derive(Debug, Error)]
-enum TransportError {
+pub(super) enum TransportError {
     #[error("{0} is named neither by the settings nor by the environment")]
     NotNamed(String),
     #[error("nothing was sent or received for {} s", .0.as_secs())]
     Timeout(Duration),
+    #[error("{fault}; {remedy}")]
+    Tls { fault: TlsFault, remedy: String },
 }
 
 #[async_trait]
@@ -87,7 +117,7 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (parts, body) = request.into_parts();
         let url: Url = parts.uri.to_string().parse().map_err(unsendable)?;
-        if !self.origins.0.contains(&origin(&url)) {
+        if !self.connector.origins.0.contains(&origin(&url)) {
             return Err(unsendable(TransportError::NotNamed(origin(&url))));
         }
         let timeout = if body.content_length() > 0 { UPLOAD_TIMEOUT } else { TIMEOUT };
@@ -96,8 +126,9 @@ impl HttpService for Transport {
         *request.headers_mut() = parts.headers;
         *request.body_mut() = Some(observed(body, sent.clone()));
         let idle = || tokio::time::sleep(timeout);
-        let response = unless_idle(idle, &sent, self.client.execute(request)).await;
-        let response = response.ok_or_else(|| timed_out(timeout))?.map_err(broken)?;
+        let response = unless_idle(idle, &sent, self.client.send(request)).await;
+        let response = response.ok_or_else(|| timed_out(timeout))?;
+        let response = response.map_err(|error| self.connector.explain(error))?;
         let response: http::Response<reqwest::Body> = response.into();
         let (head, body) = response.into_parts();
         let response = HttpResponse::from_parts(head, bounded(body, timeout));
@@ -202,7 +233,8 @@ mod tests {
         let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         other.set_nonblocking(true).unwrap();
         let url = format!("http://{}/latest", other.local_addr().unwrap());
-        let connector = Connector(AllowedOrigins::of(["http://127.0.0.1:1", "https://127.0.0.1"]));
+        let origins = AllowedOrigins::of(["http://127.0.0.1:1", "https://127.0.0.1"]);
+        let connector = Connector::new(origins, None);
         let client = connector.connect(&ClientOptions::new()).unwrap();
         let request = http::Request::get(url).body(HttpRequestBody::empty()).unwrap();
         let error = client.execute(request).await.unwrap_err();

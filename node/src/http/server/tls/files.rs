@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kvs_client::transport::TlsFault;
 use kvs_system::text;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
@@ -24,8 +25,8 @@ pub enum TlsError {
         reason: String,
     },
     /// The certificate and the key do not match, or are not supported.
-    #[error("the certificate {certificate} and the key {key} cannot be used: {source}", certificate = .certificate.display(), key = .key.display())]
-    Unusable { certificate: PathBuf, key: PathBuf, source: rustls::Error },
+    #[error("the certificate {certificate} and the key {key} cannot be used: {reason}", certificate = .certificate.display(), key = .key.display())]
+    Unusable { certificate: PathBuf, key: PathBuf, reason: String },
 }
 
 /// Identifies the content of the files: modification time, inode and length of each.
@@ -51,11 +52,23 @@ pub(super) fn read(files: &kvs_config::Tls) -> Result<Option<ServerConfig>, TlsE
         None => builder.with_no_client_auth(),
         Some(ca) => builder.with_client_cert_verifier(verifier(ca, files)?),
     };
-    let unusable =
-        |source| TlsError::Unusable { certificate: certificate.clone(), key: key.clone(), source };
+    let unusable = |error| TlsError::Unusable {
+        certificate: certificate.clone(),
+        key: key.clone(),
+        reason: explain(&error),
+    };
     let mut config = builder.with_single_cert(chain, secret).map_err(unusable)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Some(config))
+}
+
+fn explain(error: &rustls::Error) -> String {
+    match TlsFault::of(error) {
+        Some(TlsFault::Certificate(fault)) => {
+            format!("the certificate {fault}; {}", fault.remedy("serverAuth"))
+        }
+        _ => error.to_string(),
+    }
 }
 
 /// Verifies client certificates. They are optional, since clients can use tokens instead.

@@ -1,0 +1,99 @@
+//! Proxies and slow name servers on the way to a node.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, UdpSocket};
+use std::process::Command;
+use std::thread;
+
+use crate::support::{Foreground, Machine, free_port, namespace, one_line, stderr, stdout};
+
+/// Sets this proxy and these exceptions, whatever those of the machine are.
+fn variables(proxy: &str, exceptions: &str) -> [(&'static str, String); 2] {
+    [("HTTP_PROXY", format!("http://ann:hunter2@{proxy}")), ("NO_PROXY", format!("a,{exceptions}"))]
+}
+
+#[test]
+fn a_proxy_that_fails_or_refuses_is_named_without_its_password() {
+    let machine = Machine::new();
+    let refusing = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxies =
+        [format!("127.0.0.1:{}", free_port()), refusing.local_addr().unwrap().to_string()];
+    let proxy = thread::spawn(move || {
+        let (mut connection, _) = refusing.accept().unwrap();
+        let lines = BufReader::new(&connection).lines().map(Result::unwrap);
+        let request: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+        connection.write_all(b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n").unwrap();
+        request
+    });
+    for proxy in proxies {
+        let mut get = machine.kvs(["get", "a", "--server", "db.test"]);
+        let failed = get.envs(variables(&proxy, "")).assert().failure();
+        one_line(&failed, [&format!("through the proxy http://{proxy}")]);
+        assert!(!stderr(&failed).contains("hunter2"));
+    }
+    let credentials = "proxy-authorization: Basic YW5uOmh1bnRlcjI=".to_owned();
+    assert!(proxy.join().unwrap().contains(&credentials));
+}
+
+#[test]
+fn loopback_and_the_exceptions_are_reached_without_the_proxy() {
+    let machine = Machine::new();
+    let url = machine.start("node");
+    let port = url.rsplit(':').next().unwrap();
+    // This address leads to 127.0.0.1, but is no loopback address.
+    let other = format!("0.0.0.0:{port}");
+    let proxy = format!("127.0.0.1:{}", free_port());
+    for (servers, exceptions, code) in [
+        (format!("db.test,{url}"), "", 0),
+        (other.clone(), "fd00::/8, 0.0.0.0/8", 0),
+        (other.clone(), &other, 0),
+        (other.clone(), "*", 0),
+        (other.clone(), "0.0.0.0:1", 3),
+    ] {
+        let mut ls = machine.kvs(["ls", "--server", &servers]);
+        ls.envs(variables(&proxy, exceptions)).assert().code(code);
+    }
+}
+
+#[test]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
+fn commands_and_edges_outlast_a_slow_name_server() {
+    namespace::run(&["--net"], |_| {
+        let machine = Machine::new();
+        assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
+        let _silent = UdpSocket::bind("127.0.0.1:53").unwrap();
+        // Each lookup of these names takes longer than any limit for a connection.
+        for (name, text) in [
+            ("resolv.conf", "nameserver 127.0.0.1\nsearch .\noptions timeout:11 attempts:1\n"),
+            ("nsswitch.conf", "hosts: dns files\n"),
+            ("hosts", "127.0.0.1 db.test down.test\n"),
+        ] {
+            let mut mount = Command::new("mount");
+            mount.arg("--bind").arg(machine.file(name, text)).arg(format!("/etc/{name}"));
+            assert!(mount.status().unwrap().success());
+        }
+        machine.file("hub.yaml", "port: 8080\ndigest_leaves: 65536\n");
+        machine.start_configured("hub");
+        let shop = machine.start("shop");
+        machine.run(["put", "app/a", "1", "--local", "hub"]);
+        let mut invite = machine.kvs(["edge", "invite", "shop", "--pull", "app", "--local", "hub"]);
+        let invited = invite.args(["--hub", "http://db.test:8080"]).assert().success();
+        machine.file("shop.edge", &stdout(&invited));
+
+        let token = "--token-file=data/root-token";
+        let mut watch = Foreground::new(machine.spawn(["watch", "--server=db.test", token]));
+        let commands = [
+            machine.spawn(["get", "app/a", "--server=db.test", token]),
+            machine.spawn(["get", "app/a", "--server=down.test:1,db.test", token]),
+            machine.spawn(["env", "app", "--once", "--server=db.test", token, "--", "true"]),
+            machine.spawn(["edge", "join", "shop.edge", "shop"]),
+        ];
+        for command in commands {
+            let output = command.wait_with_output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+        machine.wait_for(&shop, "app/a", "1");
+        machine.run(["put", "app/b", "2", "--local", "hub"]);
+        watch.line_with("app/b");
+    });
+}
