@@ -36,7 +36,7 @@ pub use crate::{
     choice::{ClientName, Durability, LogFormat, LogLevel},
     error::{ConfigError, Problem, Reason},
     issuer::{AddressError, OidcIssuer, check_address},
-    load::{Effective, Files, load},
+    load::{Effective, Files, load, log_format},
     path::{PathError, expand},
     print::{default_file, effective_listing, first_file, schema},
     quantity::{Duration, QuantityError, Size},

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use crate::{
     check,
+    choice::LogFormat,
     error::{ConfigError, Problem, Reason},
     quantity::QuantityError,
     reload, renamed,
@@ -114,4 +115,23 @@ pub fn load(
     }
     effective.warnings = check::outdated_defaults(&effective.settings);
     ConfigError::unless_empty(problems).map(|()| effective)
+}
+
+/// Finds `log_format` as [`load`] does, but ignores all problems, since those have to be reported in this format.
+pub fn log_format(
+    file: &str,
+    environment: impl Iterator<Item = (String, String)>,
+    flags: impl Iterator<Item = (String, String)>,
+) -> LogFormat {
+    let (mut effective, ignored) = (Effective::default(), &mut Vec::new());
+    // The line of the setting is readable even if the file as a whole is not.
+    let line = file.lines().find(|line| line.starts_with("log_format:")).unwrap_or_default();
+    let layers = [
+        source::from_file(Path::new(""), line, ignored),
+        source::from_file(Path::new(""), file, ignored),
+        source::from_environment(environment, ignored),
+        source::from_flags(flags, ignored),
+    ];
+    ignored.extend(layers.into_iter().flatten().filter_map(|one| effective.apply(one)));
+    effective.settings.log_format
 }

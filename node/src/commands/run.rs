@@ -11,9 +11,10 @@ use std::sync::Arc;
 use clap::Args;
 use kvs_cli::config::SettingFlags;
 use kvs_cli::{CommandResult, Failure};
+use kvs_config::LogFormat;
 use kvs_core::Format;
 use kvs_system::config::{self, Environment, Sources};
-use kvs_system::logging;
+use kvs_system::logging::{self, json};
 use kvs_system::time::{Clock, SystemClock, WrongClock};
 
 use self::instance::Instance;
@@ -83,14 +84,31 @@ struct Platform {
 }
 
 impl Run {
-    pub(super) fn run(self, environment: Environment) -> CommandResult {
-        let found = config::find(self.config.as_deref())?;
-        if found.created {
-            let path = found.path.display();
-            greeting::print(&format!("Created {path} with the defaults."))?;
+    pub(super) fn run(mut self, environment: Environment) -> CommandResult {
+        let found = config::find(self.config.as_deref());
+        let file = found.as_ref().ok().map(|found| found.path.clone());
+        let (live_file, flags) = (self.live.take(), std::mem::take(&mut self.settings.0));
+        let sources = Sources { file, live_file, environment, flags };
+        let format = sources.log_format();
+        if format == LogFormat::Json {
+            json::report_panics();
         }
-        let (file, live_file) = (Some(found.path), self.live);
-        let sources = Sources { file, live_file, environment, flags: self.settings.0 };
+        let result = found.map_err(Failure::from).and_then(|found| {
+            if found.created {
+                greeting::print_creation(&found.path, format)?;
+            }
+            self.run_node(sources, format)
+        });
+        match result {
+            Err(Failure::Reason { text, code }) if format == LogFormat::Json => {
+                json::report_failure(&text);
+                Err(Failure::Printed { code })
+            }
+            result => result,
+        }
+    }
+
+    fn run_node(self, sources: Sources, format: LogFormat) -> CommandResult {
         let effective = sources.load()?;
         // A pipe cannot be read again.
         if sources.file.iter().all(|file| file.is_file()) {
@@ -102,13 +120,12 @@ impl Run {
         };
         let newest_format = self.newest_format.unwrap_or(Format::NEWEST);
         let mut instance = match &self.instance {
-            Some(name) => Instance::background(name, &sources, self.on_terminal)?,
-            None => Instance::foreground(&sources),
+            Some(name) => Instance::background(name, &sources, format, self.on_terminal)?,
+            None => Instance::foreground(&sources, format),
         };
 
-        let settings = &effective.settings;
         let logging =
-            logging::start(settings.log_level, settings.log_format, instance.log_destination());
+            logging::start(effective.settings.log_level, format, instance.log_destination());
         for warning in &effective.warnings {
             tracing::warn!("{warning}");
         }
@@ -117,7 +134,7 @@ impl Run {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let result =
             runtime.block_on(lifecycle::run(reload, &platform, &mut instance, self.announced_port));
-        if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.is_background()) {
+        if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.must_log_failure()) {
             tracing::error!(reason = text, "the node failed");
         }
         instance.release()?;

@@ -8,7 +8,7 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use kvs_config::{ConfigError, Effective, Files, Origin, PathError, Settings};
+use kvs_config::{ConfigError, Effective, Files, LogFormat, Origin, PathError, Settings};
 use thiserror::Error;
 
 pub use aws::AwsVariables;
@@ -212,6 +212,13 @@ impl Sources {
         }
         effective.settings.node_id.get_or_insert_with(host_name);
         Ok(effective)
+    }
+
+    /// The format of the log, even if the settings cannot be loaded.
+    pub fn log_format(&self) -> LogFormat {
+        let text = self.file.as_deref().and_then(|file| read(file).ok()).unwrap_or_default();
+        let variables = self.environment.variables.iter().cloned();
+        kvs_config::log_format(&text, variables, self.flags.iter().cloned())
     }
 
     /// Makes paths absolute. In the file they are relative to its folder, so that a node finds its data wherever it is

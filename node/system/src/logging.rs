@@ -1,6 +1,7 @@
 //! The log, as text or JSON, with a level that can be changed.
 
 mod file;
+pub mod json;
 
 use std::io::{self, IsTerminal as _};
 

@@ -15,6 +15,7 @@ mod growth;
 mod hidden_keys;
 mod images;
 mod import;
+mod json_log;
 mod memory;
 mod merge;
 mod nearby;

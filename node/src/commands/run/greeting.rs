@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure};
-use kvs_config::Settings;
+use kvs_config::{LogFormat, Settings};
+use kvs_system::logging::json;
+use serde_json::json;
+use tracing::Level;
 use uuid::Uuid;
 
 use crate::node::Node;
@@ -17,6 +20,15 @@ pub(super) fn print(text: &str) -> CommandResult {
     let mut out = io::stdout().lock();
     writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| {
         Failure::new(format!("cannot print the address of the node, so it does not run: {error}"))
+    })
+}
+
+/// Reports that the configuration file did not exist.
+pub(super) fn print_creation(file: &Path, format: LogFormat) -> CommandResult {
+    let text = format!("Created {} with the defaults.", file.display());
+    print(&match format {
+        LogFormat::Text => text,
+        LogFormat::Json => json::line(Level::INFO, &text, &json!({})),
     })
 }
 
@@ -77,15 +89,35 @@ impl Greeting {
         format!("{text}\n\nStop it with: {kvs} stop {name}\nLog: {log}")
     }
 
-    /// Contains a new token only `on_terminal`, since other output may be saved.
-    fn text(&self, option: &str, on_terminal: bool) -> String {
+    /// One line for a log, so it has neither examples nor a token.
+    pub(super) fn to_json(&self) -> String {
+        let token_file = match &self.credentials {
+            Credentials::RootToken { path, .. } => Some(path.to_string_lossy()),
+            Credentials::None | Credentials::Required => None,
+        };
+        let fields = json!({
+            "url": self.url,
+            "data_dir": self.data_dir.to_string_lossy(),
+            "peer_address": self.cluster.map(|(address, _)| address),
+            "cluster": self.cluster.map(|(_, id)| id),
+            "root_token_file": token_file,
+        });
+        json::line(Level::INFO, &self.state(), &fields)
+    }
+
+    fn state(&self) -> String {
         let (url, version) = (&self.url, env!("CARGO_PKG_VERSION"));
-        let state = match &self.waits_for {
+        match &self.waits_for {
             None => format!("KVS {version} is ready at {url}"),
             Some(reason) => {
                 format!("KVS {version} is up at {url}, but not ready: it waits for {reason}")
             }
-        };
+        }
+    }
+
+    /// Contains a new token only `on_terminal`, since other output may be saved.
+    fn text(&self, option: &str, on_terminal: bool) -> String {
+        let state = self.state();
         let data_dir = self.data_dir.display();
         let cluster = self
             .cluster

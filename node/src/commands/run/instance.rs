@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure, background, local_nodes, output};
-use kvs_config::Settings;
+use kvs_config::{LogFormat, Settings};
 use kvs_system::config::{Environment, PACKAGED_FILE, Sources};
 use kvs_system::daemon::{
     InstanceLock, InstanceName, InstanceRecord, Registry, RegistryError, State,
@@ -22,6 +22,7 @@ use crate::node::Node;
 pub(super) struct Instance {
     environment: Environment,
     config: PathBuf,
+    format: LogFormat,
     /// In the foreground, `None` until the node is ready.
     lock: Option<InstanceLock>,
     background: Option<Background>,
@@ -41,6 +42,7 @@ impl Instance {
     pub(super) fn background(
         name: &Path,
         sources: &Sources,
+        format: LogFormat,
         on_terminal: bool,
     ) -> Result<Self, Failure> {
         // It fails if this process leads a session already.
@@ -57,19 +59,32 @@ impl Instance {
         Ok(Self {
             environment: sources.environment.clone(),
             config: sources.file.clone().unwrap_or_default(),
+            format,
             lock: Some(lock),
             background: Some(Background { name, log, on_terminal }),
         })
     }
 
-    pub(super) fn foreground(sources: &Sources) -> Self {
+    pub(super) fn foreground(sources: &Sources, format: LogFormat) -> Self {
         let config = sources.file.clone().unwrap_or_default();
         let config = std::path::absolute(&config).unwrap_or(config);
-        Self { environment: sources.environment.clone(), config, lock: None, background: None }
+        Self {
+            environment: sources.environment.clone(),
+            config,
+            format,
+            lock: None,
+            background: None,
+        }
     }
 
     pub(super) const fn is_background(&self) -> bool {
         self.background.is_some()
+    }
+
+    /// Whether the log would otherwise lack an entry with the reason why the node ends, which goes to standard error.
+    pub(super) fn must_log_failure(&self) -> bool {
+        let gets_entry = |log: &LogFile| self.format == LogFormat::Json && log.has_output();
+        self.background.as_ref().is_some_and(|background| !gets_entry(&background.log))
     }
 
     /// If the Debian package's service has the port, this also names the commands for it.
@@ -158,7 +173,10 @@ impl Instance {
             // The log has the address already.
             return Ok(());
         }
-        greeting::print(&greeting.in_foreground(&option, is_terminal))
+        greeting::print(&match self.format {
+            LogFormat::Text => greeting.in_foreground(&option, is_terminal),
+            LogFormat::Json => greeting.to_json(),
+        })
     }
 
     fn register_foreground(&self, record: &InstanceRecord) -> Result<InstanceLock, Failure> {

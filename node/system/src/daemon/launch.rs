@@ -8,6 +8,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use thiserror::Error;
 
 use super::InstanceName;
+use crate::logging::json;
 
 #[derive(Debug, Error)]
 pub enum LaunchError {
@@ -61,7 +62,7 @@ fn read_all(pipe: Option<impl io::Read>) -> io::Result<String> {
 fn ended(errors: &str, status: ExitStatus) -> LaunchError {
     let reason = match errors {
         "" => format!("the process ended with {status}"),
-        errors => errors.to_owned(),
+        errors => json::readable(errors),
     };
     LaunchError::Ended { reason, exit_code: status.code().and_then(|code| u8::try_from(code).ok()) }
 }

@@ -47,6 +47,11 @@ impl LogFile {
         })
     }
 
+    /// Whether standard output and standard error go to the file.
+    pub fn has_output(&self) -> bool {
+        self.with(|open| open.has_output)
+    }
+
     /// Opens the path again, which creates a new file if the old one was moved. If that fails, the old file stays in use.
     pub fn reopen(&self) -> io::Result<()> {
         let file = open(&self.0.path)?;
