@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use kvs_system::config::Environment;
 use rustix::process::Signal;
 
-use self::program::Program;
+use self::program::{EndOptions, Program};
 use self::variables::{Naming, Variables};
 use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
 use crate::process::{Children, Signals, ended_by, replace_with};
@@ -33,7 +33,8 @@ const FORWARDED: [Signal; 7] = [
 ///
 /// Each key below PREFIX is a variable: `db/host` becomes `DB_HOST`. Text and JSON strings are passed as they are, other JSON as
 /// JSON. Other variables stay as they are. The command ends with the program, and with its exit code; signals are forwarded to
-/// it. While no node can be reached, the program keeps running. Without a program, prints the variables.
+/// it. A restart ends all processes that the program has started, such as the server of a start script. While no node can be
+/// reached, the program keeps running. Without a program, prints the variables.
 #[derive(Debug, Args)]
 #[command(override_usage = "kvs env [OPTIONS] <PREFIX>... [-- <PROGRAM>...]")]
 #[command(after_help = "\
@@ -64,9 +65,8 @@ pub struct Env {
     #[arg(long, value_name = "SIGNAL", value_parser = parse_signal)]
     signal: Option<Signal>,
 
-    /// Kill a program that is to restart if it still runs this long after SIGTERM
-    #[arg(long, value_name = "DURATION", default_value = "10s")]
-    kill_timeout: kvs_config::Duration,
+    #[command(flatten)]
+    end: EndOptions,
 
     /// Run the program as a child of this process, with which it ends
     #[arg(long, hide = true, requires = "program")]
@@ -148,27 +148,26 @@ impl Env {
     ) -> CommandResult {
         let mut snapshots = pin!(follower.into_stream());
         let mut children = Children::new()?;
-        let mut program = Program::start(&self.program, &variables)?;
+        let mut program = Program::start(&self.program, &variables, self.end)?;
         loop {
-            let pid = program.pid();
             tokio::select! {
-                Some(snapshot) = snapshots.next() => {
-                    let snapshot = snapshot?;
-                    if self.update(&mut variables, &snapshot) {
-                        match self.signal {
-                            Some(signal) => program.send(signal),
-                            None => program.restart(self.kill_timeout.into()),
-                        }
-                    }
-                }
+                // A request to stop must be known before the next start.
+                biased;
                 signal = signals.next() => program.forward(signal),
-                () = program.kill_in_time() => {}
-                code = children.wait_for(pid) => {
+                code = program.wait(&mut children) => {
                     if !program.is_restarting() {
                         return if code == 0 { Ok(()) } else { Err(Failure::Printed { code }) };
                     }
-                    program.clear();
-                    program = Program::start(&self.program, &variables)?;
+                    program = Program::start(&self.program, &variables, self.end)?;
+                }
+                Some(snapshot) = snapshots.next(), if !program.is_stopping() => {
+                    let snapshot = snapshot?;
+                    if self.update(&mut variables, &snapshot) {
+                        match self.signal {
+                            Some(signal) => program.notify(signal),
+                            None => program.restart(),
+                        }
+                    }
                 }
             }
         }

@@ -3,6 +3,7 @@
 //! The node may be away at the start or later, for any time, and may come back at another address. The library's follower
 //! deals with that, and [`subscription`] reports it, also for `kvs watch`.
 
+mod scopes;
 mod snapshot;
 mod subscription;
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::{Stream, stream};
 pub(crate) use kvs_client::Selection;
-use kvs_client::{ClientError, Content, FollowEvent, WatchUpdate};
+use kvs_client::{ClientError, Content, FollowEvent, Reset, WatchUpdate};
 use kvs_system::config::Environment;
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -76,10 +77,9 @@ impl Follower {
 
     /// Changes what is followed.
     pub(crate) fn select(&mut self, selection: Selection) {
+        self.subscription.selection.clone_from(&selection);
         if !self.content.selection().covers(&selection) {
-            if !self.options.once {
-                self.subscription.follow.select(&selection);
-            }
+            self.subscription.open_stream();
             self.is_complete = false;
         }
         self.content.select(selection);
@@ -137,7 +137,10 @@ impl Follower {
                 self.subscription.endure(error)?;
                 continue;
             }
-            let snapshot = Snapshot::new(self.content.selection().clone(), self.content.values());
+            if !self.is_complete {
+                continue;
+            }
+            let snapshot = self.snapshot();
             if !snapshot.is_same(&self.last) {
                 self.last = snapshot.into();
                 return Ok(self.last.clone());
@@ -145,11 +148,30 @@ impl Follower {
         }
     }
 
+    fn snapshot(&self) -> Snapshot {
+        let (selection, readable) = (self.content.selection(), self.subscription.scopes.readable());
+        let mut snapshot =
+            Snapshot::new(selection.clone(), self.content.values(), readable.clone());
+        snapshot.keep_unreadable(&self.last);
+        snapshot
+    }
+
     async fn read(&mut self) -> Result<(), ClientError> {
         let is_reported = !self.content.newer_than_node().is_empty();
         Box::pin(self.subscription.follow.read_into(&mut self.content, now)).await?;
+        // The scopes are checked after the read, so that they explain every key that it lacks.
+        let needs_scopes = !(self.options.once && self.snapshot().is_filled());
+        if needs_scopes && self.subscription.check_scopes().await? {
+            // The stream has omitted the changes of the keys that are readable again, including deletes.
+            let reset = Reset { reason: String::new(), cursor: String::new() };
+            self.content.apply(&WatchUpdate::Reset(reset), now());
+            self.is_complete = false;
+            return Ok(());
+        }
         self.subscription.confirm();
-        if let Some(key) = self.content.newer_than_node().first().filter(|_| !is_reported) {
+        let readable = self.subscription.scopes.readable();
+        let newer = self.content.newer_than_node().iter().find(|key| readable.has(key));
+        if let Some(key) = newer.filter(|_| !is_reported) {
             output::notice(format_args!(
                 "the node lacks writes that another one had, such as of {}; keeping the newer state of each key",
                 format::key(key)

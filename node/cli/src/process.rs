@@ -1,5 +1,8 @@
 //! Signals for long-running commands, and processes that they start.
 
+mod table;
+mod tree;
+
 use std::ffi::OsString;
 use std::future::poll_fn;
 use std::io;
@@ -7,9 +10,10 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::task::Poll;
 
-use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, wait};
+use rustix::process::{Signal, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
+pub(crate) use self::tree::{Children, Tree};
 use crate::Failure;
 
 /// Exit codes of shells: the program does not exist, or cannot be run.
@@ -40,42 +44,20 @@ impl Signals {
     }
 }
 
-/// The children of this process. As process 1 of a container, it also gets those of processes that ended before them.
-#[derive(Debug)]
-pub(crate) struct Children(Signals);
-
-impl Children {
-    /// Must exist before the first child.
-    pub(crate) fn new() -> io::Result<Self> {
-        Signals::new(&[Signal::CHILD]).map(Self)
-    }
-
-    /// Waits for the end of a child, and returns its exit code as in a shell. Other children that have ended leave no zombies.
-    pub(crate) async fn wait_for(&mut self, child: Pid) -> u8 {
-        loop {
-            let mut code = None;
-            while let Ok(Some((ended, status))) = wait(WaitOptions::NOHANG) {
-                if ended == child {
-                    code = Some(exit_code(status));
-                }
-            }
-            if let Some(code) = code {
-                return code;
-            }
-            self.0.next().await;
-        }
-    }
-}
-
 fn exit_code(status: WaitStatus) -> u8 {
     let by_signal = || status.terminating_signal().map(|signal| SIGNALLED + signal);
     let code = status.exit_status().or_else(by_signal);
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(NOT_RUNNABLE)
 }
 
-/// The exit code of a command that a signal ended.
+/// The exit code of a process that a signal ended.
+pub(crate) fn code_of(signal: Signal) -> u8 {
+    u8::try_from(SIGNALLED + signal.as_raw()).unwrap_or(NOT_RUNNABLE)
+}
+
+/// The result of a command that a signal ended.
 pub(crate) fn ended_by(signal: Signal) -> Failure {
-    Failure::Printed { code: u8::try_from(SIGNALLED + signal.as_raw()).unwrap_or(NOT_RUNNABLE) }
+    Failure::Printed { code: code_of(signal) }
 }
 
 /// Replaces this process by a program. Returns only if that fails.

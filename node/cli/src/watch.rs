@@ -63,7 +63,7 @@ impl Watch {
         let has_values = self.values || on_terminal;
         let query = ChangesQuery::new(&prefixes).with_values(has_values);
         let mut subscription = Subscription::new(&self.remote, environment, Purpose::Changes)?;
-        subscription.follow.watch(query.after(self.after.as_deref()));
+        subscription.watch(&prefixes, query.after(self.after.as_deref()));
         subscription.connect().await?;
         subscription.finish_start();
         if on_terminal {

@@ -1,5 +1,12 @@
 //! `kvs env` and `kvs render`: configuration for programs that are no clients.
 
+#[cfg(target_os = "linux")]
+mod reloads;
+mod running;
+mod scopes;
+#[cfg(target_os = "linux")]
+mod trees;
+
 use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::os::unix::fs::PermissionsExt as _;

@@ -318,7 +318,7 @@ impl Drop for Foreground {
 }
 
 /// Both ends of a terminal.
-fn terminal() -> (File, File) {
+pub(crate) fn terminal() -> (File, File) {
     let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     grantpt(&ours).and_then(|()| unlockpt(&ours)).unwrap();
     let theirs = ptsname(&ours, Vec::new()).unwrap();

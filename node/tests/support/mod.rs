@@ -20,7 +20,9 @@ pub(crate) use home::{Home, SMALL_FILES, TestClock};
 pub(crate) use kvs_testing::ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};
 pub(crate) use kvs_testing::seed::{self, Seed};
 pub(crate) use kvs_testing::wait::{self, DEADLINE};
-pub(crate) use machine::{Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, text};
+pub(crate) use machine::{
+    Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, terminal, text,
+};
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
 pub(crate) use program::{KVS, import, kvs, last_release, signal};

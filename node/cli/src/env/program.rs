@@ -2,57 +2,87 @@
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, getppid, kill_process, kill_process_group};
-use tokio::time::{Instant, sleep_until};
+use clap::Args;
+use rustix::process::{Pid, Signal, getpid, getppid};
 
 use super::variables::Variables;
-use crate::process::{ended_by, replace_with};
-use crate::{CommandResult, Failure};
+use crate::process::{Children, Tree, code_of, ended_by, replace_with};
+use crate::{CommandResult, Failure, output};
 
 /// Bytes for the paths of a program and its interpreter, which count toward the same limit as its variables.
 const ROOM_FOR_PATHS: usize = 4 << 10;
 
-/// A running program.
+/// The signals that a terminal sends to end a program.
+const INTERRUPTS: [Signal; 2] = [Signal::INT, Signal::QUIT];
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct EndOptions {
+    /// Kill what still runs this long after SIGTERM for a restart, or after the end of a program that was told to stop
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
+    kill_timeout: kvs_config::Duration,
+
+    /// Keep running until the processes that the program left in the background have ended too
+    #[arg(long, conflicts_with = "once")]
+    wait_all: bool,
+}
+
+/// A running program, with all processes that it has started.
 #[derive(Debug)]
 pub(super) struct Program {
-    child: Child,
+    tree: Tree,
     /// Whether it has a process group of its own, which then gets all signals. On a terminal it shares that of this process,
     /// since only one group can read from the terminal and gets Ctrl-C.
     has_group: bool,
-    /// What happens once it has ended.
-    next: Next,
+    options: EndOptions,
+    state: State,
+    /// The exit code of the program itself, while other processes remain.
+    code: Option<u8>,
+    /// The last of the [`INTERRUPTS`] that it got. An interactive program goes on after them.
+    interrupt: Option<Signal>,
+    /// The last signal that it got for another purpose than to end it.
+    notification: Option<Signal>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Next {
-    /// This process ends too.
-    End,
-    /// It starts again. Until then, it is killed at this time.
-    Restart(Option<Instant>),
+enum State {
+    Running,
+    /// Its processes are ending, and then it starts again.
+    Restarting,
+    /// Its processes are ending, and then this one ends too.
+    Stopping,
 }
 
 impl Program {
     /// Starts a program with more variables.
-    pub(super) fn start(command: &[OsString], variables: &Variables) -> Result<Self, Failure> {
+    pub(super) fn start(
+        command: &[OsString],
+        variables: &Variables,
+        options: EndOptions,
+    ) -> Result<Self, Failure> {
         let has_group = !io::stdin().is_terminal();
         let mut launcher = Command::new(own_program()?);
         launcher.args(["env", "--launched-by", &std::process::id().to_string(), "--"]);
         launcher.args(command).envs(&variables.values);
-        if has_group {
-            launcher.process_group(0);
-        }
-        let child = launcher.spawn().map_err(|error| {
+        let tree = Tree::spawn(&mut launcher, has_group).map_err(|error| {
             Failure::new(format!(
                 "cannot start the program with {} variables: {error}",
                 variables.values.len()
             ))
         })?;
-        Ok(Self { child, has_group, next: Next::End })
+        let state = State::Running;
+        Ok(Self {
+            tree,
+            has_group,
+            options,
+            state,
+            code: None,
+            interrupt: None,
+            notification: None,
+        })
     }
 
     /// Whether the system would refuse to start the program because of the size of its variables. The limits depend on
@@ -65,56 +95,107 @@ impl Program {
         result.is_err_and(|error| error.kind() == io::ErrorKind::ArgumentListTooLong)
     }
 
-    pub(super) fn pid(&self) -> Pid {
-        Pid::from_child(&self.child)
-    }
-
-    pub(super) fn send(&self, signal: Signal) {
-        // This fails if the program has ended.
-        let _ = if self.has_group {
-            kill_process_group(self.pid(), signal)
-        } else {
-            kill_process(self.pid(), signal)
-        };
+    /// Sends a signal that the program is expected to handle.
+    pub(super) fn notify(&mut self, signal: Signal) {
+        self.notification = Some(signal);
+        self.tree.notify(signal);
     }
 
     /// Passes on a signal that this process got.
     pub(super) fn forward(&mut self, signal: Signal) {
-        let is_end = matches!(signal, Signal::INT | Signal::TERM | Signal::QUIT);
-        if signal == Signal::TERM || is_end && self.is_restarting() {
-            self.next = Next::End;
-        }
-        let is_from_terminal = matches!(signal, Signal::INT | Signal::QUIT | Signal::WINCH);
-        if self.has_group || !is_from_terminal {
-            self.send(signal);
+        match signal {
+            Signal::TERM => self.stop(),
+            Signal::INT | Signal::QUIT => self.interrupt(signal),
+            // A terminal has sent it to the program too.
+            Signal::WINCH if !self.has_group => {}
+            Signal::WINCH => self.tree.send_to_child(signal),
+            _ => self.notify(signal),
         }
     }
 
-    /// Asks the program to end, to start it again. It is killed after `timeout`.
-    pub(super) fn restart(&mut self, timeout: Duration) {
-        if !self.is_restarting() {
-            self.next = Next::Restart(Some(Instant::now() + timeout));
-            self.send(Signal::TERM);
+    /// Asks all processes to end, to start the program again.
+    pub(super) fn restart(&mut self) {
+        if self.state == State::Running {
+            self.state = State::Restarting;
+            self.tree.terminate(self.kill_timeout());
         }
     }
 
     pub(super) fn is_restarting(&self) -> bool {
-        matches!(self.next, Next::Restart(_))
+        self.state == State::Restarting
     }
 
-    /// Kills a program that has not ended in time.
-    pub(super) async fn kill_in_time(&mut self) {
-        let Next::Restart(Some(deadline)) = self.next else { return std::future::pending().await };
-        sleep_until(deadline).await;
-        self.send(Signal::KILL);
-        self.next = Next::Restart(None);
+    pub(super) fn is_stopping(&self) -> bool {
+        self.state == State::Stopping
     }
 
-    /// Kills what is left of the group after the end of the program, so that it does not run beside the next one.
-    pub(super) fn clear(&self) {
-        if self.has_group {
-            self.send(Signal::KILL);
+    /// Waits for the end of the program and of the processes that count, and returns the exit code. The wait can be dropped.
+    pub(super) async fn wait(&mut self, children: &mut Children) -> u8 {
+        if self.code.is_none() {
+            let code = self.tree.wait(children).await;
+            if self.tree.is_empty() || !self.handle_survivors(code) {
+                return code;
+            }
+            self.code = Some(code);
         }
+        let last_code = self.tree.wait_for_all(children).await;
+        self.code.filter(|_| self.state != State::Running).unwrap_or(last_code)
+    }
+
+    /// The program itself has no time limit: the sender of SIGTERM decides how long its shutdown may take.
+    fn stop(&mut self) {
+        self.state = State::Stopping;
+        self.tree.send_to_all(Signal::TERM);
+        if self.code.is_some() {
+            self.tree.kill_after(self.kill_timeout());
+        }
+    }
+
+    fn interrupt(&mut self, signal: Signal) {
+        self.interrupt = Some(signal);
+        // Otherwise, a terminal has sent it to the program too.
+        if self.has_group {
+            self.tree.send_to_child(signal);
+        }
+        if self.state == State::Running && self.code.is_some() {
+            self.tree.terminate_after(signal, self.kill_timeout());
+        }
+        if self.is_restarting() || self.code.is_some() {
+            self.state = State::Stopping;
+        }
+    }
+
+    /// Decides about the processes that remain after the program has ended with `code`. Returns whether to wait for them.
+    fn handle_survivors(&mut self, code: u8) -> bool {
+        let timeout = self.kill_timeout();
+        let is_cause = |signal: &Signal| code_of(*signal) == code;
+        let notification = self.notification.filter(is_cause);
+        if self.state != State::Running {
+            self.tree.kill_after(timeout);
+        } else if let Some(signal) = self.interrupt.or(INTERRUPTS.into_iter().find(is_cause)) {
+            self.state = State::Stopping;
+            self.tree.terminate_after(signal, timeout);
+        } else if let Some(signal) = notification.filter(|signal| self.tree.handles(*signal)) {
+            // The signal has ended a wrapper, and its server takes its place.
+            if !self.has_group {
+                self.tree.notify(signal);
+            }
+        } else if self.options.wait_all && code == 0 {
+            // The processes in the background take its place.
+        } else if self.options.wait_all || notification.is_some() || getpid().is_init() {
+            self.state = State::Stopping;
+            self.tree.terminate(timeout);
+        } else {
+            output::notice(
+                "the program has left processes in the background, which get no changes; --wait-all restarts them too",
+            );
+            return false;
+        }
+        true
+    }
+
+    fn kill_timeout(&self) -> Duration {
+        self.options.kill_timeout.into()
     }
 }
 

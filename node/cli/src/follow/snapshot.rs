@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use kvs_client::{Selection, Stored, Value};
 
+use super::scopes::Readable;
+
 /// The rest of a key after a prefix that it is below.
 fn relative<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
     if prefix.is_empty() { Some(key) } else { key.strip_prefix(prefix)?.strip_prefix('/') }
@@ -14,11 +16,36 @@ fn relative<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
 pub(crate) struct Snapshot {
     selection: Selection,
     values: BTreeMap<String, Stored>,
+    readable: Readable,
 }
 
 impl Snapshot {
-    pub(super) fn new(selection: Selection, values: BTreeMap<String, Stored>) -> Self {
-        Self { selection, values }
+    pub(super) fn new(
+        selection: Selection,
+        values: BTreeMap<String, Stored>,
+        readable: Readable,
+    ) -> Self {
+        Self { selection, values, readable }
+    }
+
+    /// Adds the values of an earlier snapshot that are still selected, and are now outside the scopes.
+    pub(super) fn keep_unreadable(&mut self, earlier: &Self) {
+        for (key, stored) in &earlier.values {
+            if !self.readable.has(key) && self.selection.has_key(key) {
+                self.values.entry(key.clone()).or_insert_with(|| stored.clone());
+            }
+        }
+    }
+
+    /// Whether the scopes include none of these keys.
+    pub(crate) fn hides(&self, keys: &Selection) -> bool {
+        !self.readable.has_any(keys)
+    }
+
+    /// Whether each selected key and prefix has a value.
+    pub(super) fn is_filled(&self) -> bool {
+        self.selection.single_keys().all(|key| self.get(key).is_some())
+            && self.selection.outer_prefixes().all(|prefix| self.below(prefix).next().is_some())
     }
 
     /// Whether both have the same versions of the same keys.
@@ -27,6 +54,7 @@ impl Snapshot {
             own.0 == other.0 && own.1.uuid == other.1.uuid
         };
         self.selection == other.selection
+            && self.readable == other.readable
             && self.values.len() == other.values.len()
             && self.values.iter().zip(&other.values).all(is_same)
     }
@@ -55,7 +83,7 @@ impl Snapshot {
         selection.add_below("");
         let stored = |value| Stored { uuid: uuid::Uuid::nil(), timestamp: 0, value };
         let values = values.map(|(key, value)| (key.to_owned(), stored(value)));
-        Self::new(selection, values.into())
+        Self::new(selection, values.into(), Readable::default())
     }
 }
 

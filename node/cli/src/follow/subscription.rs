@@ -4,11 +4,17 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kvs_client::{Client, ClientError, Endpoint, Endpoints, ErrorClass, Follow, FollowEvent};
+use kvs_client::{
+    ChangesQuery, Client, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, Follow,
+    FollowEvent, Selection,
+};
 use kvs_system::config::Environment;
+use tokio::time::{Instant, sleep_until};
 
+use super::scopes::{self, Scopes};
 use crate::failure::Failure;
 use crate::remote::{self, Address, Remote};
 use crate::{CommandResult, output, session};
@@ -19,6 +25,8 @@ const ATTEMPTS_ONCE: usize = 3;
 const LASTING_FAILURES: u32 = 2;
 /// The different causes of one outage that are counted.
 const MAX_CAUSES: usize = 100;
+/// How often to look for a missing scope. Its return causes no event.
+const SCOPE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What a command does with its node. This decides which failures end its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +45,13 @@ pub(crate) struct Subscription {
     /// Has the session, which continues that of earlier commands.
     pub(super) session: Client,
     purpose: Purpose,
+    /// The keys that the command needs.
+    pub(super) selection: Selection,
+    /// The stream of a command that prints changes.
+    query: Option<ChangesQuery>,
+    pub(super) scopes: Scopes,
+    /// When to look for a missing scope again.
+    scopes_due: Instant,
     address_count: usize,
     /// Until the command has what it needs, errors that will not pass end it.
     is_starting: bool,
@@ -92,12 +107,64 @@ impl Subscription {
             source,
             session,
             purpose,
+            selection: Selection::default(),
+            query: None,
+            scopes: Scopes::default(),
+            scopes_due: Instant::now(),
             address_count: addresses.len(),
             is_starting: true,
             is_cut_off: false,
             outage: HashMap::new(),
             last_failure: None,
         })
+    }
+
+    /// Follows the changes of a query for these prefixes.
+    pub(crate) fn watch(&mut self, prefixes: &[&str], query: ChangesQuery) {
+        for prefix in prefixes {
+            self.selection.add_below(prefix.trim_matches('/'));
+        }
+        self.query = Some(query);
+        self.open_stream();
+    }
+
+    /// Makes the next connection begin a stream, which continues the present one.
+    pub(super) fn open_stream(&mut self) {
+        match &self.query {
+            Some(query) => self.follow.watch(query.clone()),
+            None if self.purpose == Purpose::ValuesOnce => {}
+            None => self.follow.select(&self.selection),
+        }
+    }
+
+    /// Reports scopes that are missing or have returned. Returns whether one has returned; then a new stream begins.
+    pub(super) async fn check_scopes(&mut self) -> Result<bool, ClientError> {
+        self.scopes.ask(&mut self.follow).await?;
+        self.scopes_due = Instant::now() + SCOPE_INTERVAL;
+        let effect = match self.purpose {
+            Purpose::Changes => "changes of those keys are not shown",
+            _ if self.is_starting => "those keys cannot be read",
+            _ => "keeping the last values of those keys",
+        };
+        let has_returned = self.scopes.report(&self.selection, effect);
+        if has_returned {
+            self.open_stream();
+        }
+        Ok(has_returned)
+    }
+
+    /// Connects again if the scopes have changed. The token is read anew, since the remedy may have been to replace it.
+    async fn look_for_scopes(&mut self) {
+        let url = self.follow.client().map(|client| client.base_url().clone());
+        let mut nodes = self.source.list().await.unwrap_or_default().into_iter();
+        if let Some(node) = nodes.find(|node| Some(node.client.base_url()) == url.as_ref())
+            && self.scopes.differ_for(&node.client).await
+        {
+            let placeholder = Follow::new(self.source.clone(), &self.session);
+            self.follow = std::mem::replace(&mut self.follow, placeholder).starting_at(node);
+            self.open_stream();
+        }
+        self.scopes_due = Instant::now() + SCOPE_INTERVAL;
     }
 
     /// Ends the start: from now on, no failure ends the command.
@@ -116,14 +183,28 @@ impl Subscription {
         }
     }
 
-    /// Returns the next event, or `None` after a failure that the command outlasts. The wait can be dropped and loses nothing.
+    /// Returns the next event, or `None` after a failure that the command outlasts or a search for scopes. For values, the wait
+    /// can be dropped and loses nothing.
     pub(crate) async fn next_event(&mut self) -> Result<Option<FollowEvent>, Failure> {
-        let event = match self.follow.next_event().await {
-            FollowEvent::Failed(error) => return self.endure(error).map(|()| None),
-            event => event,
+        let lacks_scope = self.scopes.is_any_missing() && self.follow.client().is_some();
+        let event = tokio::select! {
+            event = self.follow.next_event() => event,
+            () = sleep_until(self.scopes_due), if lacks_scope => {
+                self.look_for_scopes().await;
+                return Ok(None);
+            }
         };
-        if self.purpose == Purpose::Changes && matches!(event, FollowEvent::Connected(_)) {
-            self.confirm();
+        if let FollowEvent::Failed(error) = event {
+            return self.endure(error).map(|()| None);
+        }
+        if matches!(event, FollowEvent::Connected(_)) {
+            self.scopes.note_connection();
+            if self.purpose == Purpose::Changes {
+                if let Err(error) = self.check_scopes().await {
+                    return self.endure(error).map(|()| None);
+                }
+                self.confirm();
+            }
         }
         self.report_contact();
         Ok(Some(event))
@@ -159,7 +240,11 @@ impl Subscription {
         };
         // The text of a problem has the id of its request, and so differs each time.
         let mut cause = error.problem().map(|problem| problem.kind.clone());
+        let lacks_scope = error.code() == Some(ErrorCode::ScopeMissing);
         let mut failure = Failure::from(error);
+        if lacks_scope {
+            failure = failure.map_reason(|text| scopes::with_advice(&text, &self.selection));
+        }
         let file = self.source.empty_token_file.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(file) = file.as_ref().filter(|_| is_refused) {
             failure = Failure::new(format!("the token file {} is empty", file.display()));

@@ -2,8 +2,8 @@
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
-use std::path::Path;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
 
 use kvs_system::draft::{Draft, PRIVATE, SHARED, Survives};
 
@@ -17,37 +17,103 @@ const MODE_BITS: u32 = 0o7777;
 /// Readers see either the old file or the new one. An existing file keeps its owner, and its mode unless there is a new one. A
 /// link stays, and its target is replaced.
 pub fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failure> {
-    let failed = |error| Failure::new(format!("cannot write {}: {error}", path.display()));
-    let target = fs::canonicalize(path).unwrap_or_else(|_missing| path.to_owned());
-    let old = match fs::metadata(&target) {
-        Ok(old) if !old.is_file() => {
-            return Err(Failure::new(format!("{} is not a file", path.display())));
-        }
-        Ok(old) => Some(old),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(failed(error)),
-    };
-    let mode = mode.or(old.as_ref().map(|old| old.mode() & MODE_BITS));
-    let is_same = old.as_ref().is_some_and(|old| Some(old.mode() & MODE_BITS) == mode)
-        && fs::read(&target).is_ok_and(|old| old == text.as_bytes());
-    if is_same {
-        return Ok(false);
-    }
-    write(&target, text, mode, old.as_ref()).map_err(failed)?;
-    Ok(true)
+    let Some(change) = Change::of(path, text, mode)? else { return Ok(false) };
+    let written =
+        change.draft().and_then(|draft| draft.publish(&change.target, Survives::OldOrNew));
+    written.map(|()| true).map_err(|error| cannot_write(path, &error))
 }
 
-fn write(path: &Path, text: &str, mode: Option<u32>, old: Option<&Metadata>) -> io::Result<()> {
-    let draft = Draft::beside(path, if mode.is_some() { PRIVATE } else { SHARED })?;
-    let mut file = draft.file();
-    if let Some(old) = old {
-        keep_owner(file, old)?;
+/// New content for a file.
+pub(super) struct Change<'a> {
+    /// The file, without links.
+    pub(super) target: PathBuf,
+    text: &'a str,
+    mode: Option<u32>,
+    old: Option<Metadata>,
+}
+
+impl<'a> Change<'a> {
+    /// `None` if the file has this text and mode already.
+    pub(super) fn of(
+        path: &Path,
+        text: &'a str,
+        mode: Option<u32>,
+    ) -> Result<Option<Self>, Failure> {
+        let target = resolve(path);
+        let old = match fs::metadata(&target) {
+            Ok(old) if !old.is_file() => {
+                return Err(Failure::new(format!("{} is not a file", path.display())));
+            }
+            Ok(old) => Some(old),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(cannot_write(path, &error)),
+        };
+        let mode = mode.or(old.as_ref().map(|old| old.mode() & MODE_BITS));
+        let is_same = old.as_ref().is_some_and(|old| Some(old.mode() & MODE_BITS) == mode)
+            && fs::read(&target).is_ok_and(|old| old == text.as_bytes());
+        Ok((!is_same).then_some(Self { target, text, mode, old }))
     }
-    if let Some(mode) = mode {
-        file.set_permissions(Permissions::from_mode(mode))?;
+
+    /// Writes the new file beside the old one.
+    pub(super) fn draft(&self) -> io::Result<Draft> {
+        self.fill(Draft::beside(&self.target, self.initial_mode())?)
     }
-    file.write_all(text.as_bytes())?;
-    draft.publish(path, Survives::OldOrNew)
+
+    /// Writes the new file under this name.
+    pub(super) fn draft_at(&self, path: &Path) -> io::Result<Draft> {
+        self.fill(Draft::at(path, self.initial_mode())?)
+    }
+
+    /// Writes only the text under this name, for no other user.
+    pub(super) fn copy_at(&self, path: &Path) -> io::Result<Draft> {
+        let draft = Draft::at(path, PRIVATE)?;
+        draft.file().write_all(self.text.as_bytes())?;
+        Ok(draft)
+    }
+
+    /// Writes into the existing file, for one that cannot be replaced. It is not truncated first, so that the old text still
+    /// has its space if the disk is full.
+    pub(super) fn overwrite(&self) -> io::Result<()> {
+        let file = File::options().write(true).open(&self.target)?;
+        let old = fs::read(&self.target)?;
+        let old_mode = file.metadata()?.mode() & MODE_BITS;
+        if let Some(mode) = self.mode.filter(|mode| *mode != old_mode) {
+            file.set_permissions(Permissions::from_mode(mode))?;
+        }
+        let write = |content: &[u8]| {
+            file.write_all_at(content, 0)?;
+            file.set_len(content.len() as u64)?;
+            file.sync_all()
+        };
+        // The first error is the one to report.
+        write(self.text.as_bytes()).inspect_err(|_| drop(write(&old)))
+    }
+
+    const fn initial_mode(&self) -> u32 {
+        if self.mode.is_some() { PRIVATE } else { SHARED }
+    }
+
+    fn fill(&self, draft: Draft) -> io::Result<Draft> {
+        let mut file = draft.file();
+        if let Some(old) = &self.old {
+            keep_owner(file, old)?;
+        }
+        if let Some(mode) = self.mode {
+            file.set_permissions(Permissions::from_mode(mode))?;
+        }
+        file.write_all(self.text.as_bytes())?;
+        Ok(draft)
+    }
+}
+
+/// The absolute path of a file, without links if it exists.
+pub(super) fn resolve(path: &Path) -> PathBuf {
+    let resolved = fs::canonicalize(path).or_else(|_missing| std::path::absolute(path));
+    resolved.unwrap_or_else(|_invalid| path.to_owned())
+}
+
+pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Failure {
+    Failure::new(format!("cannot write {}: {error}", path.display()))
 }
 
 fn keep_owner(file: &File, old: &Metadata) -> io::Result<()> {

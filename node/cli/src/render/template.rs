@@ -59,6 +59,10 @@ impl Template {
         Ok(template)
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// A number such as `1.10` keeps its digits, unless the template calculates with it.
     ///
     /// The numbers of the template language have no digits of their own, and it cannot calculate with other values. So a
