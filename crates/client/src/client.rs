@@ -276,11 +276,11 @@ impl Client {
         Ok(self.route(&path))
     }
 
-    /// As [`Self::sub_url`], for a prefix that may be empty for the root.
+    /// As [`Self::sub_url`], for a prefix, which may end with a slash, or be empty for the root.
     fn below_url(&self, prefix: &str, name: &str) -> Result<Url, ClientError> {
         match prefix {
             "" | "/" => Ok(self.route(&format!("kv/{name}"))),
-            prefix => self.sub_url(prefix, name),
+            prefix => self.sub_url(without_final_slash(prefix), name),
         }
     }
 
@@ -341,6 +341,19 @@ fn encode(key: &str) -> Result<String, ClientError> {
         path.extend(utf8_percent_encode(segment, RESERVED));
     }
     Ok(path)
+}
+
+/// A prefix without the slash with which it may begin and end.
+fn trim_prefix(prefix: &str) -> &str {
+    without_final_slash(prefix.strip_prefix('/').unwrap_or(prefix))
+}
+
+/// Keeps a slash that follows an empty segment, so that `//` does not become the root.
+fn without_final_slash(prefix: &str) -> &str {
+    prefix
+        .strip_suffix('/')
+        .filter(|rest| !rest.is_empty() && !rest.ends_with('/'))
+        .unwrap_or(prefix)
 }
 
 /// Adds a query parameter if it has a value.

@@ -170,7 +170,7 @@ impl Content {
         self.merge_from(read, node, now);
     }
 
-    /// As [`Self::merge`], and keeps the times of expiry for [`Self::item`].
+    /// As [`Self::merge`], and keeps the times of expiry.
     pub(crate) fn merge_items(&mut self, items: Vec<TreeItem>, client: &Client, now: u64) {
         let (mut read, mut expiries) = (BTreeMap::new(), BTreeMap::new());
         for TreeItem { key, uuid, timestamp, expires, value } in items {
@@ -181,11 +181,6 @@ impl Content {
         for entry in self.entries.values_mut() {
             entry.expires = entry.expires.or(expiries.get(&entry.uuid).copied());
         }
-    }
-
-    pub(crate) fn item(&self, key: &str) -> Option<TreeItem> {
-        let Entry { uuid, timestamp, expires, ref value, .. } = *self.entries.get(key)?;
-        Some(TreeItem { key: key.to_owned(), uuid, timestamp, expires, value: value.clone()? })
     }
 
     fn change(&mut self, FullChange { change, value, .. }: &FullChange, now: u64) -> bool {

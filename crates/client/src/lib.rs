@@ -2,7 +2,7 @@
 //!
 //! [`types`] has the JSON body of every public route. Nodes serialise the same types. [`Client`] calls the routes, and its
 //! errors say whether anything may have been written. Applications create it with [`Client::from_env`], and
-//! [`Client::live`] keeps a local copy of a prefix.
+//! [`Client::bind`] keeps their configuration current in a type of their own. [`FakeStore`] takes its place in unit tests.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -27,6 +27,7 @@ pub mod types;
 
 mod client;
 mod content;
+mod document;
 mod error;
 mod private_file;
 mod sse;
@@ -38,7 +39,13 @@ pub use client::{
     follow::{Follow, FollowEvent},
     http_client,
     lists::{ChangesOptions, ListOptions, PageOptions, TreeOptions},
-    live::Live,
+    live::{
+        Live, LiveBuilder,
+        bound::{BindBuilder, Bound},
+        error::{BindError, InvalidConfig},
+        fake::FakeStore,
+        source::Source,
+    },
     node::{AuditOptions, FullClient},
     past::{RollbackOptions, RollbackTarget},
     retry::{ErrorClass, OUTCOME_UNKNOWN, UNAVAILABLE},
@@ -49,5 +56,6 @@ pub use client::{
 #[cfg(feature = "cluster-file")]
 pub use cluster_file::ClusterFile;
 pub use content::{Content, Selection};
+pub use document::DecodeError;
 pub use error::ClientError;
 pub use types::*;

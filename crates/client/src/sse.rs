@@ -74,6 +74,11 @@ impl Parser {
         self.last_id.take()
     }
 
+    /// Whether a part of an event has arrived, once [`Self::pop`] finds no complete one.
+    pub(crate) fn is_within_event(&self) -> bool {
+        !(self.buffer.is_empty() && self.name.is_empty() && self.data.is_empty())
+    }
+
     fn line(&mut self) -> Result<Option<BytesMut>, SseError> {
         self.skip_line_feed();
         let rest = &self.buffer[self.searched..];

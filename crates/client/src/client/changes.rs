@@ -2,7 +2,8 @@
 
 use reqwest::Url;
 
-use super::{Client, add_parameter, encode};
+use super::watch::copying::Preferences;
+use super::{Client, add_parameter, encode, trim_prefix};
 use crate::{ClientError, PolledChanges};
 
 /// The most prefixes that a node accepts in one request.
@@ -13,10 +14,12 @@ const MAX_PREFIX_BYTES: usize = 2_000;
 /// Selects the changes of [`Client::watch_with`] and [`Client::poll_changes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangesQuery {
-    /// At least one, without a leading slash.
+    /// At least one, without a leading or final slash.
     prefixes: Vec<String>,
     pub(super) values: bool,
     pub(super) after: Option<String>,
+    /// Set for the stream of a live copy.
+    pub(super) copying: Option<Preferences>,
 }
 
 impl ChangesQuery {
@@ -27,13 +30,12 @@ impl ChangesQuery {
 
     /// The changes at and below any number of prefixes. None, or an empty one, is the root.
     pub fn new(prefixes: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        let relative = |prefix: &str| prefix.strip_prefix('/').unwrap_or(prefix).to_owned();
         let mut prefixes: Vec<String> =
-            prefixes.into_iter().map(|prefix| relative(prefix.as_ref())).collect();
+            prefixes.into_iter().map(|prefix| trim_prefix(prefix.as_ref()).to_owned()).collect();
         if prefixes.is_empty() {
             prefixes.push(String::new());
         }
-        Self { prefixes, values: false, after: None }
+        Self { prefixes, values: false, after: None, copying: None }
     }
 
     /// Sets whether each `put` has its value.
@@ -131,6 +133,7 @@ mod tests {
         for (prefixes, expected) in [
             (&[][..], "/_changes"),
             (&["/a/b"], "/a/b/_changes"),
+            (&["a/b/"], "/a/b/_changes"),
             (&["a/b", "", "c"], "/_changes"),
             (&["a/b", "a", "a"], "/a/_changes"),
             (&["a/b", "a-b", "a"], "/_changes?prefix=a&prefix=a-b"),

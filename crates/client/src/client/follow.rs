@@ -19,6 +19,7 @@ use super::Client;
 use super::endpoint::SESSION_WAIT;
 use super::retry;
 use super::servers::{SECOND, Servers};
+use super::watch::{Received, copying::Opening};
 use crate::{
     ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, Selection, Watch, WatchUpdate,
 };
@@ -167,7 +168,7 @@ impl Follow {
     /// As [`Self::next`], and also returns each change of the connection.
     pub async fn next_event(&mut self) -> FollowEvent {
         loop {
-            if let Some(event) = self.step().await {
+            if let Some(Received::Event(event)) = self.step().await {
                 return event;
             }
         }
@@ -212,10 +213,12 @@ impl Follow {
     }
 
     /// Connects, or waits up to a second for an event.
-    pub(super) async fn step(&mut self) -> Option<FollowEvent> {
-        let result =
-            if self.connection.is_some() { self.receive().await } else { self.connect().await };
-        result.unwrap_or_else(|error| Some(FollowEvent::Failed(self.leave(error))))
+    pub(super) async fn step(&mut self) -> Option<Received<FollowEvent>> {
+        let result = match self.connection {
+            Some(_) => self.receive().await,
+            None => self.connect().await.map(|event| event.map(Received::Event)),
+        };
+        result.unwrap_or_else(|error| Some(Received::Event(FollowEvent::Failed(self.leave(error)))))
     }
 
     /// Leaves the node because of an error, and returns that.
@@ -230,17 +233,20 @@ impl Follow {
         self.client.sessions.clear();
     }
 
-    /// Until then, the stream may still begin with a reset.
-    pub(super) fn has_begun(&self) -> bool {
-        self.connection.is_some() && self.watch.as_ref().is_some_and(|watch| watch.has_begun)
+    /// How the present connection has begun, if there is one.
+    pub(super) fn opening(&self) -> Option<Opening> {
+        self.connection.as_ref().and(self.watch.as_ref()).map(|watch| watch.opening)
     }
 
-    /// The time since the stream was last known to have the writes of all nodes.
-    pub(super) fn age(&self) -> Duration {
-        self.cut_off().unwrap_or_else(|| self.watch.as_ref().map_or(Duration::MAX, Watch::silence))
+    /// Makes the stream of a live copy list all keys again, on a new connection to the same node.
+    pub(super) fn reload(&mut self) {
+        if let Some(watch) = &mut self.watch {
+            watch.start_over();
+        }
+        self.disconnect();
     }
 
-    async fn receive(&mut self) -> Result<Option<FollowEvent>, ClientError> {
+    async fn receive(&mut self) -> Result<Option<Received<FollowEvent>>, ClientError> {
         let Some(connection) = &mut self.connection else { return Ok(None) };
         if connection.cut_off.is_some() && connection.search.is_none() {
             connection.search = Some(self.rotation.search());
@@ -248,11 +254,11 @@ impl Follow {
         let update = tokio::select! {
             // Events that were received come first: values that expire together share a cursor.
             biased;
-            Some(update) = OptionFuture::from(self.watch.as_mut().map(Watch::next_update)) => update,
+            Some(update) = OptionFuture::from(self.watch.as_mut().map(Watch::receive)) => update,
             Some(better) = OptionFuture::from(connection.search.as_mut()) => {
                 self.rotation.current = Some(better);
                 self.disconnect();
-                return Ok(Some(FollowEvent::Leaving));
+                return Ok(Some(Received::Event(FollowEvent::Leaving)));
             }
             () = sleep(SECOND) => return Ok(None),
         };
@@ -260,13 +266,16 @@ impl Follow {
             Some(update) => update.map_err(|error| with_root_cause(&error)),
             None => Err("the node has ended the stream of changes".to_owned()),
         };
-        let update = update.map_err(retry::unavailable)?;
+        let update = match update.map_err(retry::unavailable)? {
+            Received::Event(update) => update,
+            Received::Mark(mark) => return Ok(Some(Received::Mark(mark))),
+        };
         match update {
             WatchUpdate::CutOff(time) => connection.note_contact(Some(time)),
             WatchUpdate::InContact => connection.note_contact(None),
             _ => {}
         }
-        Ok(Some(FollowEvent::Update(update)))
+        Ok(Some(Received::Event(FollowEvent::Update(update))))
     }
 
     async fn connect(&mut self) -> Result<Option<FollowEvent>, ClientError> {
@@ -304,8 +313,9 @@ impl Follow {
         }
         // A node that lacks a part of the session and does not know the cursor either has a store that was restored or founded
         // apart. If that has the same cluster file, the node takes the session for one of its own.
-        if !self.is_starting && client.is_behind() && self.cursor().is_some() {
-            let query = ChangesQuery::new([""]).after(self.cursor());
+        let position = self.watch.as_ref().and_then(Watch::position);
+        if !self.is_starting && client.is_behind() && position.is_some() {
+            let query = ChangesQuery::new([""]).after(position);
             let polled = client.poll_changes(&query, Some(1), 0).await;
             if polled.is_err_and(|error| error.status() == Some(CURSOR_UNKNOWN)) {
                 return Err(retry::other_store(name));

@@ -1,46 +1,55 @@
 //! A local copy of a prefix.
+//!
+//! A follower feeds the stream to a replica, which has the rules. [`Live`] reads the replica, and a binding converts it.
 
+mod binder;
+pub(crate) mod bound;
 mod cache;
+pub(crate) mod error;
+pub(crate) mod fake;
 mod follower;
+mod replica;
+pub(crate) mod source;
+mod start;
+mod state;
+mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::BoxFuture;
+use kvs_types::causes::with_causes;
 use serde::de::DeserializeOwned;
-use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use uuid::Uuid;
 
-use self::cache::Cache;
-use self::follower::Follower;
-use super::servers::{FIRST_PATIENCE, Servers};
-use super::{Client, retry};
+use self::start::{Origin, Request};
+use self::state::Kind;
+use self::tasks::Tasks;
+use super::Client;
 use crate::{ClientError, TreeItem, Value};
 
 /// The values below a prefix, by their names without the prefix. A task keeps them current until this is dropped.
 #[derive(Debug)]
 pub struct Live {
-    state: watch::Sender<State>,
-    stop: oneshot::Sender<()>,
-    task: JoinHandle<()>,
+    tasks: Tasks,
+    defaults: BTreeMap<String, Value>,
 }
 
-#[derive(Debug, Default)]
-struct State {
-    items: BTreeMap<String, TreeItem>,
-    /// The names that [`Live::changed`] has yet to return, and whether each had a value before.
-    changed: BTreeMap<String, bool>,
-    /// In Unix milliseconds.
-    current_at: u64,
-    error: Option<String>,
-    cache_error: Option<String>,
+/// The options of a [`Live`] copy from the source `S`. Await it to start the copy.
+#[derive(Debug)]
+#[must_use = "the copy starts only when this is awaited"]
+pub struct LiveBuilder<S = Client> {
+    request: Request,
+    defaults: Option<BTreeMap<String, Value>>,
+    source: PhantomData<fn() -> S>,
 }
 
 impl Client {
     /// Loads the values below a prefix, and starts a task that keeps them current.
     pub async fn live(&self, prefix: &str) -> Result<Live, ClientError> {
-        Live::start(self, prefix, None).await
+        self.live_with(prefix).await
     }
 
     /// As [`Client::live`], and keeps the content in a file. That is used if no node delivers the content within three
@@ -50,120 +59,131 @@ impl Client {
         prefix: &str,
         file: impl Into<PathBuf>,
     ) -> Result<Live, ClientError> {
-        Live::start(self, prefix, Some(file.into())).await
+        self.live_with(prefix).cache_file(file).await
+    }
+
+    /// As [`Client::live`], with defaults or a cache file.
+    pub fn live_with(&self, prefix: &str) -> LiveBuilder {
+        LiveBuilder::new(Origin::Nodes(Box::new(self.clone())), prefix)
+    }
+}
+
+impl<S> LiveBuilder<S> {
+    fn new(origin: Origin, prefix: &str) -> Self {
+        Self { request: Request::new(origin, prefix), defaults: None, source: PhantomData }
+    }
+
+    /// Sets the values of names that the store lacks. The copy starts with them if no node delivers the content within
+    /// three seconds.
+    pub fn defaults<N: Into<String>>(self, values: impl IntoIterator<Item = (N, Value)>) -> Self {
+        let values = values.into_iter().map(|(name, value)| (name.into(), value));
+        Self { defaults: Some(values.collect()), ..self }
+    }
+
+    /// Keeps the content in a file. The copy starts with it if no node delivers the content within three seconds.
+    pub fn cache_file(mut self, file: impl Into<PathBuf>) -> Self {
+        self.request.cache_file = Some(file.into());
+        self
+    }
+}
+
+impl<S> IntoFuture for LiveBuilder<S> {
+    type Output = Result<Live, ClientError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(Live::start(self.request, self.defaults))
     }
 }
 
 impl Live {
     /// The value with a name such as `db/host`.
     pub fn get(&self, name: &str) -> Option<Value> {
-        self.state.borrow().items.get(name).map(|item| item.value.clone())
+        let state = self.tasks.shared.read();
+        let item = state.replica.items().get(name).filter(|item| state.is_shown(item));
+        item.map(|item| &item.value).or_else(|| self.defaults.get(name)).cloned()
     }
 
-    /// Parses the JSON value with this name, if there is one.
+    /// Parses the JSON value with this name, if there is one. Text that does not parse is [decoded](Value::decode).
     pub fn json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, serde_json::Error> {
-        self.get(name).map(|value| serde_json::from_slice(value.as_bytes())).transpose()
+        let parse = |value: Value| {
+            let as_text = |error| value.as_text().and_then(|_| value.decode().ok()).ok_or(error);
+            serde_json::from_slice(value.as_bytes()).or_else(as_text)
+        };
+        self.get(name).map(parse).transpose()
     }
 
-    /// All entries at one moment.
+    /// All entries at one moment. A default has the nil id and the timestamp 0.
     pub fn snapshot(&self) -> BTreeMap<String, TreeItem> {
-        self.state.borrow().items.clone()
+        let state = self.tasks.shared.read();
+        let defaults = self.defaults.iter();
+        let defaults =
+            defaults.map(|(name, value)| (name, default(state.replica.prefix(), name, value)));
+        let stored = state.replica.items().iter().filter(|(_, item)| state.is_shown(item));
+        let stored = stored.map(|(name, item)| (name, TreeItem::clone(item)));
+        let mut all = BTreeMap::new();
+        all.extend(defaults.chain(stored).map(|(name, item)| (name.clone(), item)));
+        all
     }
 
-    /// Waits for changes, and returns the names that have changed since the last call. The wait can be dropped and loses
-    /// nothing. If several tasks wait, one of them gets each name.
+    /// Waits for changes, and returns the names that have changed since the last call. Those of one batch come together. The
+    /// wait can be dropped and loses nothing. If several tasks wait, one of them gets each name.
     pub async fn changed(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        while names.is_empty() {
-            drop(self.state.subscribe().wait_for(|state| !state.changed.is_empty()).await);
-            self.state
-                .send_modify(|state| names.extend(std::mem::take(&mut state.changed).into_keys()));
+        loop {
+            self.tasks.shared.wait_for(|state| !state.unreported.is_empty()).await;
+            let names = self.tasks.shared.update(|state| std::mem::take(&mut state.unreported));
+            if !names.is_empty() {
+                return names.into_keys().collect();
+            }
         }
-        names
     }
 
-    /// The time since the copy was last known to be current. Up to three seconds are normal.
+    /// The time since the copy was last known to be current. Up to three seconds are normal. With only its defaults, it is
+    /// [`Duration::MAX`].
     pub fn age(&self) -> Duration {
-        Duration::from_millis(now().saturating_sub(self.state.borrow().current_at))
+        age(self.tasks.shared.read().replica.current_at())
     }
 
     /// Why the copy is not current.
     pub fn error(&self) -> Option<String> {
-        self.state.borrow().error.clone()
+        self.tasks.shared.read().fault.as_ref().map(|fault| with_causes(fault))
     }
 
     /// Why the cache file could not be read or written the last time.
     pub fn cache_error(&self) -> Option<String> {
-        self.state.borrow().cache_error.clone()
+        self.tasks.shared.read().cache_error.clone()
     }
 
     /// Stops the updates, and waits until the cache file has the last changes.
     pub async fn close(self) {
-        drop(self.stop);
-        drop(self.task.await);
+        self.tasks.close().await;
     }
 
     async fn start(
-        client: &Client,
-        prefix: &str,
-        file: Option<PathBuf>,
+        request: Request,
+        defaults: Option<BTreeMap<String, Value>>,
     ) -> Result<Self, ClientError> {
-        let prefix = prefix.strip_prefix('/').unwrap_or(prefix);
-        let cache = file.map(|file| Cache { file, prefix: prefix.to_owned() });
-        let mut state = State::default();
-        let is_cached = match &cache {
-            Some(cache) => cache.load(&mut state).await,
-            None => false,
-        };
-        let ((stop, stopped), (started, start)) = (oneshot::channel(), oneshot::channel());
-        let state = watch::Sender::new(state);
-        let follower = Follower::new(client, prefix, state.clone(), cache);
-        #[expect(clippy::disallowed_methods, reason = "the task ends when `stop` is dropped")]
-        let live = Self { state, stop, task: tokio::spawn(follower.run(started, stopped)) };
-        let limit = Servers::of(client).timeout;
-        match timeout(if is_cached { limit.min(FIRST_PATIENCE) } else { limit }, start).await {
-            Ok(Ok(result)) => result?,
-            _ if is_cached => {}
-            _ => {
-                let cause = live.error().unwrap_or_else(|| "no response".to_owned());
-                let causes: Vec<String> = [cause].into_iter().chain(live.cache_error()).collect();
-                return Err(retry::unavailable(causes.join("; ")));
+        let mut starting = request.start(Kind::Live).await?;
+        if !starting.wait_briefly().await? {
+            match (&starting.saved, &defaults) {
+                (Some(_), _) => starting.fall_back("its cache file"),
+                (None, Some(_)) => starting.fall_back("its defaults"),
+                (None, None) => starting.wait_fully(&[]).await?,
             }
         }
-        live.state.send_modify(|state| state.changed.clear());
-        Ok(live)
+        let tasks = starting.finish().await;
+        tasks.shared.update(|state| state.unreported.clear());
+        Ok(Self { tasks, defaults: defaults.unwrap_or_default() })
     }
 }
 
-impl State {
-    /// Expiry does not rely on the node, which may be away or may never have had the value.
-    fn set(&mut self, prefix: &str, key: &str, item: Option<TreeItem>) {
-        let name = key.strip_prefix(prefix).unwrap_or(key).trim_start_matches('/');
-        let item = item.filter(|item| !is_expired(item));
-        let after = item.as_ref().map(|item| item.uuid);
-        let before = match item {
-            Some(item) => self.items.insert(name.to_owned(), item),
-            None => self.items.remove(name),
-        };
-        if before.as_ref().map(|item| item.uuid) != after {
-            // Keys that come and go must not pile up in a program that never asks for changes.
-            let existed = *self.changed.entry(name.to_owned()).or_insert(before.is_some());
-            if !existed && after.is_none() {
-                self.changed.remove(name);
-            }
-        }
-    }
-
-    fn remove_if(&mut self, prefix: &str, is_gone: impl Fn(&TreeItem) -> bool) {
-        let gone = self.items.values().filter(|item| is_gone(item));
-        for key in gone.map(|item| item.key.clone()).collect::<Vec<_>>() {
-            self.set(prefix, &key, None);
-        }
-    }
+fn default(prefix: &str, name: &str, value: &Value) -> TreeItem {
+    let key = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}/{name}") };
+    TreeItem { key, uuid: Uuid::nil(), timestamp: 0, expires: None, value: value.clone() }
 }
 
-fn is_expired(item: &TreeItem) -> bool {
-    item.expires.is_some_and(|at| at <= now())
+fn age(current_at: Option<u64>) -> Duration {
+    current_at.map_or(Duration::MAX, |at| Duration::from_millis(now().saturating_sub(at)))
 }
 
 #[expect(clippy::disallowed_methods, reason = "applications do not have the clock of the node")]

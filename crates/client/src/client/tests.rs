@@ -12,9 +12,11 @@ use wiremock::{
 use super::Client;
 use crate::*;
 
+mod bind;
 mod changes;
 mod failover;
 mod follow;
+mod live;
 
 const UUID: Uuid = Uuid::from_u128(7);
 

@@ -1,5 +1,6 @@
 //! Streams of changes, which can be resumed.
 
+pub(super) mod copying;
 mod shown;
 
 use std::fmt;
@@ -11,6 +12,7 @@ use reqwest::{Method, Response, Url, header::ACCEPT};
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
+use self::copying::{Mark, Opening};
 use self::shown::{Novelty, Shown};
 use super::{Client, add_parameter, content_type, seconds};
 use crate::{
@@ -59,6 +61,12 @@ pub enum WatchUpdate {
     InContact,
 }
 
+/// What a stream delivers. Only that of a live copy has marks.
+pub(super) enum Received<T> {
+    Event(T),
+    Mark(Mark),
+}
+
 /// A stream of the changes at and below some prefixes.
 ///
 /// If it ends or fails, [`Watch::reconnect`] continues after the last event, and [`Watch::reconnect_to`] does so on another
@@ -75,8 +83,9 @@ pub struct Watch {
     max_silence: Option<Duration>,
     /// Since when the caller waits for the next chunk.
     waiting_since: Option<Instant>,
-    /// Whether the present connection has delivered anything.
-    pub(super) has_begun: bool,
+    /// Whether the end of the last chunk has yet to be marked.
+    is_reading: bool,
+    pub(super) opening: Opening,
     shown: Shown,
 }
 
@@ -110,7 +119,8 @@ impl Client {
             chunks: stream::empty().boxed(),
             max_silence: None,
             waiting_since: None,
-            has_begun: false,
+            is_reading: false,
+            opening: Opening::default(),
             shown: Shown::default(),
         };
         watch.reconnect().await?;
@@ -147,10 +157,24 @@ impl Watch {
     /// that ends.
     pub async fn next_update(&mut self) -> Option<Result<WatchUpdate, ClientError>> {
         loop {
+            match self.receive().await? {
+                Ok(Received::Event(update)) => return Some(Ok(update)),
+                Ok(Received::Mark(_)) => {}
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+
+    pub(super) async fn receive(&mut self) -> Option<Result<Received<WatchUpdate>, ClientError>> {
+        loop {
             match self.parse() {
-                Ok(Some(update)) => return Some(Ok(update)),
+                Ok(Some(received)) => return Some(Ok(received)),
                 Ok(None) => {}
                 Err(detail) => return Some(Err(self.unexpected(detail))),
+            }
+            if std::mem::take(&mut self.is_reading) && self.query.copying.is_some() {
+                let is_within_event = self.parser.is_within_event();
+                return Some(Ok(Received::Mark(Mark::EndOfRead { is_within_event })));
             }
             match self.next_chunk().await? {
                 Ok(chunk) => self.parser.push(&chunk),
@@ -167,11 +191,11 @@ impl Watch {
         // Nodes limit the streams of a caller.
         (self.chunks, self.parser) = (stream::empty().boxed(), Parser::new(self.query.values));
         self.url = self.query.url(&self.client)?;
-        let mut opened = open(&self.client, self.url.clone(), self.cursor.as_deref()).await;
+        let mut opened = self.open().await;
         // Nodes of earlier releases know no parameter but `after`.
         if self.url.query().is_some() && opened.as_ref().is_err_and(is_invalid_request) {
             self.url.set_query(None);
-            opened = open(&self.client, self.url.clone(), self.cursor.as_deref()).await;
+            opened = self.open().await;
         }
         let response = opened?;
         let kind = content_type(&response);
@@ -182,7 +206,8 @@ impl Watch {
         }
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
-        (self.waiting_since, self.has_begun) = (None, false);
+        (self.waiting_since, self.is_reading) = (None, false);
+        self.opening = Opening::of(response.headers(), self.is_at_start());
         self.chunks = response.bytes_stream().boxed();
         // Without heartbeats, nothing would limit the wait.
         if self.cursor.is_none() && heartbeat.is_some() {
@@ -212,9 +237,43 @@ impl Watch {
         self.reconnect().await
     }
 
-    /// For how long the caller has been waiting without a sign of life from the node.
-    pub(super) fn silence(&self) -> Duration {
-        self.waiting_since.map(|since| since.elapsed()).unwrap_or_default()
+    /// Closes the stream of a live copy. The next connection lists all keys again.
+    pub(super) fn start_over(&mut self) {
+        let position = self.position().map(str::to_owned);
+        if let Some(preferences) = &mut self.query.copying {
+            preferences.reload = position;
+        }
+        (self.chunks, self.cursor) = (stream::empty().boxed(), Some(ChangesQuery::START.into()));
+    }
+
+    /// The last cursor that a node has sent, also if a reload is about to begin.
+    pub(super) fn position(&self) -> Option<&str> {
+        if self.is_at_start() {
+            self.query.copying.as_ref()?.reload.as_deref()
+        } else {
+            self.cursor()
+        }
+    }
+
+    fn is_at_start(&self) -> bool {
+        self.cursor() == Some(ChangesQuery::START)
+    }
+
+    /// The future does not borrow the watch, which is not `Sync`.
+    fn open(&self) -> impl Future<Output = Result<Response, ClientError>> + use<> {
+        let (mut client, mut url) = (self.client.clone(), self.url.clone());
+        // All preferences go into one header, since a proxy may keep only one.
+        let prefer = self.query.copying.as_ref().map(|all| all.header(client.session_wait.take()));
+        add_parameter(&mut url, "after", self.cursor().filter(|_| self.is_at_start()));
+        let request = client.request(Method::GET, url);
+        let mut request = request.header(ACCEPT, EVENT_STREAM).header(HEARTBEAT_HEADER, HEARTBEAT);
+        if let Some(cursor) = self.cursor().filter(|_| !self.is_at_start()) {
+            request = request.header("last-event-id", cursor);
+        }
+        if let Some(prefer) = prefer {
+            request = request.header("prefer", prefer);
+        }
+        async move { client.send(request).await }
     }
 
     async fn next_chunk(&mut self) -> Option<Result<Bytes, ClientError>> {
@@ -229,17 +288,25 @@ impl Watch {
                 }
             },
         };
-        (self.waiting_since, self.has_begun) = (None, true);
+        (self.waiting_since, self.is_reading) = (None, true);
         Some(chunk.map_err(|error| ClientError::transport(self.url.clone(), error)))
     }
 
     /// The next complete update in the buffer. Skips events with unknown names, which newer nodes may send.
-    fn parse(&mut self) -> Result<Option<WatchUpdate>, String> {
+    fn parse(&mut self) -> Result<Option<Received<WatchUpdate>>, String> {
         while let Some(event) = self.parser.pop().map_err(|error| error.to_string())? {
+            if let Some(preferences) = &mut self.query.copying
+                && let Some(mark) = Mark::decode(&event).map_err(|error| error.to_string())?
+            {
+                // A copy that has its content must not lose it silently together with a scope.
+                preferences.is_strict |= matches!(mark, Mark::CaughtUp { .. });
+                self.advance(None);
+                return Ok(Some(Received::Mark(mark)));
+            }
             let decoded = decode(&event).map_err(|error| error.to_string())?;
             self.advance(decoded.as_ref());
             if let Some(update) = decoded.and_then(|decoded| self.if_new(decoded)) {
-                return Ok(Some(update));
+                return Ok(Some(Received::Event(update)));
             }
         }
         self.advance(None);
@@ -248,6 +315,10 @@ impl Watch {
 
     /// The update, unless it was not requested, or it or a newer one was returned for its key.
     fn if_new(&mut self, update: WatchUpdate) -> Option<WatchUpdate> {
+        // A copy also needs the repeated changes, to learn which keys a reload lists.
+        if self.query.copying.is_some() {
+            return Some(update);
+        }
         if matches!(update, WatchUpdate::Reset(_)) {
             self.shown.reset();
         }
@@ -266,27 +337,16 @@ impl Watch {
     /// progress.
     fn advance(&mut self, update: Option<&WatchUpdate>) {
         let id = self.parser.take_id();
-        self.cursor = update.and_then(cursor).or(id).or_else(|| self.cursor.take());
+        let Some(cursor) = update.and_then(cursor).or(id) else { return };
+        self.cursor = Some(cursor);
+        if let Some(preferences) = &mut self.query.copying {
+            preferences.reload = None;
+        }
     }
 
     fn unexpected(&self, detail: String) -> ClientError {
         ClientError::unexpected(self.url.clone(), 200, detail)
     }
-}
-
-async fn open(
-    client: &Client,
-    mut url: Url,
-    cursor: Option<&str>,
-) -> Result<Response, ClientError> {
-    let is_start = cursor == Some(ChangesQuery::START);
-    add_parameter(&mut url, "after", cursor.filter(|_| is_start));
-    let request = client.request(Method::GET, url);
-    let mut request = request.header(ACCEPT, EVENT_STREAM).header(HEARTBEAT_HEADER, HEARTBEAT);
-    if let Some(cursor) = cursor.filter(|_| !is_start) {
-        request = request.header("last-event-id", cursor);
-    }
-    client.send(request).await
 }
 
 fn is_invalid_request(error: &ClientError) -> bool {

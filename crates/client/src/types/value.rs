@@ -2,9 +2,12 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::SerializeStruct as _};
 use serde_json::value::RawValue;
 use uuid::Uuid;
+
+use crate::document::{DecodeError, Document};
 
 /// The content type of JSON.
 pub const JSON_CONTENT_TYPE: &str = "application/json";
@@ -74,6 +77,25 @@ impl Value {
             Self::Json(text) => text.get().as_bytes(),
             Self::Bytes { data, .. } => data,
         }
+    }
+
+    /// The text of bytes that are valid UTF-8 without a NUL, whatever their content type. JSON is not text.
+    pub fn as_text(&self) -> Option<&str> {
+        let Self::Bytes { data, .. } = self else { return None };
+        str::from_utf8(data).ok().filter(|text| !text.contains('\0'))
+    }
+
+    /// Converts JSON, [text](Self::as_text) or other bytes to a type. Text stays as it is where the type has a string, and is
+    /// parsed as JSON where it has a number, a boolean, a list or an object.
+    ///
+    /// ```
+    /// let port = kvs_client::Value::bytes("text/plain", "5432");
+    /// assert_eq!(port.decode::<u16>()?, 5432);
+    /// assert_eq!(port.decode::<String>()?, "5432");
+    /// # Ok::<(), kvs_client::DecodeError>(())
+    /// ```
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, DecodeError> {
+        Document::of(self)?.convert()
     }
 
     /// Parses the fields of a body, whose JSON field is named `json`.

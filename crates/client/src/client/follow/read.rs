@@ -42,12 +42,12 @@ impl Follow {
         Ok(())
     }
 
-    pub(in crate::client) fn reader(&self) -> Result<Client, ClientError> {
+    fn reader(&self) -> Result<Client, ClientError> {
         self.client().ok_or_else(|| retry::unavailable("there is no connection".to_owned()))
     }
 
     /// Reads each selected key once. Also returns the number of responses.
-    pub(in crate::client) async fn read(
+    async fn read(
         &mut self,
         client: &Client,
         selection: &Selection,

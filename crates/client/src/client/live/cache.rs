@@ -1,66 +1,114 @@
 //! The file of a live copy, which is the same in all client libraries.
 
+use std::fs::DirBuilder;
 use std::io;
-use std::path::PathBuf;
+#[cfg(unix)]
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tokio::{fs, sync::watch, task::spawn_blocking};
+use tokio::{fs, task::spawn_blocking, time::timeout};
 
-use super::State;
+use super::now;
+use super::state::{Shared, State};
+use crate::client::{servers::SECOND, trim_prefix};
 use crate::{TreeItem, private_file};
 
 pub(super) struct Cache {
     pub(super) file: PathBuf,
-    pub(super) prefix: String,
+    pub(super) shared: Shared,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Saved {
+struct Saved<T> {
     prefix: String,
     current_at: u64,
-    items: Vec<TreeItem>,
+    items: Vec<T>,
 }
 
 impl Cache {
     /// Returns whether there was a usable file.
-    pub(super) async fn load(&self, state: &mut State) -> bool {
+    pub(super) async fn load(&self) -> bool {
         match self.read().await {
-            Ok(saved) => {
-                state.current_at = saved.current_at;
-                for item in saved.items {
-                    state.set(&self.prefix, &item.key.clone(), Some(item));
-                }
+            Ok(Saved { items, current_at, .. }) => {
+                self.shared.update(|state| state.restore(items, current_at, now()));
                 return true;
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => state.cache_error = Some(self.describe(&error)),
+            // The attempt to write reports a folder that cannot exist.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                ) => {}
+            Err(error) => {
+                self.report(format!("the cache file {} is unusable: {error}", self.file.display()));
+            }
         }
         false
     }
 
-    pub(super) async fn save(&self, state: &watch::Sender<State>) {
-        let items = state.borrow().items.values().cloned().collect();
-        let saved =
-            Saved { prefix: self.prefix.clone(), current_at: state.borrow().current_at, items };
-        let error = self.write(&saved).await.err();
-        state.send_modify(|state| state.cache_error = error.map(|error| self.describe(&error)));
+    /// Saves changes at most once a second, and a last time when the copy stops.
+    pub(super) async fn keep_current(self) {
+        loop {
+            let _stopped_early = timeout(SECOND, self.shared.wait_for(State::is_stopped)).await;
+            self.shared.wait_for(|state| state.is_unsaved || state.is_stopped()).await;
+            let is_last = self.shared.read().is_stopped();
+            self.save().await;
+            if is_last {
+                return;
+            }
+        }
     }
 
-    async fn read(&self) -> io::Result<Saved> {
+    /// Does nothing if the file is up to date.
+    pub(super) async fn save(&self) {
+        let take =
+            |state: &mut State| std::mem::take(&mut state.is_unsaved).then(|| state.to_save());
+        let Some((items, current_at)) = self.shared.update(take).flatten() else { return };
+        let (file, saved) = (self.file.clone(), Saved { prefix: self.prefix(), current_at, items });
+        let written = spawn_blocking(move || write(&file, saved)).await;
+        match written.unwrap_or_else(|error| Err(error.into())) {
+            Ok(()) => self.shared.update(|state| state.cache_error = None),
+            Err(error) => {
+                self.shared.update(|state| state.is_unsaved = true);
+                self.report(format!(
+                    "cannot write the cache file {}: {error}",
+                    self.file.display()
+                ));
+            }
+        }
+    }
+
+    async fn read(&self) -> io::Result<Saved<TreeItem>> {
         let text = fs::read_to_string(&self.file).await?;
-        let saved: Saved = serde_json::from_str(text.trim_start_matches('\u{feff}'))?;
-        if saved.prefix != self.prefix {
-            return Err(io::Error::other(format!("it is not a copy of {:?}", self.prefix)));
+        let saved: Saved<_> = serde_json::from_str(text.trim_start_matches('\u{feff}'))?;
+        if trim_prefix(&saved.prefix) != self.prefix() {
+            return Err(io::Error::other(format!("it is not a copy of {:?}", self.prefix())));
         }
         Ok(saved)
     }
 
-    async fn write(&self, saved: &Saved) -> io::Result<()> {
-        let (file, content) = (self.file.clone(), serde_json::to_vec(saved)?);
-        spawn_blocking(move || private_file::replace(&file, &content)).await?
+    fn prefix(&self) -> String {
+        self.shared.read().replica.prefix().to_owned()
     }
 
-    fn describe(&self, error: &io::Error) -> String {
-        format!("the cache file {} is unusable: {error}", self.file.display())
+    fn report(&self, error: String) {
+        self.shared.update(|state| {
+            if state.cache_error.replace(error.clone()).as_ref() != Some(&error) {
+                state.warn(error);
+            }
+        });
     }
+}
+
+fn write(file: &Path, Saved { prefix, current_at, items }: Saved<Arc<TreeItem>>) -> io::Result<()> {
+    if let Some(folder) = file.parent() {
+        let mut builder = DirBuilder::new();
+        #[cfg(unix)]
+        builder.mode(0o700);
+        builder.recursive(true).create(folder)?;
+    }
+    let items: Vec<&TreeItem> = items.iter().map(Arc::as_ref).collect();
+    private_file::replace(file, &serde_json::to_vec(&Saved { prefix, current_at, items })?)
 }

@@ -1,188 +1,156 @@
-//! The task of a live copy. It feeds a [`Content`] with a stream and with reads, and publishes the result.
+//! The task that feeds a copy with its stream, and decides when to reload.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
-use kvs_types::causes::with_causes;
-use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
-use super::{Cache, State, is_expired, millis, now};
+use super::now;
+use super::replica::{Input, Moment, RELOAD_SOON};
+use super::state::{Kind, Shared};
 use crate::client::retry;
 use crate::client::servers::SECOND;
+use crate::client::watch::{Received, copying::Preferences};
 use crate::{
-    Client, ClientError, Content, ErrorClass, Follow, FollowEvent, Selection, TreeItem, WatchUpdate,
+    ChangeOp, ChangesQuery, Client, ClientError, ErrorClass, Follow, FollowEvent, WatchUpdate,
 };
 
-const CUT_OFF: &str = "the node reaches no other member";
+/// How long the stream may wait for the read that extends the session.
+const SESSION_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Receives the outcome of the first load.
+pub(super) type Started = oneshot::Sender<Result<(), ClientError>>;
 
 pub(super) struct Follower {
-    prefix: String,
     stream: Follow,
-    content: Content,
-    phase: Phase,
-    state: watch::Sender<State>,
-    cache: Option<Cache>,
-    is_unsaved: bool,
-    /// The problem type of the last warning.
-    logged_kind: Option<String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Starting,
-    Following,
-    /// After a reset, the old values stay until the new ones are complete.
-    Reloading,
+    shared: Shared,
+    started: Option<Started>,
+    /// Whether a forbidden prefix would have been refused so far.
+    is_strict: bool,
+    /// Whether the session covers a value of the copy.
+    is_anchored: bool,
+    reload_at: Option<Instant>,
+    ticked_at: Instant,
 }
 
 impl Follower {
-    pub(super) fn new(
-        client: &Client,
-        prefix: &str,
-        state: watch::Sender<State>,
-        cache: Option<Cache>,
-    ) -> Self {
-        let (mut stream, content) = (Follow::of(client), empty(prefix));
-        stream.select(content.selection());
-        Self {
-            prefix: prefix.to_owned(),
-            stream,
-            content,
-            phase: Phase::Starting,
-            state,
-            cache,
-            is_unsaved: false,
-            logged_kind: None,
-        }
+    pub(super) fn new(client: &Client, shared: Shared, kind: Kind, started: Started) -> Self {
+        // `live` was released with an empty copy for a forbidden prefix.
+        let is_strict = kind == Kind::Bound;
+        let query = ChangesQuery::new([shared.read().replica.prefix()]);
+        let mut query = query.with_values(true).after(Some(ChangesQuery::START));
+        query.copying = Some(Preferences { is_strict, reload: None });
+        let mut stream = Follow::of(client);
+        stream.watch(query);
+        let (started, ticked_at) = (Some(started), Instant::now());
+        Self { stream, shared, started, is_strict, is_anchored: false, reload_at: None, ticked_at }
     }
 
-    pub(super) async fn run(
-        mut self,
-        started: oneshot::Sender<Result<(), ClientError>>,
-        mut stopped: oneshot::Receiver<()>,
-    ) {
-        let (mut started, mut tidied_at) = (Some(started), Instant::now());
+    pub(super) async fn run(mut self) {
         loop {
-            let result = tokio::select! {
-                result = self.step() => result,
-                _ = &mut stopped => return self.tidy().await,
-            };
-            if let Err(error) = &result {
-                self.report(error);
+            match self.stream.step().await.map_or(Ok(None), |received| self.input(received)) {
+                Ok(Some(input)) => self.apply(input).await,
+                Ok(None) => {}
+                Err(error) => self.fail(error),
             }
-            if started.is_some() || tidied_at.elapsed() > SECOND {
-                self.tidy().await;
-                tidied_at = Instant::now();
+            if self.ticked_at.elapsed() >= SECOND {
+                self.ticked_at = Instant::now();
+                self.apply(Input::Tick).await;
             }
-            let is_final = match &result {
-                Ok(()) => self.phase != Phase::Starting,
-                Err(error) => error.class() == ErrorClass::Refused,
-            };
-            if let Some(started) = started.take_if(|_| is_final) {
-                drop(started.send(result));
+            if self.reload_at.is_some_and(|at| at <= Instant::now()) && self.may_reload() {
+                self.reload_at = None;
+                self.stream.reload();
             }
         }
     }
 
-    async fn step(&mut self) -> Result<(), ClientError> {
-        match self.stream.step().await {
-            Some(FollowEvent::Update(update)) => self.apply(&update),
-            Some(FollowEvent::Connected(_)) => self.content.note_reconnect(),
-            Some(FollowEvent::Failed(error)) => return Err(error),
-            _ => {}
-        }
-        if !self.stream.has_begun() {
-            return Ok(());
-        }
-        let is_cut_off = self.stream.cut_off().is_some();
-        // A node that is cut off may lack what the copy already has.
-        let is_held = self.phase == Phase::Reloading && is_cut_off;
-        if self.content.until_read(now()).is_zero() && !is_held {
-            self.read().await?;
-        }
-        if is_cut_off {
-            self.report(&retry::unavailable(CUT_OFF.to_owned()));
-        }
-        self.state.send_modify(|state| {
-            state.error = is_cut_off.then(|| CUT_OFF.to_owned());
-            if !is_held {
-                state.current_at = now().saturating_sub(millis(self.stream.age()));
+    fn input(&mut self, received: Received<FollowEvent>) -> Result<Option<Input>, ClientError> {
+        let update = match received {
+            Received::Mark(mark) => return Ok(Some(Input::Mark(mark))),
+            Received::Event(FollowEvent::Update(update)) => update,
+            Received::Event(FollowEvent::Failed(error)) => return Err(error),
+            Received::Event(_) => return Ok(self.stream.opening().map(Input::Opened)),
+        };
+        Ok(match update {
+            WatchUpdate::Change(full)
+                if full.change.op == ChangeOp::Put && full.value.is_none() =>
+            {
+                // The stream has passed the change, so only a reload can still deliver it.
+                self.stream.reload();
+                let detail = "the node has sent a change without its value".to_owned();
+                return Err(self.stream.leave(retry::unavailable(detail)));
             }
-        });
-        Ok(())
+            WatchUpdate::Change(full) => Some(Input::Change(full)),
+            WatchUpdate::Reset(_) => {
+                // The session may have writes that are lost.
+                if self.shared.read().replica.is_loaded() {
+                    self.stream.forget_session();
+                }
+                Some(Input::Reset)
+            }
+            _ => None,
+        })
     }
 
-    /// Publishes the error. Logs only the first one of an outage, and each new kind of refusal.
-    fn report(&mut self, error: &ClientError) {
-        let (text, kind) =
-            (with_causes(error), error.problem().map(|problem| problem.kind.clone()));
-        let is_new_refusal = error.class() == ErrorClass::Refused && kind != self.logged_kind;
-        if is_new_refusal || self.state.borrow().error.is_none() {
-            let suffix = kind.as_ref().map(|kind| format!(" [{kind}]")).unwrap_or_default();
-            log::warn!("the live copy of {:?} is not current: {text}{suffix}", self.prefix);
-            self.logged_kind = kind;
+    async fn apply(&mut self, input: Input) {
+        let moment = Moment { now: now(), cut_off: self.stream.cut_off() };
+        let effects = self.shared.update(|state| state.apply(input, moment));
+        if effects.has_loaded || !(self.is_anchored || effects.changed.is_empty()) {
+            self.anchor_session().await;
         }
-        self.state.send_modify(|state| state.error = Some(text));
-    }
-
-    fn apply(&mut self, update: &WatchUpdate) {
-        if matches!(update, WatchUpdate::Reset(_)) {
-            self.content = empty(&self.prefix);
-            if self.phase == Phase::Following {
-                self.phase = Phase::Reloading;
-                self.stream.forget_session();
-            }
-        } else if self.content.apply(update, now())
-            && self.phase == Phase::Following
-            && let WatchUpdate::Change(full) | WatchUpdate::Older(full) = update
-        {
-            let key = &full.change.key;
-            self.state.send_modify(|state| state.set(&self.prefix, key, self.content.item(key)));
-            self.is_unsaved = true;
+        if effects.has_loaded {
+            self.finish_load();
+        }
+        if let Some(pause) = effects.reload_within {
+            self.reload_within(pause);
         }
     }
 
-    async fn read(&mut self) -> Result<(), ClientError> {
-        let client = self.stream.reader()?;
-        let (items, _) = self.stream.read(&client, self.content.selection()).await?;
-        if self.phase == Phase::Starting && client.cut_off().is_some() && !self.covers_cache(&items)
-        {
-            return Err(self.stream.leave(retry::unavailable(CUT_OFF.to_owned())));
-        }
-        self.content.merge_items(items, &client, now());
-        self.state.send_modify(|state| {
-            let values = self.content.values();
-            state.remove_if(&self.prefix, |item| !values.contains_key(&item.key));
-            for key in values.keys() {
-                state.set(&self.prefix, key, self.content.item(key));
-            }
-        });
+    /// Sessions do not cover events. Without a read of the newest value, the stream would take a node that was emptied or
+    /// restored for one of its own store. A failure is left to the stream, and the next load tries again.
+    async fn anchor_session(&mut self) {
+        self.is_anchored = false;
+        let items = || {
+            self.shared.read().replica.items().values().max_by_key(|item| item.timestamp).cloned()
+        };
+        let (Some(newest), Some(client)) = (items(), self.stream.client()) else { return };
+        drop(timeout(SESSION_PATIENCE, client.get(&newest.key)).await);
+        self.is_anchored = true;
+    }
+
+    fn finish_load(&mut self) {
         self.stream.finish_start();
-        (self.phase, self.is_unsaved) = (Phase::Following, true);
-        Ok(())
-    }
-
-    /// Whether a read has each saved value or a newer one.
-    fn covers_cache(&self, items: &[TreeItem]) -> bool {
-        let read: BTreeMap<_, _> = items.iter().map(|item| (&item.key, item.timestamp)).collect();
-        self.state
-            .borrow()
-            .items
-            .values()
-            .all(|saved| read.get(&saved.key) >= Some(&saved.timestamp))
-    }
-
-    async fn tidy(&mut self) {
-        self.state.send_modify(|state| state.remove_if(&self.prefix, is_expired));
-        if let Some(cache) = self.cache.as_ref().filter(|_| std::mem::take(&mut self.is_unsaved)) {
-            cache.save(&self.state).await;
+        self.reload_at = None;
+        // Only a strict request shows whether the content is empty because it is forbidden.
+        let was_strict = std::mem::replace(&mut self.is_strict, true);
+        if !was_strict && self.shared.read().replica.items().is_empty() {
+            self.reload_within(RELOAD_SOON);
+        }
+        if let Some(started) = self.started.take() {
+            drop(started.send(Ok(())));
         }
     }
-}
 
-fn empty(prefix: &str) -> Content {
-    let (mut content, mut selection) = (Content::default(), Selection::default());
-    selection.add_below(prefix);
-    content.select(selection);
-    content
+    fn reload_within(&mut self, pause: Duration) {
+        let at = Instant::now() + pause;
+        self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
+    }
+
+    /// The reload at a node of 0.2 replaces the content, which would stop all updates while that node is cut off.
+    fn may_reload(&self) -> bool {
+        let Some(opening) = self.stream.opening() else { return false };
+        (opening.settles || self.stream.cut_off().is_none())
+            && !self.shared.read().replica.is_loading()
+    }
+
+    /// A refusal fails the start, unless that has ended without a node.
+    fn fail(&mut self, error: ClientError) {
+        let unreported = match self.started.take_if(|_| error.class() == ErrorClass::Refused) {
+            Some(started) => started.send(Err(error)).err().and_then(Result::err),
+            None => Some(error),
+        };
+        if let Some(error) = unreported {
+            self.shared.update(|state| state.fail(error.into()));
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! The driver of the conformance suite. `clients/conformance/README.md` describes the commands.
 
+mod copies;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{Write as _, stderr, stdin, stdout};
@@ -8,13 +10,15 @@ use std::time::Duration;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::{TryStreamExt as _, future::join_all};
 use kvs_client::{
-    BatchItem, BatchOutcome, ChangesQuery, Client, ClientError, Condition, Follow, ListOptions,
-    Live, OUTCOME_UNKNOWN, PageOptions, PutOptions, Settings, Stored, TreeOptions, Value,
+    BatchItem, BatchOutcome, BindError, ChangesQuery, Client, ClientError, Condition, Follow,
+    ListOptions, OUTCOME_UNKNOWN, PageOptions, PutOptions, Settings, Stored, TreeOptions, Value,
     WatchUpdate,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use uuid::Uuid;
+
+use self::copies::Copies;
 
 type Json = Box<RawValue>;
 type Outcome = Result<Json, Box<dyn Error>>;
@@ -23,6 +27,7 @@ type Outcome = Result<Json, Box<dyn Error>>;
 macro_rules! object {
     ($($name:literal: $value:expr),*) => { raw(BTreeMap::from([$(($name, raw($value))),*])) };
 }
+use object;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -40,6 +45,9 @@ struct Command {
     revision: Uuid,
     after: Option<String>,
     cache: Option<String>,
+    defaults: Option<BTreeMap<String, Json>>,
+    values: Option<BTreeMap<String, Json>>,
+    untyped: bool,
     timeout: u64,
     items: Vec<Self>,
 }
@@ -48,7 +56,7 @@ struct Command {
 struct Driver {
     client: Option<Client>,
     follow: Option<Follow>,
-    live: Option<Live>,
+    copies: Copies,
 }
 
 struct Logger;
@@ -78,40 +86,27 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 impl Driver {
     async fn run(&mut self, c: &Command) -> Outcome {
-        match (c.op.as_str(), &self.client, &self.live) {
+        match (c.op.as_str(), &self.client) {
             ("connect", ..) => {
                 let mut settings = Settings::default();
                 settings.timeout = Some(Duration::from_secs(c.timeout));
                 self.client = Some(Client::with_settings(settings)?);
             }
-            ("watch", Some(client), _) => {
+            ("watch", Some(client)) => {
                 let query = ChangesQuery::new([&c.key]).with_values(true).after(c.after.as_deref());
                 self.follow = Some(client.follow(query).await?);
             }
             ("next", ..) => return next(self.follow.as_mut().expect("a watch")).await,
-            ("live", Some(client), _) => {
-                self.live = Some(match &c.cache {
-                    Some(file) => client.live_with_cache(&c.key, file).await?,
-                    None => client.live(&c.key).await?,
-                });
+            (op, client) if Copies::COMMANDS.contains(&op) => {
+                return self.copies.run(c, client.as_ref()).await;
             }
-            ("changed", _, Some(live)) => return Ok(raw(live.changed().await)),
-            ("copy", _, Some(live)) => {
-                let values =
-                    live.snapshot().into_iter().map(|(name, item)| (name, plain(item.value)));
-                let (values, age) = (values.collect::<BTreeMap<_, _>>(), live.age().as_secs_f64());
-                return Ok(
-                    object!("values": values, "age": age, "failing": live.error().is_some()),
-                );
-            }
-            ("close", ..) => self.live.take().expect("a copy").close().await,
-            ("parallel", Some(client), _) => {
+            ("parallel", Some(client)) => {
                 return Ok(raw(join_all(
                     c.items.iter().map(async |c| report(c.send(client).await)),
                 )
                 .await));
             }
-            (_, client, _) => return c.send(client.as_ref().expect("a client")).await,
+            (_, client) => return c.send(client.as_ref().expect("a client")).await,
         }
         Ok(raw(()))
     }
@@ -124,6 +119,7 @@ impl Command {
         let (key, options) = (&self.key, self.options());
         Ok(match self.op.as_str() {
             "get" => show(client.get(key).await?),
+            "decode" => decode(&client.get(key).await?.value)?,
             "revision" => show(client.get_revision(key, self.revision).await?),
             "put" => raw(client.put_with(key, self.value(), &options).await?),
             "patch" => raw(client.patch_with(key, &self.value, options.condition).await?),
@@ -206,6 +202,15 @@ fn show(stored: Stored) -> Json {
     object!("uuid": stored.uuid, "value": plain(stored.value))
 }
 
+fn decode(value: &Value) -> Outcome {
+    Ok(match (value, value.as_text()) {
+        (Value::Bytes { .. }, None) => {
+            object!("base64": STANDARD.encode(value.decode::<Vec<u8>>()?))
+        }
+        _ => raw(value.decode::<serde_json::Value>()?),
+    })
+}
+
 fn plain(value: Value) -> Json {
     match value {
         Value::Json(json) => {
@@ -218,11 +223,19 @@ fn plain(value: Value) -> Json {
 }
 
 fn report(outcome: Outcome) -> Json {
-    let error = match outcome {
-        Ok(result) => return object!("ok": result),
-        Err(error) => error,
+    match outcome {
+        Ok(result) => object!("ok": result),
+        Err(error) => object!("error": describe(&*error)),
+    }
+}
+
+fn describe(error: &(dyn Error + 'static)) -> String {
+    let known = match error.downcast_ref() {
+        Some(BindError::InvalidConfig(_)) => return format!("InvalidConfig [] {error}"),
+        Some(BindError::Unavailable(_)) => return format!("Unavailable [] {error}"),
+        Some(BindError::Refused(refusal)) => Some(&**refusal),
+        _ => error.downcast_ref::<ClientError>(),
     };
-    let known = error.downcast_ref::<ClientError>();
     let code = match known {
         Some(ClientError::Key { .. }) => "key-malformed",
         Some(ClientError::Header { .. }) => "header-malformed",
@@ -239,5 +252,5 @@ fn report(outcome: Outcome) -> Json {
         (_, Some(429 | 503)) => "Unavailable",
         _ => "Other",
     };
-    object!("error": format!("{kind} [{code}] {error} ({error:?})"))
+    format!("{kind} [{code}] {error} ({error:?})")
 }

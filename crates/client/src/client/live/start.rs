@@ -1,0 +1,139 @@
+//! The start of a copy or a binding: the wait for the first content, and what happens without it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kvs_types::{Key, causes::with_causes};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+
+use super::cache::Cache;
+use super::error::BindError;
+use super::fake::FakeStore;
+use super::follower::Follower;
+use super::state::{Kind, Shared, Snapshot};
+use super::tasks::Tasks;
+use crate::client::servers::{FIRST_PATIENCE, Servers};
+use crate::client::{retry, trim_prefix};
+use crate::{Client, ClientError};
+
+const NO_CONTENT: &str = "no node has delivered the content in time";
+
+#[derive(Clone, Debug)]
+pub(super) enum Origin {
+    Nodes(Box<Client>),
+    Fake(FakeStore),
+}
+
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) origin: Origin,
+    pub(super) prefix: String,
+    pub(super) cache_file: Option<PathBuf>,
+}
+
+pub(super) struct Starting {
+    tasks: Tasks,
+    cache: Option<Cache>,
+    /// The content of the cache file, if that was usable.
+    pub(super) saved: Option<Snapshot>,
+    /// `None` once the content is there.
+    load: Option<FirstLoad>,
+}
+
+struct FirstLoad {
+    outcome: oneshot::Receiver<Result<(), ClientError>>,
+    began: Instant,
+    timeout: Duration,
+}
+
+impl Request {
+    pub(super) fn new(origin: Origin, prefix: &str) -> Self {
+        Self { origin, prefix: trim_prefix(prefix).to_owned(), cache_file: None }
+    }
+
+    pub(super) async fn start(self, kind: Kind) -> Result<Starting, ClientError> {
+        if !self.prefix.is_empty() {
+            let invalid = |source| ClientError::Key { key: self.prefix.clone(), source };
+            Key::client(&self.prefix).map_err(invalid)?;
+        }
+        let shared = Shared::new(&self.prefix, kind);
+        let mut tasks = Tasks::new(shared.clone());
+        let client = match self.origin {
+            Origin::Nodes(client) => client,
+            Origin::Fake(store) => {
+                store.feed(shared);
+                return Ok(Starting { tasks, cache: None, saved: None, load: None });
+            }
+        };
+        let cache = self.cache_file.map(|file| Cache { file, shared: shared.clone() });
+        let saved = match &cache {
+            Some(cache) if cache.load().await => Some(shared.read().snapshot()),
+            _ => None,
+        };
+        let (started, outcome) = oneshot::channel();
+        tasks.spawn(Follower::new(&client, shared, kind, started).run());
+        let load =
+            FirstLoad { outcome, began: Instant::now(), timeout: Servers::of(&client).timeout };
+        Ok(Starting { tasks, cache, saved, load: Some(load) })
+    }
+}
+
+impl Starting {
+    pub(super) const fn shared(&self) -> &Shared {
+        &self.tasks.shared
+    }
+
+    /// Returns whether the content has arrived within the time that a start with a fallback waits.
+    pub(super) async fn wait_briefly(&mut self) -> Result<bool, ClientError> {
+        self.wait(FIRST_PATIENCE).await
+    }
+
+    /// Waits until the client's timeout. The error also has the `reasons` why there is no fallback.
+    pub(super) async fn wait_fully(&mut self, reasons: &[String]) -> Result<(), ClientError> {
+        if self.wait(Duration::MAX).await? {
+            return Ok(());
+        }
+        let state = self.shared().read();
+        let cause = state.fault.as_ref().map_or(NO_CONTENT.to_owned(), |fault| with_causes(fault));
+        let causes = [&[cause], state.cache_error.as_slice(), reasons].concat();
+        Err(retry::unavailable(causes.join("; ")))
+    }
+
+    /// Reports that the start goes on with a `fallback`, also if no attempt has failed yet.
+    pub(super) fn fall_back(&self, fallback: &str) {
+        self.shared().update(|state| {
+            if !state.replica.is_loaded() {
+                state.fault.get_or_insert_with(|| BindError::Unavailable(NO_CONTENT.to_owned()));
+            }
+            let prefix = state.replica.prefix();
+            state.warn(format!("the live copy of {prefix:?} starts with {fallback}: {NO_CONTENT}"));
+        });
+    }
+
+    /// The cache file has the first content when this returns.
+    pub(super) async fn finish(self) -> Tasks {
+        let Self { mut tasks, cache, load, .. } = self;
+        // From now on, the follower reports a refusal itself.
+        drop(load);
+        if let Some(cache) = cache {
+            cache.save().await;
+            tasks.spawn_to_end(cache.keep_current());
+        }
+        tasks
+    }
+
+    async fn wait(&mut self, limit: Duration) -> Result<bool, ClientError> {
+        let Some(load) = &mut self.load else { return Ok(true) };
+        let left = limit.min(load.timeout).saturating_sub(load.began.elapsed());
+        match timeout(left, &mut load.outcome).await {
+            Ok(Ok(outcome)) => outcome?,
+            Ok(Err(_ended)) => {
+                return Err(retry::unavailable("the updates have stopped".to_owned()));
+            }
+            Err(_elapsed) => return Ok(self.shared().read().replica.is_loaded()),
+        }
+        self.load = None;
+        Ok(true)
+    }
+}

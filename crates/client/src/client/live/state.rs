@@ -1,0 +1,216 @@
+//! What the tasks and the readers of a copy share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kvs_types::causes::with_causes;
+use tokio::sync::watch;
+
+use super::error::{BindError, InvalidConfig};
+use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
+use crate::TreeItem;
+
+const CUT_OFF: &str = "the node reaches no other member";
+const LAGGING: &str = "the copy lags behind the node";
+const CLOSED: &str = "the copy is closed";
+
+#[derive(Clone, Debug)]
+pub(super) struct Shared(watch::Sender<State>);
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) replica: Replica,
+    /// Grows with each publication, and at the end of each load.
+    pub(super) revision: u64,
+    kind: Kind,
+    /// The names that [`Live::changed`](super::Live::changed) has yet to return, and whether each had a value before.
+    pub(super) unreported: BTreeMap<String, bool>,
+    /// The content of which a binding has its value, unless that is of the defaults alone.
+    pub(super) valid: Option<Snapshot>,
+    pub(super) invalid: Option<InvalidConfig>,
+    /// Why the replica is not current.
+    pub(super) fault: Option<BindError>,
+    /// The kinds of faults that were logged since the replica was last current.
+    logged: BTreeSet<String>,
+    has_advised: bool,
+    pub(super) is_unsaved: bool,
+    pub(super) cache_error: Option<String>,
+    warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Live,
+    Bound,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Snapshot {
+    pub(super) items: Items,
+    pub(super) revision: u64,
+    pub(super) current_at: Option<u64>,
+}
+
+impl Shared {
+    pub(super) fn new(prefix: &str, kind: Kind) -> Self {
+        Self(watch::Sender::new(State {
+            replica: Replica::new(prefix),
+            revision: 0,
+            kind,
+            unreported: BTreeMap::new(),
+            valid: None,
+            invalid: None,
+            fault: None,
+            logged: BTreeSet::new(),
+            has_advised: false,
+            is_unsaved: false,
+            cache_error: None,
+            warnings: Vec::new(),
+        }))
+    }
+
+    pub(super) fn read(&self) -> watch::Ref<'_, State> {
+        self.0.borrow()
+    }
+
+    /// Logs only after the lock is released, since the application's logger may read the copy.
+    pub(super) fn update<T: Default>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let (mut result, mut warnings) = Default::default();
+        self.0.send_modify(|state| {
+            result = change(state);
+            warnings = std::mem::take::<Vec<String>>(&mut state.warnings);
+        });
+        for warning in warnings {
+            log::warn!("{warning}");
+        }
+        result
+    }
+
+    pub(super) async fn wait_for(&self, condition: impl FnMut(&State) -> bool) {
+        drop(self.0.subscribe().wait_for(condition).await);
+    }
+}
+
+impl State {
+    pub(super) fn apply(&mut self, input: Input, moment: Moment) -> Effects {
+        if self.is_stopped() {
+            return Effects::default();
+        }
+        let effects = self.replica.apply(input, moment);
+        if effects.has_loaded || !effects.changed.is_empty() {
+            self.revision += 1;
+            if self.kind == Kind::Live {
+                self.note_changes(&effects.changed);
+            }
+        }
+        match effects.freshness {
+            None => {}
+            Some(Freshness::Current) => (self.fault, self.logged) = Default::default(),
+            Some(Freshness::Lagging) => self.fail(BindError::Unavailable(LAGGING.to_owned())),
+            Some(Freshness::CutOff) => self.fail(BindError::Unavailable(CUT_OFF.to_owned())),
+        }
+        self.renew_valid();
+        effects
+    }
+
+    /// Publishes a fault. The attempts of one outage fail in many ways, of which only the first is logged.
+    pub(super) fn fail(&mut self, fault: BindError) {
+        if self.is_stopped() {
+            return;
+        }
+        let (text, prefix) = (with_causes(&fault), self.replica.prefix());
+        let kind = match &fault {
+            BindError::Refused(error) => error.problem().map(|problem| problem.kind.as_str()),
+            _ => None,
+        };
+        let is_outage =
+            matches!(&fault, BindError::Unavailable(_)) && text != CUT_OFF && text != LAGGING;
+        let cause = kind.unwrap_or(if is_outage { "" } else { &text });
+        if self.logged.insert(cause.to_owned()) {
+            let suffix = kind.map(|kind| format!(" [{kind}]")).unwrap_or_default();
+            self.warn(format!("the live copy of {prefix:?} is not current: {text}{suffix}"));
+        }
+        self.fault = Some(fault);
+    }
+
+    pub(super) fn close(&mut self) {
+        if !self.is_stopped() {
+            self.fault = Some(BindError::Stopped(CLOSED));
+        }
+    }
+
+    pub(super) const fn is_stopped(&self) -> bool {
+        matches!(self.fault, Some(BindError::Stopped(_)))
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        let (items, current_at) = (self.replica.items().clone(), self.replica.current_at());
+        Snapshot { items, revision: self.revision, current_at }
+    }
+
+    /// Notes the content of which a binding has its value now.
+    pub(super) fn accept(&mut self, snapshot: Snapshot) {
+        (self.valid, self.invalid) = (Some(snapshot), None);
+        self.is_unsaved = self.replica.is_loaded();
+        self.renew_valid();
+    }
+
+    pub(super) fn reject(&mut self, invalid: InvalidConfig) {
+        if self.invalid.as_ref() != Some(&invalid) {
+            self.warn(format!("{invalid}; the last valid value stays in use"));
+        }
+        self.invalid = Some(invalid);
+    }
+
+    /// Takes the items of a cache file.
+    pub(super) fn restore(&mut self, mut items: Vec<TreeItem>, current_at: u64, now: u64) {
+        items.retain(|item| self.is_shown(item));
+        self.replica.restore(items, current_at, now);
+    }
+
+    /// The items for the cache file, and when they were current.
+    pub(super) fn to_save(&self) -> Option<(Vec<Arc<TreeItem>>, u64)> {
+        let (items, current_at) = match self.kind {
+            Kind::Live => (self.replica.items(), self.replica.current_at()),
+            Kind::Bound => self.valid.as_ref().map(|valid| (&valid.items, valid.current_at))?,
+        };
+        let items = items.values().filter(|item| self.is_shown(item)).cloned();
+        Some((items.collect(), current_at.unwrap_or(0)))
+    }
+
+    /// Only a binding has the value of its prefix.
+    pub(super) fn is_shown(&self, item: &TreeItem) -> bool {
+        self.kind == Kind::Bound || item.key != self.replica.prefix()
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    fn note_changes(&mut self, changed: &BTreeMap<String, bool>) {
+        let items = self.replica.items();
+        for (name, &existed) in changed.iter().filter(|(name, _)| !name.is_empty()) {
+            // Keys that come and go must not pile up in a program that never asks for changes.
+            let existed = *self.unreported.entry(name.clone()).or_insert(existed);
+            if !existed && !items.contains_key(name) {
+                self.unreported.remove(name);
+            }
+        }
+        self.is_unsaved = self.replica.is_loaded();
+        if items.len() == 1 && items.contains_key("") && !self.has_advised {
+            let prefix = self.replica.prefix();
+            self.warn(format!(
+                "the live copy of {prefix:?} is empty, since it has only the keys below that one; \
+                 use `bind` to follow the key's own value"
+            ));
+            self.has_advised = true;
+        }
+    }
+
+    /// The value of a binding is as current as the replica until that has other content.
+    fn renew_valid(&mut self) {
+        if let Some(valid) = self.valid.as_mut().filter(|valid| valid.revision == self.revision) {
+            valid.current_at = self.replica.current_at();
+        }
+    }
+}

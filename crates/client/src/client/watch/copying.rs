@@ -1,0 +1,92 @@
+//! What the stream of a live copy has beyond a plain watch. Nodes of 0.2 refuse unknown parameters, so all of it is requested
+//! with the header `Prefer` (RFC 7240).
+
+use reqwest::header::HeaderMap;
+use serde::Deserialize;
+
+use crate::sse::Event;
+
+/// The seconds after which a node reports that the stream has not reached the end of its commits.
+const SETTLE: u32 = 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::client) struct Preferences {
+    /// Whether a prefix that the caller's scopes do not reach is an error.
+    pub(in crate::client) is_strict: bool,
+    /// The cursor before a reload, until the node has sent a new one.
+    pub(in crate::client) reload: Option<String>,
+}
+
+/// How a connection has begun.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::client) struct Opening {
+    /// Whether the node sends [`Mark::Settled`].
+    pub(in crate::client) settles: bool,
+    pub(in crate::client) start: Start,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::client) enum Start {
+    /// The changes after the cursor follow.
+    #[default]
+    Resumed,
+    /// All keys follow, of the same history as the earlier events.
+    Reload,
+    /// All keys follow, and earlier events may be of another history.
+    Fresh,
+}
+
+/// A point of the stream at which a copy may publish its changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::client) enum Mark {
+    /// The stream has reached the end of the node's commits, or else has not for some time.
+    Settled { is_whole: bool },
+    /// All keys have been sent. A node that is behind lacks writes from before the reload.
+    CaughtUp { is_behind: bool },
+    /// All complete events of one read from the network have been returned. A heartbeat is such a read too.
+    EndOfRead { is_within_event: bool },
+}
+
+impl Preferences {
+    pub(super) fn header(&self, session_wait: Option<u32>) -> String {
+        let mut all = vec![format!("settle={SETTLE}")];
+        all.extend(self.reload.as_ref().map(|cursor| format!("reload={cursor}")));
+        all.extend(self.is_strict.then(|| "handling=strict".to_owned()));
+        all.extend(session_wait.map(|seconds| format!("wait={seconds}")));
+        all.join(", ")
+    }
+}
+
+impl Opening {
+    pub(super) fn of(headers: &HeaderMap, lists_all: bool) -> Self {
+        let start = match (lists_all, is_applied(headers, "reload")) {
+            (false, _) => Start::Resumed,
+            (true, true) => Start::Reload,
+            (true, false) => Start::Fresh,
+        };
+        Self { settles: is_applied(headers, "settle"), start }
+    }
+}
+
+impl Mark {
+    pub(super) fn decode(event: &Event) -> Result<Option<Self>, serde_json::Error> {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Data {
+            whole: bool,
+            behind: bool,
+        }
+        let data = || serde_json::from_str::<Data>(&event.data);
+        Ok(match event.name.as_str() {
+            "settled" => Some(Self::Settled { is_whole: data()?.whole }),
+            "caught-up" => Some(Self::CaughtUp { is_behind: data()?.behind }),
+            _ => None,
+        })
+    }
+}
+
+fn is_applied(headers: &HeaderMap, name: &str) -> bool {
+    let lists = headers.get_all("preference-applied").iter().filter_map(|list| list.to_str().ok());
+    let mut names = lists.flat_map(|list| list.split(',')).filter_map(|one| one.split('=').next());
+    names.any(|applied| applied.trim().eq_ignore_ascii_case(name))
+}
