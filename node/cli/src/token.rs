@@ -53,7 +53,7 @@ struct Create {
     #[arg(long)]
     user: Option<String>,
 
-    /// Scope of the token, which its user must have; can be repeated [default: all scopes of the user]
+    /// Scope of the token, which counts only while its user has it too; can be repeated [default: all scopes of the user]
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
 

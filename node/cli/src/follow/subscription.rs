@@ -139,7 +139,10 @@ impl Subscription {
 
     /// Reports scopes that are missing or have returned. Returns whether one has returned; then a new stream begins.
     pub(super) async fn check_scopes(&mut self) -> Result<bool, ClientError> {
-        self.scopes.ask(&mut self.follow).await?;
+        // The node would record the question as a failed login.
+        if !self.source.remote.is_anonymous(&self.source.environment) {
+            self.scopes.ask(&mut self.follow).await?;
+        }
         self.scopes_due = Instant::now() + SCOPE_INTERVAL;
         let effect = match self.purpose {
             Purpose::Changes => "changes of those keys are not shown",

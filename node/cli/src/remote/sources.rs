@@ -62,6 +62,11 @@ impl Remote {
         self.given_token(environment) != (None, None) || self.cert_file(environment).is_some()
     }
 
+    /// Whether requests have neither a token, from any source, nor a client certificate.
+    pub(crate) fn is_anonymous(&self, environment: &Environment) -> bool {
+        matches!(self.read_token(environment), Ok(None)) && self.cert_file(environment).is_none()
+    }
+
     pub(super) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
         match self.read_token(environment) {
             // The node may need no token, and a command that follows keys waits for one.

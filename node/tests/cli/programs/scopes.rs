@@ -122,3 +122,21 @@ fn a_prefix_that_was_never_readable_is_reported_and_empties_no_file() {
     store.renew_token();
     events_until(&store.machine, "more/b");
 }
+
+#[tokio::test]
+async fn a_command_without_credentials_does_not_ask_for_scopes_which_would_be_a_failed_login() {
+    let machine = Machine::new();
+    let settings =
+        "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\nallow_anonymous_read: true\n";
+    machine.file("node1.yaml", settings);
+    let url = machine.start_configured("node1");
+    machine.run(["put", "base/a", "1"]);
+    // An empty prefix is a reason to ask.
+    let mut command = machine.kvs(["env", "base", "empty", "--once", "--server", &url]);
+    command.assert().success().stdout("A=1\n");
+    let token = std::fs::read_to_string(machine.path("data-node1/root-token")).unwrap();
+    let request = reqwest::Client::new().get(format!("{url}/metrics")).bearer_auth(token.trim());
+    let metrics = request.send().await.unwrap().text().await.unwrap();
+    assert!(metrics.contains(r#"status="2xx""#));
+    assert_eq!(metrics.lines().find(|line| line.contains(r#"status="4xx""#)), None);
+}
