@@ -104,9 +104,10 @@ test-docs: ## run the commands and the example programs of the docs
 test-clients: setup ## test the client libraries against real nodes, through a proxy that injects faults
 	@scripts/clients test
 
-test-packages: ## install the client libraries from their packages and from Git, and run their examples
+test-packages: ## install the client libraries from their packages and from Git, and run their examples and the last release's tests
 	@scripts/setup browser
 	@scripts/clients install
+	@scripts/clients released
 
 test-console: ## test the web console in a browser
 	@scripts/setup browser

@@ -13,9 +13,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, lint, test-docs, test-clients, test-fuzz, test-bench, charts, deny, e2e-gate]
+        target: [test, lint, test-docs, test-fuzz, test-bench, charts, deny, e2e-gate]
         include:
           - { target: test-system, root: true }
+          - { target: test-clients, root: true }
           - { target: test-console, root: true }
           - { target: test-packages, root: true }
           - { target: test-interop, root: true }

@@ -51,11 +51,13 @@ def shell(tmp_path, cluster):
 
 
 def examples(folder, language):
-    """The complete programs of a README, the first of which is in the manual too."""
-    pages = ROOT / folder / "README.md", ROOT / "docs/clients.md"
-    blocks, [shown] = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", page.read_text()) for page in pages)
-    assert shown in blocks[0].replace("\t", "")
-    return blocks
+    """The complete programs of a README, the first of which is in the manual too, and those of the last release."""
+    earlier = ["git", "show", f"{os.environ['KVS_RELEASE_COMMIT']}:{folder}/README.md"]
+    pages = [(ROOT / page).read_text() for page in (f"{folder}/README.md", "docs/clients.md")]
+    pages.append(subprocess.check_output(earlier, cwd=ROOT, text=True))
+    blocks, [shown], released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", page) for page in pages)
+    assert shown in blocks[0] and released
+    return blocks + released
 
 
 @sources
@@ -106,8 +108,6 @@ def test_typescript_loads_with_common_tools(built, shell, tmp_path):
 
 @sources
 def test_go(source, built, shell, tmp_path):
-    [example] = examples("clients/go", "go")
-    (tmp_path / "main.go").write_text(example)
     # Go takes no file URL, so Git maps a name to the folder.
     local = (
         f"export GOPROXY=off GOPRIVATE=git.invalid GOMODCACHE={tmp_path}/_modules GOFLAGS=-modcacherw "
@@ -118,15 +118,17 @@ def test_go(source, built, shell, tmp_path):
         shell(f"tar xf {built}/kvs-go-*.tar.gz")
     origin = "./kvs-go" if source == "package" else "git.invalid/kvs.git/clients/go@HEAD"
     shell(f"go mod init example && go mod edit -replace kalzu.dev/kvs={origin}")
-    assert shell(f"{local} && go mod tidy && go run .") == "db1\n"
+    for example in examples("clients/go", "go"):
+        (tmp_path / "main.go").write_text(example)
+        assert shell(f"{local} && go mod tidy && go run .") == "db1\n"
 
 
 def test_rust_needs_no_rocksdb(built, shell, tmp_path):
     shell(f"cargo init --name kvs-example && cargo add kvs-client --git file://{built}/kvs.git")
-    shell("cargo add tokio --features macros,rt-multi-thread")
-    [example] = examples("crates/client", "rust")
-    (tmp_path / "src/main.rs").write_text(example)
-    assert shell("cargo run --quiet") == "db1\n"
+    shell("cargo add tokio --features macros,rt-multi-thread && cargo add serde --features derive")
+    for example in examples("crates/client", "rust"):
+        (tmp_path / "src/main.rs").write_text(example)
+        assert shell("cargo run --quiet") == "db1\n"
     assert "rocksdb" not in (tmp_path / "Cargo.lock").read_text()
 
 
