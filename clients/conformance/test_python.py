@@ -59,12 +59,18 @@ child.join()
 assert child.exitcode == 0
 check(2)
 """
+RAW_FORK = """
+import ctypes, time
+def fork():
+    # Python itself hangs in the child if another thread has been waiting for the interpreter's lock.
+    sys.setswitchinterval(100)
+    while sum(frame.f_code.co_name != "_poll" for frame in sys._current_frames().values()) > 1:
+        time.sleep(0.01)
+    return ctypes.PyDLL(None).fork()
+"""
 WITHOUT_HOOKS = """
-import ctypes
-# A thread that asks for the interpreter's lock during such a fork would block the child.
-sys.setswitchinterval(100)
 reader, writer = os.pipe()
-if child := ctypes.PyDLL(None).fork():
+if child := fork():
     check(1)
     os.write(writer, b"!")
     assert os.waitpid(child, 0)[1] == 0
@@ -72,6 +78,20 @@ else:
     os.read(reader, 1)
     assert config.error or config["a"] == 1
 check(child)
+os._exit(0)
+"""
+UWSGI = """
+import sys, types
+sys.modules["uwsgi"] = uwsgi = types.SimpleNamespace(post_fork_hook=lambda: hooks.append("earlier"))
+hooks = []
+"""
+UWSGI_FORK = """
+if child := fork():
+    check(1)
+    assert os.waitpid(child, 0)[1] == 0
+else:
+    uwsgi.post_fork_hook()
+    assert (changed.get(timeout=60), hooks) == (1, ["earlier"])
 os._exit(0)
 """
 BUSY_FORKS = """
@@ -119,6 +139,27 @@ client.close()
 while len(os.listdir("/proc/self/task")) > 1:
     gevent.sleep(0.01)
 """
+SLOW_VALIDATION = """
+import dataclasses
+begun, patched, values = threading.Event(), threading.Lock(), []
+patched.acquire()
+@dataclasses.dataclass
+class Slow:
+    a: int = 0
+    def __post_init__(self):
+        if self.a:
+            begun.set()
+            patched.acquire()
+client.bind(sys.argv[1] + "-slow", Slow, on_change=values.append)
+client.put(sys.argv[1] + "-slow/a", 1)
+begun.wait()
+"""
+AFTER_VALIDATION = """
+import gevent
+patched.release()
+while not values:
+    gevent.sleep(0.01)
+"""
 INTERRUPT = """
 import signal
 signal.signal(signal.SIGALRM, signal.default_int_handler)
@@ -134,10 +175,12 @@ PROGRAMS = {
     "on both sides of a fork": START + FORK,
     "after the main thread": START + AFTER_MAIN,
     "in a child that does not use them": START + UNTOUCHED_CHILD,
-    "after a fork without hooks": START + WITHOUT_HOOKS,
+    "after a fork without hooks": START + RAW_FORK + WITHOUT_HOOKS,
+    "after a fork as in uWSGI": UWSGI + START + RAW_FORK + UWSGI_FORK,
     "after forks amid changes": START + BUSY_FORKS,
     "after a fork under gevent": PATCH + START.replace("SimpleQueue", "Queue") + GREEN_FORK,
     "after a late monkey patch": START + PATCH + LATE_PATCH,
+    "after a monkey patch during a validation": START + SLOW_VALIDATION + PATCH + AFTER_VALIDATION,
     "after an interrupt": START + INTERRUPT,
 }
 

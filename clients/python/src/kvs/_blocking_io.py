@@ -1,4 +1,4 @@
-"""Waits by blocking the caller's thread. It looks up `select` and `threading` at each use, so gevent can patch them."""
+"""Waits by blocking the caller's thread."""
 
 import contextlib
 import contextvars
@@ -13,7 +13,8 @@ from typing import Any
 from weakref import WeakSet
 
 from ._fork import guard
-from ._io import READ_SIZE, Io, Job, Socket, T, has_green_threads, run, seconds_until, start_thread
+from ._io import READ_SIZE, Io, Job, Socket, T, run, seconds_until
+from ._threads import calls, has_green_threads, start_thread
 
 
 class BlockingIo(Io):
@@ -59,7 +60,7 @@ class BlockingIo(Io):
 
     def _new_alarm(self) -> tuple[Callable[[], object], Callable[[float], Coroutine[Any, Any, None]]]:
         # Setting a `threading.Event` can deadlock in a finalizer or a signal handler.
-        lock = threading.Lock()
+        lock = calls().allocate_lock()
         lock.acquire()
 
         async def wait(seconds: float) -> None:
@@ -79,9 +80,9 @@ class BlockingIo(Io):
 
 
 def _poll(descriptor: int, is_writing: bool, seconds: float) -> bool:
-    if not hasattr(select, "poll"):
+    if not (new_poll := calls().poll):
         readers, writers = ([], [descriptor]) if is_writing else ([descriptor], [])
-        return any(select.select(readers, writers, writers, seconds))
-    poll = select.poll()
+        return any(calls().select(readers, writers, writers, seconds))
+    poll = new_poll()
     poll.register(descriptor, select.POLLOUT if is_writing else select.POLLIN)
     return bool(poll.poll(seconds * 1000))

@@ -69,7 +69,7 @@ class Copy(ABC):
         if self.is_in_use:
             self._saver.poke(self.io)
 
-    def report(self, error: KvsError, kind: str = "", unless: Callable[[], object] = bool) -> None:
+    def report(self, error: KvsError, kind: str = "", unless: Callable[[], object] = lambda: False) -> None:
         """Logs the beginning of an outage, and each new `kind` of error during it."""
         with guard():
             if self.io.is_cancelled or unless():

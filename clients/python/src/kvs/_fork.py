@@ -4,7 +4,7 @@ import os
 import sys
 from _thread import RLock
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 from weakref import WeakSet
 
 
@@ -24,7 +24,7 @@ def guard() -> RLock:
     It is reentrant for finalizers and signal handlers, and is a lock of the system even under gevent, where threads
     that began before the monkey patch run beside greenlets.
     """
-    # Servers such as uWSGI fork without running Python's hooks.
+    # A server may fork without running Python's hooks.
     if _pid != os.getpid():
         _resume()
     # At the very end, a daemon thread may have been stopped while it held the lock.
@@ -49,6 +49,14 @@ def _resume() -> None:
         start()
 
 
+def _hook_into_uwsgi(uwsgi: Any) -> None:
+    """uWSGI calls only this function after a fork, unless it is told to run Python's hooks."""
+    earlier = getattr(uwsgi, "post_fork_hook", lambda: None)
+    uwsgi.post_fork_hook = lambda: (guard(), earlier())
+
+
+if "uwsgi" in sys.modules:
+    _hook_into_uwsgi(sys.modules["uwsgi"])
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(
         before=lambda: guard().acquire(), after_in_parent=lambda: guard().release(), after_in_child=_resume

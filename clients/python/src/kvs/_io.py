@@ -6,20 +6,18 @@ thread would take charge of those.
 """
 
 import _socket
-import _thread
 import concurrent.futures
 import contextlib
 import contextvars
 import math
 import socket
-import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterator
 from time import monotonic
-from types import BuiltinFunctionType
 from typing import Any, TypeVar, cast
 
 from ._fork import guard, register
+from ._threads import has_green_threads
 
 T = TypeVar("T")
 Socket = _socket.socket
@@ -175,27 +173,6 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
 def seconds_until(deadline: float) -> float:
     """The system refuses very long timeouts, so callers wait repeatedly."""
     return min(max(0, deadline - monotonic()), 3600)
-
-
-def has_green_threads() -> bool:
-    return not isinstance(_thread.start_new_thread, BuiltinFunctionType)
-
-
-def start_thread(function: Callable[[], object]) -> threading.Thread | None:
-    if has_green_threads():
-        # `Thread.start` would run other greenlets, which is unsafe until gevent has finished a fork.
-        _thread.start_new_thread(function, ())
-        return None
-    thread = _Thread(target=function, name="kvs", daemon=True)
-    thread.start()
-    return thread
-
-
-class _Thread(threading.Thread):
-    def _delete(self) -> None:
-        # gevent's monkey patch changes the identifier under which a running thread looks itself up at its end.
-        with contextlib.suppress(KeyError):
-            super()._delete()  # type: ignore[misc]
 
 
 def _shut_down(sock: Socket) -> None:

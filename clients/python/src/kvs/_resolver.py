@@ -9,7 +9,8 @@ from time import monotonic
 from typing import Any
 
 from ._fork import guard, register
-from ._io import Io, start_thread
+from ._io import Io
+from ._threads import calls, start_thread
 
 Endpoint = tuple[str, int]
 Address = tuple[int, Any]
@@ -27,7 +28,8 @@ class _Lookup:
     def run(self) -> None:
         began = monotonic()
         try:
-            self.result = [(info[0], info[4]) for info in socket.getaddrinfo(*self.endpoint, type=socket.SOCK_STREAM)]
+            found = calls().getaddrinfo(*self.endpoint, type=socket.SOCK_STREAM)
+            self.result = [(family, address) for family, *_, address in found]
         except Exception as error:
             self.result = OSError(f"cannot look up {self.endpoint[0]}: {error}")
         self.usable_until = monotonic() + (_KEPT if monotonic() - began > _SLOW else 0)

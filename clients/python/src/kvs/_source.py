@@ -3,6 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from functools import partial
+from types import UnionType
 from typing import Any, Generic, TypedDict, Unpack, overload
 
 from ._bound import AsyncBound, Binding, Bound
@@ -45,7 +46,7 @@ class Source(_Origin):
     @overload
     def bind(self, key: str, type: type[T], **options: Unpack[BindOptions[T]]) -> Bound[T]: ...
     @overload
-    def bind(self, key: str, type: object = None, **options: Unpack[BindOptions[Any]]) -> Bound[Any]: ...
+    def bind(self, key: str, type: UnionType | None = None, **options: Unpack[BindOptions[Any]]) -> Bound[Any]: ...
     def bind(self, key: str, type: object = None, **options: Unpack[BindOptions[Any]]) -> Bound[Any]:
         """Converts a key and all keys below it to one value, and keeps that current until it or the client is closed.
 
@@ -80,7 +81,9 @@ class AsyncSource(_Origin):
     @overload
     async def bind(self, key: str, type: type[T], **options: Unpack[BindOptions[T]]) -> AsyncBound[T]: ...
     @overload
-    async def bind(self, key: str, type: object = None, **options: Unpack[BindOptions[Any]]) -> AsyncBound[Any]: ...
+    async def bind(
+        self, key: str, type: UnionType | None = None, **options: Unpack[BindOptions[Any]]
+    ) -> AsyncBound[Any]: ...
     async def bind(self, key: str, type: object = None, **options: Unpack[BindOptions[Any]]) -> AsyncBound[Any]:
         """Converts a key and all keys below it to one value, and keeps that current."""
         return AsyncBound(await self._start_binding(key, type, options), self)
