@@ -32,7 +32,10 @@ async fn a_stream_settles_at_its_start_and_after_all_changes_of_a_commit() {
             assert_eq!(settling.summary().await, format!("put a/{number}"));
         }
         let end = settling.next().await.unwrap();
-        assert_eq!((end.name.as_str(), end.json()), ("settled", json!({ "whole": true })));
+        assert_eq!(
+            (end.name.as_str(), end.json()),
+            ("settled", json!({ "whole": true, "now": served.node.database().now().0 }))
+        );
     }
     served.stop().await;
 }

@@ -39,16 +39,21 @@ struct Reader {
     caller: Caller,
     /// The prefixes that its scopes reached at the start. If it loses one, it would otherwise miss changes unawares.
     prefixes: Vec<Prefix>,
+    has_new_rights: bool,
 }
 
 impl Reader {
     fn new(caller: Caller, selection: &Selection) -> Self {
         let is_reached = |prefix: &&Prefix| scopes::check_reads_within(&caller, prefix).is_ok();
-        Self { prefixes: selection.prefixes.iter().filter(is_reached).cloned().collect(), caller }
+        let prefixes = selection.prefixes.iter().filter(is_reached).cloned().collect();
+        Self { caller, prefixes, has_new_rights: false }
     }
 
     fn update_rights(&mut self, node: &Node) -> Result<(), Denial> {
+        let before = self.caller.clone();
         scopes::update_rights(node, &mut self.caller)?;
+        let [before, after] = [&before, &self.caller].map(|it| Some(&it.authenticated()?.rights));
+        self.has_new_rights |= before != after;
         scopes::check_rights(&self.caller, &[Right::Read])?;
         self.prefixes.iter().try_for_each(|prefix| scopes::check_reads_within(&self.caller, prefix))
     }
@@ -85,7 +90,7 @@ impl Watcher {
 
     /// Shows all changes. Whoever reads them checks the rights of the caller.
     pub(crate) fn unrestricted(self) -> Self {
-        Self { reader: Reader { caller: Caller::local_admin(), prefixes: Vec::new() }, ..self }
+        Self { reader: Reader::new(Caller::local_admin(), self.selection()), ..self }
     }
 
     pub(crate) const fn node(&self) -> &Arc<Node> {
@@ -99,6 +104,11 @@ impl Watcher {
     /// The position after the last batch.
     pub(crate) const fn cursor(&self) -> &ChangesCursor {
         &self.cursor
+    }
+
+    /// Whether the caller's scopes or groups have changed since the last call.
+    pub(crate) fn take_new_rights(&mut self) -> bool {
+        std::mem::take(&mut self.reader.has_new_rights)
     }
 
     /// Goes on with everything that exists.

@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use kvs_client::Reset;
 use kvs_core::VersionId;
 use kvs_core::fields::Field;
+use serde::Serialize;
 use tokio::time::Instant;
 
 use super::chunk::Chunk;
@@ -128,19 +129,30 @@ impl Feed {
             }
         }
         self.is_idle = !batch.more;
+        // The keys that new rights reveal or hide have no events, so a copy has to reload.
+        if self.settling.is_some() && self.watcher.take_new_rights() {
+            chunk.text(&["event: rights\ndata: {}\n\n"]);
+        }
+        self.mark(&batch.next, batch.is_at_end, chunk);
+        Ok(())
+    }
+
+    /// Adds the events after which a client can show what it has collected.
+    fn mark(&mut self, position: &ChangesCursor, is_at_end: bool, chunk: &mut Chunk) {
+        let now = self.settling.as_ref().map(|_| self.watcher.node().database().now().0);
         if self.is_idle && std::mem::take(&mut self.lacks_content) {
-            let data = if batch.next.is_ahead() { r#"{"behind":true}"# } else { "{}" };
-            chunk.event("caught-up", &batch.next, data);
+            let mark = Mark { whole: None, behind: position.is_ahead().then_some(true), now };
+            chunk.event("caught-up", position, &mark.to_json());
         }
         // Until `caught-up`, the client has nothing that it could show.
-        if let Some(settling) = self.settling.as_mut().filter(|_| !self.lacks_content) {
-            let now = Instant::now();
-            if !chunk.is_empty() {
-                settling.unsettle(now);
-            }
-            settling.report(batch.is_at_end, now, chunk);
+        let Some(settling) = self.settling.as_mut().filter(|_| !self.lacks_content) else { return };
+        if !chunk.is_empty() {
+            settling.unsettle(Instant::now());
         }
-        Ok(())
+        if let whole @ Some(_) = settling.settle(is_at_end, Instant::now()) {
+            let data = Mark { whole, behind: None, now }.to_json();
+            chunk.text(&["event: settled\ndata: ", &data, "\n\n"]);
+        }
     }
 
     /// Announces that all keys follow again.
@@ -152,6 +164,25 @@ impl Feed {
         let reset = Reset { reason: reason.to_owned(), cursor: position.to_text() };
         // A plain struct, whose serialization cannot fail.
         chunk.event("reset", position, &serde_json::to_string(&reset).unwrap_or_default());
+    }
+}
+
+/// The data of `caught-up` and `settled`.
+#[derive(Serialize)]
+struct Mark {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    whole: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    behind: Option<bool>,
+    /// The node's time in Unix milliseconds, by which a copy lets values expire. The client's clock may be wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    now: Option<u64>,
+}
+
+impl Mark {
+    fn to_json(&self) -> String {
+        // A plain struct, whose serialization cannot fail.
+        serde_json::to_string(self).unwrap_or_default()
     }
 }
 

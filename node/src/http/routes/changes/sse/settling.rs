@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::chunk::Chunk;
-
 /// How soon to look again if the shared reader was in the middle of the log. It wakes only streams that get changes.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -34,16 +32,11 @@ impl Settling {
         self.due.map(|_| now + RECHECK_INTERVAL)
     }
 
-    /// Adds the event if it is due after a batch.
-    pub(super) fn report(&mut self, is_at_end: bool, now: Instant, chunk: &mut Chunk) {
-        let Some(due) = self.due else { return };
-        if is_at_end {
-            chunk.text(&["event: settled\ndata: {\"whole\":true}\n\n"]);
-            self.due = None;
-        } else if due <= now {
-            chunk.text(&["event: settled\ndata: {\"whole\":false}\n\n"]);
-            self.due = Some(now + self.patience);
-        }
+    /// After a batch, returns whether the changes are whole if the event is due.
+    pub(super) fn settle(&mut self, is_at_end: bool, now: Instant) -> Option<bool> {
+        self.due.filter(|due| is_at_end || *due <= now)?;
+        self.due = (!is_at_end).then(|| now + self.patience);
+        Some(is_at_end)
     }
 }
 
@@ -57,10 +50,7 @@ mod tests {
         let mut settling = Settling::new(Duration::from_secs(10), start);
         let batches = [(9, false), (10, false), (19, false), (19, true), (40, true)];
         let reports = batches.map(|(seconds, is_at_end)| {
-            let mut chunk = Chunk::default();
-            settling.report(is_at_end, start + Duration::from_secs(seconds), &mut chunk);
-            let text = String::from_utf8(chunk.into_parts().concat()).unwrap();
-            (!text.is_empty()).then(|| text.contains("true"))
+            settling.settle(is_at_end, start + Duration::from_secs(seconds))
         });
         assert_eq!(reports, [None, Some(false), None, Some(true), None]);
         assert_eq!(settling.next_check(start), None);
