@@ -29,6 +29,18 @@ def test_a_key_and_those_below_it_are_one_value(client, cluster, key, values):
     assert (bound["error"], bound["shared"], bound["age"] < 60) == ("", True, True)
 
 
+def test_keys_below_a_value_replace_it(client, cluster, key):
+    cluster.put_together(key, **REQUIRED, **{"db": "old", "db/user": "ann", "unknown": [1], "unknown/note": 1})
+    client.bind(key)
+    assert client.bound()["value"] == SHOP | {"db": {"user": "ann", "password": ""}}
+
+
+def test_defaults_complete_a_document_in_text(client, cluster, key):
+    cluster.put_text(key, '{"port": 81, "db": {"user": "ann"}}')
+    client.bind(key, defaults=REQUIRED | {"db": {"password": "default"}})
+    assert client.bound()["value"] == SHOP | {"port": 81, "db": {"user": "ann", "password": "default"}}
+
+
 def test_a_binding_reports_each_new_value_once(client, cluster, key):
     cluster.put(key, REQUIRED)
     client.bind(f"{key}/")
@@ -61,8 +73,29 @@ def test_text_becomes_what_the_type_asks_for(client, cluster, key):
     assert client.bound()["value"] == expected | {"db": {"user": "true", "password": '"pä"'}}
 
 
-def test_a_document_in_text_is_bound(client, cluster, key):
-    cluster.put_text(key, json.dumps(REQUIRED), "application/octet-stream")
+@pytest.mark.parametrize("text", ["839201", "1.10", "12345e7", "-0", "1e400", "123456789012345678901234567890", "true"])
+def test_a_number_or_boolean_in_a_key_of_its_own_can_be_a_string(connect, cluster, proxy, key, tmp_path, text):
+    """An import of a .env file and a Consul client store such text as JSON."""
+    cluster.put(key, REQUIRED)
+    cluster.write("PUT", f"/kv/{key}/db/password", text)
+    # The second client has only the cache file.
+    for timeout in 60, 1:
+        client = connect(proxy, timeout=timeout)
+        client.bind(key, cache=str(tmp_path / "cache"))
+        assert client.setting("db") == {"user": "", "password": text}
+        client.close()
+        proxy.down()
+
+
+def test_a_number_inside_a_document_is_no_string(client, cluster, key):
+    cluster.put(key, {"name": 5, "port": 80})
+    with fails("(?is)^InvalidConfig.*name"):
+        client.bind(key)
+
+
+@pytest.mark.parametrize("mark", ["", "\ufeff"], ids=["", "with a byte order mark"])
+def test_a_document_in_text_is_bound(client, cluster, key, mark):
+    cluster.put_text(key, mark + json.dumps(REQUIRED), "application/octet-stream")
     client.bind(key)
     assert client.bound()["value"] == SHOP
 
@@ -85,7 +118,14 @@ def test_an_entry_is_decoded_to_a_plain_value(client, cluster, key):
 
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("port", "hunter2"), ("port", 70_000), ("port", 80.5), ("tags", [["hunter2"]]), ("name/below", "hunter2")],
+    [
+        ("port", "hunter2"),
+        ("ratio", None),
+        ("port", 70_000),
+        ("port", 80.5),
+        ("tags", [["hunter2"]]),
+        ("name/below", "hunter2"),
+    ],
 )
 def test_an_invalid_change_keeps_the_last_value_and_is_reported(log, connect, cluster, proxy, key, name, value):
     cluster.put_together(key, **REQUIRED)

@@ -90,6 +90,15 @@ def test_a_failing_proxy_is_named_without_its_password(connect, key):
         client.put(key, value=1)
 
 
+@pytest.mark.parametrize("address", ["ann:hun#ter2@{}", "ann:12#ter2@{}", "ann:ter2@127.0.0.1:99999"])
+def test_an_invalid_proxy_is_neither_bypassed_nor_shown(connect, cluster, names, key, address):
+    # Even a library that took the first part for the proxy's name would stay on this machine.
+    environment = USE_PROXY | {"HTTP_PROXY": "http://" + address.format(f"{HOST}:{next(PORTS)}")}
+    settings = {"server": f"db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(), "timeout": 2}
+    with fails("(?is)^(?!.*ter2)(?!.*ann:12).*HTTP_PROXY"):
+        connect(environment=environment, **settings).put(key, value=1)
+
+
 def test_a_self_signed_certificate_is_its_own_authority(connect, tmp_path):
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=db"
     for name in "own", "other":

@@ -1,4 +1,5 @@
 import json
+import re
 import time
 
 from cluster import eventually
@@ -28,6 +29,23 @@ def test_a_copy_outlasts_an_outage_and_ages(client, cluster, proxy, key):
     proxy.up()
     eventually(client.values, {"b": 2})
     eventually(lambda: not client.copy()["failing"] and client.copy()["age"] < 3)
+
+
+@pytest.mark.parametrize("hours", [2, -2])
+def test_values_expire_by_the_time_of_the_node(connect, cluster, proxy, key, hours):
+    """The proxy moves the times in the stream, which is as if the clock of the library were wrong."""
+    shift = hours * 3_600_000
+    proxy.rewrite = lambda event: re.sub(
+        rb'("(?:now|expires)":)(\d+)', lambda found: b"%s%d" % (found[1], int(found[2]) + shift), event
+    )
+    client = connect(proxy)
+    client.put(f"{key}/lasting", value=1, ttl=3600)
+    client.live(key)
+    assert client.values() == {"lasting": 1}
+    client.put(f"{key}/brief", value=1, ttl=5)
+    assert client.changed() == ["brief"]
+    proxy.down()
+    eventually(client.values, {"lasting": 1})
 
 
 def test_a_copy_is_as_old_as_the_last_contact_of_its_node(client, cluster, proxy, key):
@@ -187,6 +205,42 @@ def test_a_node_that_is_cut_off_replaces_only_an_older_cache(client, cluster, pr
     assert "newer" in file.read_text()
     other_store.put(f"{key}/a", "newest")
     eventually(client.values, {"a": "newest"})
+
+
+def test_a_node_that_regains_contact_gets_time_to_catch_up_with_the_cache(
+    client, cluster, proxy, other_store, key, tmp_path
+):
+    file, events = str(tmp_path / "cache"), []
+    other_store.put(f"{key}/a", "older")
+    cluster.put(f"{key}/a", "newer")
+    client.live(key, cache=file)
+    client.close()
+    proxy.node, proxy.headers = other_store.nodes[0], {"kvs-cut-off": "0"}
+    client.live(key, cache=file)
+    proxy.down()
+    proxy.headers, proxy.rewrite = {}, lambda event: events.append(event) or event
+    proxy.up()
+    eventually(lambda: b":\n\n" in events)
+    assert (client.values(), client.copy()["failing"]) == ({"a": "newer"}, True)
+    other_store.put(f"{key}/a", "newest")
+    eventually(lambda: (client.values(), client.copy()["failing"]), ({"a": "newest"}, False))
+
+
+def test_a_node_that_is_cut_off_brings_back_no_key_that_the_cache_has_lost(
+    client, cluster, proxy, other_store, key, tmp_path
+):
+    file = str(tmp_path / "cache")
+    other_store.put(f"{key}/deleted", 1)
+    cluster.put(f"{key}/a", 1)
+    other_store.put(f"{key}/a", 1)
+    client.live(key, cache=file)
+    client.close()
+    proxy.node, proxy.headers = other_store.nodes[0], {"kvs-cut-off": "0"}
+    client.live(key, cache=file)
+    assert client.values() == {"a": 1}
+    other_store.delete(f"{key}/deleted")
+    other_store.put(f"{key}/later", 1)
+    eventually(client.values, {"a": 1, "later": 1})
 
 
 def test_a_number_beyond_the_range_of_floats_is_saved(client, cluster, key, tmp_path):

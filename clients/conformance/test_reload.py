@@ -67,6 +67,17 @@ def test_a_removed_scope_is_reported_and_the_values_stay(log, connect, cluster, 
     eventually(lambda: (client.values(), client.copy()["error"]), ({"a": 1, "b": 2}, ""))
 
 
+def test_a_copy_follows_a_change_of_scopes_within_its_prefix_at_once(connect, cluster, proxy, key, reader):
+    cluster.put_together(key, a=1, b=1)
+    client = connect(proxy, token=reader)
+    client.live(key)
+    scopes_of(cluster, f"u{key}", [f"read:{key}/a"])
+    eventually(client.values, {"a": 1})
+    cluster.put(f"{key}/b", 2)
+    scopes_of(cluster, f"u{key}", [f"read:{key}"])
+    eventually(client.values, {"a": 1, "b": 2})
+
+
 def test_a_prefix_beyond_the_scopes_is_reported(connect, proxy, reader):
     client = connect(proxy, token=reader)
     with fails(r"Forbidden \[scope-missing]"):

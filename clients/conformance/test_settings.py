@@ -38,6 +38,7 @@ def test_a_wrong_setting_is_named(connect, proxy, tmp_path):
         ({"token_file": tmp_path / "utf16"}, "utf16 has characters other than visible ASCII"),
         ({"ca": tmp_path / "blank"}, "blank has no certificate"),
         ({"cert": tmp_path / "blank"}, "blank needs a certificate and its key"),
+        ({"server": "ftp://ann:hunter2@db"}, "(?s)^(?!.*hunter2).*is not .* address"),
         ({"server": "unix:/admin.sock"}, "admin.sock. is not .* address"),
     ]:
         with fails(message):
