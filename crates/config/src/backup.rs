@@ -29,7 +29,7 @@ pub enum TargetError {
     #[error("a prefix has no empty parts, no . and .., and no control characters")]
     Prefix,
     /// The URL of the server is invalid, or needs TLS.
-    #[error("it must be https://host, or http://host on this machine, without a path")]
+    #[error("it must be https://host, or http://host on this machine, without a user or a path")]
     Endpoint,
     /// The URL of a credentials service is invalid, or needs TLS.
     #[error(

@@ -120,9 +120,14 @@ impl Reason {
     }
 }
 
-/// An empty text is shown as quotation marks.
+/// An empty text is shown as quotation marks, and an address without its user and password.
 fn shown(value: &str) -> String {
-    if value.is_empty() { "\"\"".to_owned() } else { value.to_owned() }
+    let address = value.split_once("://");
+    match address.and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1))) {
+        Some((scheme, host)) => format!("{scheme}://***@{host}"),
+        None if value.is_empty() => "\"\"".to_owned(),
+        None => value.to_owned(),
+    }
 }
 
 fn did_you_mean(nearest: Option<&str>) -> String {

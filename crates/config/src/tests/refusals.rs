@@ -280,13 +280,21 @@ fn backups_are_told_what_a_schedule_a_target_and_an_endpoint_may_be() {
         "backup_target: s3:/bucket is not a place for backups: write s3://bucket/prefix, or a \
          folder",
     );
-    let wanted = "it must be https://host, or http://host on this machine, without a path";
+    let wanted =
+        "it must be https://host, or http://host on this machine, without a user or a path";
     let message =
         format!("backup_s3.endpoint: http://10.0.0.1:9000 is not a place for backups: {wanted}");
     let refusal = refused("backup_s3:\n  endpoint: http://10.0.0.1:9000\n", &[], &[]);
     assert_eq!(refusal, format!("config.yaml:2: {message}"));
     let refusal = refused("backup_s3:\n  access_key_id: kvs\n", &[], &[]);
     assert!(refusal.contains("go together"), "{refusal}");
+}
+
+#[test]
+fn the_password_of_a_refused_address_is_not_shown() {
+    let refusal = refused("backup_s3: {endpoint: 'https://ann:se/cr@t@s3.test'}", &[], &[]);
+    assert!(refusal.contains("https://***@s3.test is not"), "{refusal}");
+    assert!(refusal.ends_with("without a user or a path"), "{refusal}");
 }
 
 #[test]

@@ -119,6 +119,7 @@ fn invalid_certificate_files_are_reported() {
     let key_file = certify(other.path()).key_file;
     let error = Tls::load(&kvs_config::Tls { key_file, ..files.clone() }).unwrap_err();
     assert!(matches!(error, TlsError::Unusable { .. }), "{error}");
+    assert!(error.to_string().contains("not that of the first certificate"), "{error}");
 
     fs::remove_file(dir.path().join("key.pem")).unwrap();
     let error = Tls::load(&files).unwrap_err().to_string();

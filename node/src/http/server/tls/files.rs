@@ -67,6 +67,10 @@ fn explain(error: &rustls::Error) -> String {
         Some(TlsFault::Certificate(fault)) => {
             format!("the certificate {fault}; {}", fault.remedy("serverAuth"))
         }
+        _ if matches!(error, rustls::Error::InconsistentKeys(_)) => {
+            "the key is not that of the first certificate; in a chain, put the node's own first"
+                .to_owned()
+        }
         _ => error.to_string(),
     }
 }
