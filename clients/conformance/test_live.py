@@ -2,6 +2,8 @@ import json
 import re
 import time
 
+import pytest
+
 from cluster import eventually
 from library import DRIVERS, check_search, fails
 
