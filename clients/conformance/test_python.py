@@ -160,6 +160,17 @@ patched.release()
 while not values:
     gevent.sleep(0.01)
 """
+# The worker of gunicorn for eventlet replaces the hub after the fork, which discards the greenlets that have not begun.
+LOST_READER = """
+from kvs import _blocking_io
+start_thread, _blocking_io.start_thread = _blocking_io.start_thread, lambda _: None
+child = os.fork()
+_blocking_io.start_thread = start_thread
+if child:
+    assert os.waitpid(child, 0)[1] == 0
+config.snapshot()
+check(child)
+"""
 INTERRUPT = """
 import signal
 signal.signal(signal.SIGALRM, signal.default_int_handler)
@@ -179,6 +190,7 @@ PROGRAMS = {
     "after a fork as in uWSGI": UWSGI + START + RAW_FORK + UWSGI_FORK,
     "after forks amid changes": START + BUSY_FORKS,
     "after a fork under gevent": PATCH + START.replace("SimpleQueue", "Queue") + GREEN_FORK,
+    "after a fork that loses the new reader": START + LOST_READER,
     "after a late monkey patch": START + PATCH + LATE_PATCH,
     "after a monkey patch during a validation": START + SLOW_VALIDATION + PATCH + AFTER_VALIDATION,
     "after an interrupt": START + INTERRUPT,
@@ -407,6 +419,44 @@ def test_a_hanging_validator_shows_in_the_age_and_the_error(cluster, key, monkey
         cluster.put(f"{key}/a", 2)
         released.set()
         eventually(lambda: (config.value.a, config.error), (2, None))
+
+
+def test_a_change_of_rights_during_the_load_causes_a_reload(cluster, proxy, key):
+    def rewrite(event):
+        if b"event: caught-up" not in event:
+            return event
+        loads.append(event)
+        return b"event: rights\ndata: {}\n\n" + event if len(loads) < 3 else event
+
+    loads, proxy.rewrite = [], rewrite
+    with kvs.Client(proxy.url, token=cluster.token) as client:
+        client.bind(key)
+        eventually(lambda: len(loads), 3)
+
+
+def test_a_node_that_has_had_time_to_catch_up_replaces_the_cache(cluster, proxy, key, tmp_path, monkeypatch):
+    monkeypatch.setattr("kvs._follower._CATCH_UP_SECONDS", 3, raising=False)
+    cluster.put(f"{key}/a", 1)
+    with kvs.Client(proxy.url, token=cluster.token) as client:
+        client.bind(key, cache_file=tmp_path / "cache").close()
+        cluster.delete(f"{key}/a")
+        proxy.headers["kvs-cut-off"] = "0"
+        config = client.bind(key, cache_file=tmp_path / "cache")
+        proxy.headers.clear()
+        eventually(lambda: (config.value, "catching up" in str(config.error)), ({"a": 1}, True))
+        eventually(lambda: (config.value, config.error), ({}, None))
+
+
+def test_plain_http_loads_no_authorities(cluster, key, monkeypatch):
+    monkeypatch.delattr("ssl.create_default_context")
+    with kvs.Client(cluster.nodes[0].url, token=cluster.token) as client:
+        assert client.put(key, 1).uuid == client.get(key).uuid
+
+
+@pytest.mark.parametrize("servers", ["ftp://ann:hunter,2@db", "db1,ann:hunter@2@db", ["db1", "http://ann:hunter/2@db"]])
+def test_no_part_of_a_password_in_an_address_is_shown(servers):
+    with pytest.raises(kvs.KvsError, match=r"^(?!.*(hunter|2@)).*@db.* is not an address"):
+        kvs.Client(servers)
 
 
 def test_a_cookie_of_a_load_balancer_is_returned(cluster, proxy, key):

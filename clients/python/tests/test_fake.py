@@ -83,3 +83,16 @@ def test_an_asynchronous_fake_awaits_callbacks():
 
     calls = []
     asyncio.run(main())
+
+
+def test_a_synchronous_source_reports_a_callback_that_it_cannot_await(caplog):
+    async def on_change(*_):
+        pass
+
+    store = kvs.FakeStore()
+    with pytest.raises(TypeError, match="AsyncClient"):
+        store.bind("shop", on_change=on_change)
+    store.live("other", on_change=on_change)
+    store.bind("shop", on_change=lambda _: on_change())
+    store.put("shop/a", 1)
+    assert [(record.levelname, "AsyncClient" in record.message) for record in caplog.records] == [("ERROR", True)] * 2

@@ -121,7 +121,8 @@ def test_a_value_is_converted(annotation, stored, expected):
     [
         (int, "5", "shop must be an integer"),
         (int, True, "shop must be an integer"),
-        (str, 5, "shop must be a string"),
+        (list[str], [5], "shop/0 must be a string"),
+        (str, None, "shop must be a string"),
         (float, text("NaN"), "shop must be a number"),
         (float, written("1e400"), "shop is beyond the range"),
         (Level, "hunter2", "shop must be one of 'low', 2"),
@@ -189,3 +190,86 @@ def test_an_entry_is_decoded_with_or_without_a_type():
 def test_pydantic_is_imported_only_by_the_application():
     program = "import sys, kvs; kvs.FakeStore().bind('a', dict[str, int]); assert 'pydantic' not in sys.modules"
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@dataclass(frozen=True)
+class Address:
+    host: str
+    port: int = 5432
+
+
+@dataclass(frozen=True)
+class Route:
+    target: Address = Address("localhost")
+
+
+@dataclass
+class Routes:
+    main: Address = Address("prod", 6432)
+    spare: Route | None = field(default_factory=lambda: Route(Address("spare", 7432)))
+
+
+class Release(pydantic.BaseModel):
+    version: str
+    token: pydantic.SecretStr
+    channel: Literal["1", "2"]
+    folder: Path
+    build: str | int
+
+
+class StrictRelease(pydantic.BaseModel, strict=True):
+    version: str
+    build: int
+
+
+@pytest.mark.parametrize(
+    ("annotation", "stored", "expected"),
+    [
+        (str, "-0", "-0"),
+        (str | None, "1.10", "1.10"),
+        (str | float, "1.10", 1.1),
+        (str | float, "1", 1.0),
+        (str | int, "-0", 0),
+        (str | int, "false", "false"),
+        (Any, "-0", 0),
+        (Literal["1", "2"], "2", "2"),
+        (Literal["1", 1], "1", 1),
+        (Path, "2024", Path("2024")),
+        (bytes, "12345e7", b"12345e7"),
+    ],
+)
+def test_a_whole_value_is_a_string_only_where_nothing_else_fits(annotation, stored, expected):
+    entry = kvs.Entry("", 0, "shop", kvs.FakeStore({"shop/a": written(stored)}).live("shop")["a"])
+    for value in bound(annotation, written(stored)), entry.decode(annotation):
+        assert (value, type(value)) == (expected, type(expected))
+
+
+def test_a_union_of_objects_keeps_a_number():
+    store = kvs.FakeStore({"shop/a": 1})
+    assert store.bind("shop", dict[str, str] | dict[str, int]).value == {"a": 1}
+
+
+def test_pydantic_gets_the_digits_of_a_whole_value_where_it_wants_a_string():
+    values = {"a/version": written("1.10"), "a/token": True, "a/channel": 2, "a/folder": 7, "a/build": 5}
+    store = kvs.FakeStore(values)
+    assert store.bind("a", Release).value == Release(version="1.10", token="true", channel="2", folder="7", build=5)
+    assert store.bind("a", StrictRelease).value == StrictRelease(version="1.10", build=5)
+
+
+def test_a_number_that_moves_into_a_document_is_no_longer_a_string():
+    store = kvs.FakeStore({"shop": {"host": 5}, "shop/host": 5})
+    config = store.bind("shop", Address)
+    store.delete("shop/host")
+    assert (config.value.host, type(config.error)) == ("5", kvs.InvalidConfigError)
+
+
+def test_a_document_in_text_is_merged_only_for_a_type():
+    values = {"a": {"main": {"host": "h"}}, "a/main": text('\ufeff{"port": 1}'), "a/main/note": 2}
+    assert kvs.FakeStore(values).bind("a", Routes).value.main == Address("h", 1)
+    assert kvs.FakeStore(values).bind("a").value == {"main": {"host": "h", "note": 2}}
+
+
+def test_stored_members_are_merged_into_the_default_of_a_field():
+    value = bound(Routes, {"main": {"host": "db1"}, "spare": {"target": {"port": 1}}})
+    assert value == Routes(Address("db1", 6432), Route(Address("spare", 1)))
+    assert bound(Routes, {"spare": None}) == Routes(spare=None)

@@ -131,9 +131,9 @@ class Binding(Copy):
         try:
             with _document.reporting(key):
                 document = _document.build(nodes, self._defaults, parses_text=self._schema.is_typed)
-                if self.valid and _document.is_same(document, self.valid.document):
-                    return self.valid
-            return Valid(document, self._schema.convert(key, document))
+                # Even the same document can be invalid, if a number is no longer the whole value of its key.
+                value, valid = self._schema.convert(key, document), self.valid
+                return valid if valid and _document.is_same(document, valid.document) else Valid(document, value)
         except InvalidConfigError as error:
             return error
 

@@ -9,6 +9,7 @@ import contextlib
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import cast
 
 import h11
 import httpx
@@ -27,7 +28,8 @@ class Network:
     """How nodes are reached with the present settings."""
 
     urls: list[str]
-    tls: ssl.SSLContext
+    tls: ssl.SSLContext | None
+    """It exists at least if a URL has the scheme https."""
     proxies: Proxies
     resolver: Resolver
 
@@ -97,7 +99,9 @@ class Connection:
         else:
             self._is_forwarded = bool(proxy)
         if server.scheme == "https":
-            channel = await Tls(channel, self.network.tls, endpoint(server)[0]).shake_hands(deadline)
+            channel = await Tls(channel, cast("ssl.SSLContext", self.network.tls), endpoint(server)[0]).shake_hands(
+                deadline
+            )
         return channel
 
     async def _connect(self, hop: Endpoint, deadline: float) -> Tcp:

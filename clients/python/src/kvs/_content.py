@@ -26,6 +26,10 @@ class Content:
         self._taken_version, self._next_expiry = 0, math.inf
         # While this is set, it gets what each name had before its first change.
         self.earlier: Changes | None = None
+        # The names in the cache file, and the Unix milliseconds at which that was current.
+        self.saved_names, self._saved_at = set[str](), -math.inf
+        # The node's time when `monotonic` was zero.
+        self._epoch: float | None = None
         self.start_loading()
 
     @property
@@ -36,6 +40,11 @@ class Content:
         with guard():
             changed, self.changed, self._taken_version = self.changed, set(), self.version
         return changed
+
+    def set_time(self, now: float | None) -> None:
+        """Values expire by the node's time, since the clock of this machine may be wrong."""
+        if now is not None:
+            self._epoch = now - monotonic() * 1000
 
     def start_loading(self) -> None:
         """What is collected from now on will replace the entries."""
@@ -54,13 +63,14 @@ class Content:
             self.pending, self.is_loading, self.is_loaded = {}, False, True
 
     def restore(self, entries: Iterable[Entry], age: float) -> None:
-        self._apply({self.name(entry.key): entry for entry in entries})
+        self._apply(saved := {self.name(entry.key): entry for entry in entries})
+        self.saved_names, self._saved_at = set(saved), (time.time() - age) * 1000
         self.current_at = monotonic() - age
         self.take_changed()
 
     def drop_expired(self) -> None:
         """Does not rely on the node, which may be away or may never have had the value."""
-        if self._next_expiry <= (now := time.time() * 1000):
+        if self._next_expiry <= (now := self._now()):
             with guard():
                 expiries = {name: entry.expires for name, entry in self.entries.items() if entry.expires}
                 self._apply({name: None for name, expires in expiries.items() if expires <= now})
@@ -68,17 +78,23 @@ class Content:
                 self._next_expiry = max(min(expiries.values(), default=math.inf), now + 1000)
 
     def covers_cache(self) -> bool:
-        """Whether the first content is being loaded, and has each saved value or a newer one."""
-        return not self.is_loaded and all(
+        """Whether what is loaded has each saved value or a newer one, and no key that was deleted before the saving."""
+        return all(
             (loaded := self.pending.get(name)) and loaded.timestamp >= entry.timestamp
             for name, entry in self.entries.items()
+        ) and not any(
+            entry and entry.timestamp < self._saved_at and name not in self.saved_names
+            for name, entry in self.pending.items()
         )
 
     def name(self, key: str) -> str:
         return OWN if key == self.prefix else key.removeprefix(f"{self.prefix}/")
 
+    def _now(self) -> float:
+        return time.time() * 1000 if self._epoch is None else self._epoch + monotonic() * 1000
+
     def _apply(self, changes: Mapping[str, Entry | None], *, always: bool = False) -> None:
-        now, names = time.time() * 1000, set[str]()
+        now, names = self._now(), set[str]()
         for name, entry in changes.items():
             old, new = self.entries.get(name), None if entry and entry.expires and entry.expires <= now else entry
             if (old and old.uuid) != (new and new.uuid):

@@ -21,6 +21,7 @@ from ._worker import Worker
 
 # So long, the first reads in a forked process wait for the copy to be current again.
 _RESUMPTION_SECONDS = 1
+CANNOT_AWAIT = "on_change is asynchronous, but only an AsyncClient or an AsyncFakeStore awaits it"
 
 
 class Copy(ABC):
@@ -36,6 +37,8 @@ class Copy(ABC):
         self.remarks: dict[str, str] = {}
         self._logged_kinds: set[str] = set()
         self._resumption: tuple[KvsError, float] | None = None
+        # Starts the reader of a forked process, until that has begun.
+        self.restart: Callable[[], None] | None = None
         self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
 
     @abstractmethod
@@ -121,6 +124,10 @@ class Copy(ABC):
 
     def await_resumption(self) -> None:
         guard()
+        # A server for eventlet replaces the hub after the fork, and thereby discards the reader.
+        if restart := self.restart:
+            self.restart = None
+            restart()
         if resumption := self._resumption:
             reconnecting, deadline = resumption[0], min(resumption[1], monotonic() + _RESUMPTION_SECONDS)
             self._resumption = reconnecting, deadline
@@ -130,7 +137,13 @@ class Copy(ABC):
 
     async def _call(self, callback: Callable[[], object]) -> None:
         try:
-            if inspect.isawaitable(result := callback()) and not self.io.is_blocking:
+            if not inspect.isawaitable(result := callback()):
+                return
+            if self.io.is_blocking:
+                log.error(CANNOT_AWAIT)
+                if inspect.iscoroutine(result):
+                    result.close()
+            else:
                 await result
         except Exception:
             log.exception("on_change has failed")

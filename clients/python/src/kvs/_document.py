@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from enum import Enum
+from itertools import zip_longest
 from typing import Any
 
 from . import _json
@@ -21,13 +22,25 @@ class Text(str):
 
     def parsed(self) -> object:
         """Returns the text itself if it is not JSON, or only a string of JSON."""
-        if (word := self.strip().lower()) in ("true", "false"):
+        text = self.removeprefix("\ufeff").strip()
+        if (word := text.lower()) in ("true", "false"):
             return word == "true"
         try:
-            value = _json.loads(self.strip())
+            value = _json.loads(text)
         except (ValueError, RecursionError):
             return self
         return self if isinstance(value, str) or word in ("nan", "infinity", "-infinity") else value
+
+
+@dataclasses.dataclass(frozen=True)
+class Bare:
+    """A number or boolean that is the whole value of a key. It also fits a string, since it may have been text."""
+
+    value: object
+
+    @property
+    def text(self) -> str:
+        return _json.dumps(self.value)
 
 
 class MismatchError(Exception):
@@ -52,17 +65,21 @@ def build(nodes: Mapping[str, object], defaults: object = None, *, parses_text: 
     """Joins values by their names, where the empty name is the base. The result shares parts with the arguments."""
     if not nodes:
         return {} if defaults is None else defaults
-    root = _joined(nodes)
+    root = _joined(nodes, parses_text)
     return root if defaults is None else _merged(defaults, root, parses_text)
 
 
 def of_defaults(defaults: object) -> object:
     if not isinstance(defaults, Mapping):
         return _unfolded(defaults)
-    try:
-        return build({str(name).strip("/"): _unfolded(value) for name, value in defaults.items()})
-    except MismatchError as mismatch:
-        raise TypeError(f"the default {'/'.join(map(str, mismatch.path))} {mismatch.problem}") from None
+    return build({str(name).strip("/"): _unfolded(value) for name, value in defaults.items()})
+
+
+def unwrapped(node: Any) -> Any:
+    """The document with ordinary numbers and booleans, which fit no string."""
+    if type(node) is dict:
+        return {name: unwrapped(member) for name, member in node.items()}
+    return node.value if type(node) is Bare else node
 
 
 def plain(node: Any) -> Any:
@@ -71,11 +88,12 @@ def plain(node: Any) -> Any:
         return {name: plain(member) for name, member in node.items()}
     if type(node) is list:
         return [plain(item) for item in node]
-    return str(node) if type(node) is Text else _json.plain(node)
+    return str(node) if type(node) is Text else _json.plain(unwrapped(node))
 
 
 def is_same(one: Any, other: Any) -> bool:
     """Unlike `==`, this tells 1 from true, 1.1 from 1.10, and text from a string."""
+    one, other = (node.value if type(node) is Bare else node for node in (one, other))
     if one is other:
         return True
     if type(one) is not type(other):
@@ -104,41 +122,43 @@ def _spellings(node: object) -> Iterator[str]:
         yield from (node, node.strip(), repr(node)[1:-1])
         if isinstance(node, Text) and (parsed := node.parsed()) is not node:
             yield from _spellings(parsed)
+    elif isinstance(node, Bare):
+        yield from _spellings(node.value)
     elif isinstance(node, bytes):
         yield repr(node)[2:-1]
     elif _json.is_number(node):
         yield from (str(node), str(plain(node)))
 
 
-def _joined(nodes: Mapping[str, object]) -> object:
+def _joined(nodes: Mapping[str, object], parses_text: bool) -> object:
     holder: dict[str, Any] = {}
     # These are the objects that were created here, and may be modified. The values keep their identifiers in use.
     own: dict[int, object] = {}
-    # A name sorts before those below it.
-    for name in sorted(nodes):
-        parent, segments = holder, ["", *name.split("/")] if name else [""]
-        for depth, segment in enumerate(segments[:-1]):
-            child = parent.get(segment, {})
-            if not isinstance(child, dict):
-                if "/".join(segments[1 : depth + 1]) in nodes:
-                    raise MismatchError(tuple(segments[1 : depth + 1]), "has keys below it, so it must be an object")
-                child = {}
-            if id(child) not in own:
-                child = parent[segment] = dict(child)
+    # A path sorts directly before those below it.
+    paths = sorted((["", *name.split("/")] if name else [""], name) for name in nodes)
+    for (segments, name), (following, _) in zip_longest(paths, paths[1:], fillvalue=([], "")):
+        node, parent = nodes[name], holder
+        if following[: len(segments)] == segments and (node := _members(node, parses_text)) is None:
+            continue
+        for segment in segments[:-1]:
+            if id(child := parent.get(segment)) not in own:
+                child = parent[segment] = dict(child) if isinstance(child, dict) else {}
                 own[id(child)] = child
-            parent = child
-        parent[segments[-1]] = _merged(parent.get(segments[-1]), nodes[name], False)
+            parent = parent[segment]
+        parent[segments[-1]] = _merged(parent.get(segments[-1]), node, parses_text)
     return holder[""]
 
 
 def _merged(lower: object, upper: object, parses_text: bool) -> object:
-    if not isinstance(lower, dict) or not lower:
-        return upper
-    # A default that is an object shows that the type wants one here.
-    members = upper.parsed() if parses_text and isinstance(upper, Text) else upper
-    if not isinstance(members, dict):
+    if not isinstance(lower, dict) or not lower or (members := _members(upper, parses_text)) is None:
         return upper
     return lower | {name: _merged(lower.get(name), member, parses_text) for name, member in members.items()}
+
+
+def _members(node: object, parses_text: bool) -> dict[str, object] | None:
+    """For a place that has other members too, which shows that the type wants an object there."""
+    members = node.parsed() if parses_text and isinstance(node, Text) else node
+    return members if isinstance(members, dict) else None
 
 
 def _unfolded(value: Any) -> object:

@@ -12,7 +12,7 @@ from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
 from ._retry import Remedy, remedy_for
-from ._stream import CUT_OFF, CaughtUp, Repeated, Stream, Update
+from ._stream import CUT_OFF, CaughtUp, Repeated, Settled, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport
 from ._values import Change
 
@@ -20,6 +20,9 @@ from ._values import Change
 _RELOAD_INTERVAL = 600
 # The seconds until the next reload if the node has lacked some of the copy's writes.
 _BEHIND_INTERVAL = 60
+# So long after a node has regained contact, its first content still has to cover the cache file.
+_CATCH_UP_SECONDS = 20
+_CATCHING_UP = "the node is catching up after it was cut off"
 _LAGGING = "the copy lags behind the node, which gets changes faster than it can send them"
 
 
@@ -63,6 +66,8 @@ class Follower:
         # The names that a reload has listed so far, or None outside of one.
         self._listed: set[str] | None = None
         self._is_caught_up = self._has_settled = self._is_applying = False
+        self._distrusts_until = -math.inf
+        self._begun: Stream | None = None
         register(self)
 
     async def start(self) -> None:
@@ -97,10 +102,16 @@ class Follower:
         self._stream = self._stream.successor(copy.io)
         if self._is_applying:
             self._start_over()
-        return partial(copy.io.spawn, partial(self._read, copy.io, self._stream))
+        copy.restart = partial(copy.io.spawn, partial(self._read, copy.io, self._stream))
+        return copy.restart
 
     async def _read(self, io: Io, stream: Stream) -> None:
         """After a fork, `io` and `stream` are no longer those of the copy."""
+        with guard():
+            # `Copy.restart` may have started a second reader.
+            if self._begun is stream or stream is not self._stream:
+                return
+            self._begun, self.copy.restart = stream, None
         try:
             while True:
                 await self._try_step(stream)
@@ -133,7 +144,7 @@ class Follower:
             await self.copy.io.sleep(1)
 
     async def _step(self, stream: Stream) -> None:
-        if not self.copy.outage and monotonic() > self._reload_at:
+        if self._is_caught_up and not self.copy.outage and monotonic() > self._reload_at:
             with guard():
                 stream.close()
                 self._reload_at, self._reload_cursor, stream.cursor = math.inf, stream.cursor, "start"
@@ -172,6 +183,8 @@ class Follower:
         self._start_loading()
 
     def _apply(self, update: Update) -> None:
+        if isinstance(update, CaughtUp | Settled):
+            self._content.set_time(update.now)
         match update:
             case Change(op="reset"):
                 self._start_loading()
@@ -182,13 +195,14 @@ class Follower:
                     self._content.collect(key, update.entry)
             case CaughtUp(is_behind=is_behind):
                 self._catch_up(is_behind)
-            case "metadata" if self._is_caught_up:
-                self._reload_at = min(self._reload_at, monotonic() + 1)
-            case "settled":
+            # A load lists the metadata that exists, which is no change.
+            case "metadata" | "rights" if self._is_caught_up or update == "rights":
+                self._reload_within(1)
+            case Settled(is_whole=True):
                 self._settle()
             case "heartbeat" if self._has_settled and (self._content.is_loading or not self._content.pending):
                 self._settle()
-            case "lagging":
+            case Settled():
                 self._has_settled = False
                 self.copy.report(KvsError(_LAGGING), "lagging")
                 if not self._content.is_loading:
@@ -202,18 +216,34 @@ class Follower:
                     self._stream.orders.forget(entry.key)
         is_first, self._listed, self._is_caught_up = not self._content.is_loaded, None, True
         self._settle()
-        self._reload_at = monotonic() + (_BEHIND_INTERVAL if is_behind else _RELOAD_INTERVAL)
+        self._reload_within(_BEHIND_INTERVAL if is_behind else _RELOAD_INTERVAL)
         # Only a strict request tells an empty prefix from a forbidden one.
         if is_first and not self.copy.is_strict and not self._content.entries:
-            self._reload_at = monotonic() + 1
+            self._reload_within(1)
         if self.copy.cache:
             self.copy.cache.renew()
+
+    def _reload_within(self, seconds: float) -> None:
+        self._reload_at = min(self._reload_at, monotonic() + seconds)
+
+    def _accepts_load(self) -> bool:
+        """A node that is cut off, or was so a moment ago, may lack what the copy already has."""
+        is_cut_off = self._stream.cut_off_at is not None
+        if self._content.is_loaded:
+            return self._is_caught_up and not is_cut_off
+        self._distrusts_until = math.inf if is_cut_off else min(self._distrusts_until, monotonic() + _CATCH_UP_SECONDS)
+        if not self._is_caught_up:
+            return False
+        if monotonic() >= self._distrusts_until or self._content.covers_cache():
+            return True
+        if not is_cut_off:
+            self.copy.report(KvsError(_CATCHING_UP), "catching-up")
+        return False
 
     def _settle(self) -> None:
         content, cut_off_at = self._content, self._stream.cut_off_at
         self._has_settled = True
-        # A node that is cut off may lack what the copy already has.
-        if content.is_loading and not (self._is_caught_up and (cut_off_at is None or content.covers_cache())):
+        if content.is_loading and not self._accepts_load():
             return
         if cut_off_at is not None:
             self.copy.report(KvsError(CUT_OFF))

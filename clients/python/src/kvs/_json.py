@@ -19,7 +19,11 @@ class _Digits(float):
         return self.text
 
 
-_IMMUTABLE = {str, int, float, bool, type(None), _Digits}
+class _NegativeZero(int):
+    """The only integer of JSON whose text an `int` would lose."""
+
+
+_IMMUTABLE = {str, int, float, bool, type(None), _Digits, _NegativeZero}
 
 
 def _parse_float(text: str) -> float:
@@ -32,7 +36,7 @@ def _parse_float(text: str) -> float:
 
 def _parse_int(text: str) -> int | Decimal:
     try:
-        return int(text)
+        return _NegativeZero() if text == "-0" else int(text)
     except ValueError:  # Python limits the digits that it converts.
         return Decimal(text)
 
@@ -44,6 +48,8 @@ def loads(text: str | bytes) -> Any:
 def dumps(value: object) -> str:
     if isinstance(value, _Digits) or (isinstance(value, Decimal) and value.is_finite()):
         return str(value)
+    if isinstance(value, _NegativeZero):
+        return "-0"
     if isinstance(value, Mapping):
         return "{" + ",".join(f"{dumps(_name(name))}:{dumps(member)}" for name, member in value.items()) + "}"
     if isinstance(value, list | tuple):
@@ -64,7 +70,9 @@ def copy(value: Any) -> Any:
 
 
 def plain(value: object) -> object:
-    """A copy of a single value, without the subclass of float, which some serializers refuse."""
+    """A copy of a single value, without the subclasses of numbers, which some serializers refuse."""
+    if type(value) is _NegativeZero:
+        return 0
     return float(value) if type(value) is _Digits else copy(value)
 
 

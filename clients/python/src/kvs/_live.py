@@ -53,6 +53,8 @@ class NamedCopy(Copy):
     async def restore(self) -> None:
         await super().restore()
         self.content.entries.pop(OWN, None)
+        # The file omits this value, which does not mean that it was deleted.
+        self.content.saved_names.add(OWN)
 
     async def begin(self) -> bool:
         with guard():

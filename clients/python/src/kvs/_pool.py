@@ -15,12 +15,12 @@ _MAX_IDLE_CONNECTIONS, _MAX_IDLE_SECONDS = 20, 30
 
 
 class Pool:
-    def __init__(self, io: Io, urls: list[str], tls: ssl.SSLContext) -> None:
+    def __init__(self, io: Io, urls: list[str], tls: ssl.SSLContext | None) -> None:
         self._io, self.network = io, Network(urls, tls, Proxies(), Resolver())
         # Each has the time of its last use. The oldest is first.
         self._idle: dict[Connection, float] = {}
 
-    def renew(self, urls: list[str], tls: ssl.SSLContext) -> None:
+    def renew(self, urls: list[str], tls: ssl.SSLContext | None) -> None:
         """Later requests use new connections. Running ones keep theirs."""
         self.network = Network(urls, tls, Proxies(), self.network.resolver)
 

@@ -1,5 +1,6 @@
 """Chooses the proxy for a server from the environment, by the rules of golang.org/x/net/http/httpproxy."""
 
+import contextlib
 import ipaddress
 import os
 import re
@@ -22,17 +23,19 @@ class Proxies:
 
     def choose(self, server: httpx.URL) -> httpx.URL | None:
         """Raises a `ValueError` if the proxy for this server is invalid."""
-        text = (self._urls.get(server.scheme) or self._urls.get("all", "")).strip()
-        if not text or is_direct(server, self._exceptions):
+        kind = server.scheme if self._urls.get(server.scheme) else "all"
+        if not (text := self._urls.get(kind, "").strip()) or is_direct(server, self._exceptions):
             return None
-        try:
-            proxy = httpx.URL(text if "://" in text else f"http://{text}")
-            if proxy.scheme in DEFAULT_PORTS and proxy.host and 0 < endpoint(proxy)[1] < 65536:
+        url = text if "://" in text else f"http://{text}"
+        with contextlib.suppress(httpx.InvalidURL, ValueError):
+            proxy = httpx.URL(url)
+            # With one of these signs in a password, the user's name would pass for the host.
+            is_torn = re.search("[/?#].*@", url.partition("://")[2])
+            if proxy.scheme in DEFAULT_PORTS and proxy.host and 0 < endpoint(proxy)[1] < 65536 and not is_torn:
                 return proxy
-        except httpx.InvalidURL:
-            pass
         # The text may have a password.
-        raise ValueError(f"{server.scheme.upper()}_PROXY or ALL_PROXY is not a URL with http, https or socks5")
+        name = f"{kind}_proxy" if os.getenv(f"{kind}_proxy") else f"{kind.upper()}_PROXY"
+        raise ValueError(f"{name} is not a valid URL with http, https or socks5")
 
 
 def endpoint(url: httpx.URL) -> tuple[str, int]:

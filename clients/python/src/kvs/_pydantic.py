@@ -5,14 +5,21 @@ import sys
 from typing import Any
 
 from . import _json
-from ._document import MismatchError, Path, Text, plain, without_values
+from ._document import Bare, MismatchError, Path, Text, plain, unwrapped, without_values
 from ._scalars import Converter
 
 _MAX_ISSUES = 5
+# A string might resolve these kinds of issues.
+_WANTS_STRING = ("string_type", "bytes_type", "path_type", "literal_error", "enum")
+
+
+def is_model(annotation: object) -> bool:
+    """This includes the dataclasses of pydantic."""
+    return isinstance(annotation, type) and hasattr(annotation, "__pydantic_validator__")
 
 
 def converter(annotation: Any) -> Converter | None:
-    if not isinstance(annotation, type) or not hasattr(annotation, "__pydantic_validator__"):
+    if not is_model(annotation):
         return None
     pydantic = sys.modules["pydantic"]
     adapter = pydantic.TypeAdapter(annotation)
@@ -22,7 +29,7 @@ def converter(annotation: Any) -> Converter | None:
         # In strict mode, only JSON can become a tuple, an enumeration or a date.
         if is_strict:
             with contextlib.suppress(TypeError):
-                return adapter.validate_json(_json.dumps(node))
+                return adapter.validate_json(_json.dumps(unwrapped(node)))
         return adapter.validate_python(plain(node))
 
     def convert(node: object, path: Path) -> object:
@@ -35,7 +42,7 @@ def converter(annotation: Any) -> Converter | None:
             except Exception as error:
                 raise failed_check(error, node, path) from None
             first_issues = first_issues or issues
-            if not sum(_parse_text(holder, issue) for issue in issues):
+            if not sum(_reinterpret(holder, issue) for issue in issues):
                 raise _mismatch([_original(issue, first_issues) for issue in issues], node, path)
 
     return convert
@@ -52,8 +59,8 @@ def _containers_copied(node: object) -> object:
     return [_containers_copied(item) for item in node] if isinstance(node, list) else node
 
 
-def _parse_text(holder: list[object], issue: Any) -> bool:
-    """Replaces the text that the issue is about. A location also has the tags of unions, which are no members."""
+def _reinterpret(holder: list[object], issue: Any) -> bool:
+    """Replaces the text or bare value that the issue is about. A location also has tags of unions, besides members."""
     parent: Any = holder
     name = 0
     for part in issue["loc"]:
@@ -61,6 +68,9 @@ def _parse_text(holder: list[object], issue: Any) -> bool:
             node if isinstance(node, dict) else range(len(node))
         ):
             parent, name = node, part
+    if isinstance(bare := parent[name], Bare) and issue["type"] in _WANTS_STRING:
+        parent[name] = bare.text
+        return True
     if not isinstance(text := parent[name], Text) or issue["type"].startswith("string_"):
         return False
     parent[name] = text.parsed()

@@ -8,13 +8,17 @@ from enum import Enum
 from typing import Any
 
 from . import _json
-from ._document import MismatchError, Path, Text, plain
+from ._document import Bare, MismatchError, Path, Text, plain
 
 Converter = Callable[[Any, Path], Any]
 
 
 def parsed(node: object) -> Any:
-    return node.parsed() if isinstance(node, Text) else node
+    return node.parsed() if isinstance(node, Text) else node.value if isinstance(node, Bare) else node
+
+
+def _as_text(node: object) -> object:
+    return Text(node.text) if isinstance(node, Bare) else node
 
 
 def scalar(annotation: object) -> Converter | None:
@@ -34,7 +38,7 @@ def choice(options: Sequence[object]) -> Converter:
     values = [option.value if isinstance(option, Enum) else option for option in options]
 
     def convert(node: object, path: Path) -> object:
-        for candidate in plain(node), plain(parsed(node)):
+        for candidate in plain(node), plain(parsed(node)), plain(_as_text(node)):
             for option, value in zip(options, values, strict=True):
                 if candidate is option or (
                     candidate == value and isinstance(candidate, bool) == isinstance(value, bool)
@@ -47,7 +51,7 @@ def choice(options: Sequence[object]) -> Converter:
 
 def _exactly(kind: type, description: str) -> Converter:
     def convert(node: object, path: Path) -> object:
-        if type(value := parsed(node)) is not kind:
+        if type(value := plain(parsed(node))) is not kind:
             raise MismatchError(path, f"must be {description}")
         return value
 
@@ -55,13 +59,13 @@ def _exactly(kind: type, description: str) -> Converter:
 
 
 def _string(node: object, path: Path) -> str:
-    if not isinstance(node, str):
+    if not isinstance(node := _as_text(node), str):
         raise MismatchError(path, "must be a string")
     return str(node) if isinstance(node, Text) else node
 
 
 def _bytes(node: object, path: Path) -> bytes:
-    if not isinstance(node, bytes | Text):
+    if not isinstance(node := _as_text(node), bytes | Text):
         raise MismatchError(path, "must be bytes or text")
     return node if isinstance(node, bytes) else node.encode()
 

@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Annotated, Any, Final, Literal, NamedTuple, NotRequired, Required, Union, get_args, get_origin
 
-from . import _pydantic
-from ._document import MismatchError, Path, Text, reporting
+from . import _json, _pydantic
+from ._document import MismatchError, Path, Text, reporting, unwrapped
 from ._scalars import Converter, choice, parsed, scalar
 
 _COLLECTIONS: dict[object, Callable[[list[Any]], object]] = {
@@ -40,6 +40,7 @@ class Schema:
 class _Field(NamedTuple):
     annotation: object
     is_required: bool
+    default: object = None
 
 
 class _Compiler:
@@ -58,7 +59,7 @@ class _Compiler:
         if type(annotation).__name__ == "TypeAliasType":
             return self._once(annotation, lambda: self.compile(annotation.__value__, place))
         if isinstance(annotation, type) and (dataclasses.is_dataclass(annotation) or _is_typed_dict(annotation)):
-            return self._once(annotation, lambda: self._record(annotation))
+            return self._once(annotation, lambda: self._record(annotation, {}))
         return self._generic(annotation, place)
 
     def _generic(self, annotation: Any, place: str) -> Converter:
@@ -88,9 +89,17 @@ class _Compiler:
             self._named[annotation] = build()
         return self._named[annotation]
 
-    def _record(self, cls: type) -> Converter:
+    def _field(self, field: _Field, place: str) -> Converter:
+        """If the default is a dataclass, stored members replace only their counterparts in it."""
+        if (cls := _dataclass_in(field.annotation)) is not type(field.default):
+            return self.compile(field.annotation, place)
+        record = self._record(cls, _json.members(field.default))
+        return record if field.annotation is cls else _union({cls: record, type(None): self.compile(None, place)})
+
+    def _record(self, cls: type, base: dict[str, object]) -> Converter:
         fields = _fields(cls)
-        converters = {name: self.compile(field.annotation, f"{cls.__name__}.{name}") for name, field in fields.items()}
+        fields |= {name: _Field(fields[name].annotation, False, default) for name, default in base.items()}
+        converters = {name: self._field(field, f"{cls.__name__}.{name}") for name, field in fields.items()}
 
         def convert(node: object, path: Path) -> object:
             members = _object(node, path)
@@ -98,7 +107,7 @@ class _Compiler:
                 raise MismatchError((*path, missing[0]), "is missing")
             values = {name: each(members[name], (*path, name)) for name, each in converters.items() if name in members}
             try:
-                return cls(**values)
+                return cls(**_json.copy(base) | values)
             except Exception as error:
                 raise _pydantic.failed_check(error, members, path) from None
 
@@ -116,10 +125,26 @@ def _fields(cls: Any) -> dict[str, _Field]:
         return {name: _Field(hint, _is_required(hint, name in cls.__required_keys__)) for name, hint in hints.items()}
     # Unlike `dataclasses.fields`, this includes the fields of the kind `InitVar`.
     return {
-        name: _Field(hints[name], field.default is field.default_factory is dataclasses.MISSING)
+        name: _Field(
+            hints[name], field.default is field.default_factory is dataclasses.MISSING, _default(field, hints[name])
+        )
         for name, field in cls.__dataclass_fields__.items()
         if field.init and typing.ClassVar not in (hints[name], get_origin(hints[name]))
     }
+
+
+def _default(field: dataclasses.Field[object], hint: object) -> object:
+    """Calls a factory only if it may return a dataclass that differs from the defaults of its class."""
+    factory, cls = field.default_factory, _dataclass_in(hint)
+    return factory() if cls and callable(factory) and factory is not cls else field.default
+
+
+def _dataclass_in(hint: object) -> Any:
+    """The ordinary dataclass that an annotation names, alone or as optional."""
+    options = get_args(hint) if get_origin(hint) in (Union, types.UnionType) else [hint]
+    only, *others = [option for option in options if option is not type(None)] or [None]
+    is_dataclass = isinstance(only, type) and dataclasses.is_dataclass(only) and not _pydantic.is_model(only)
+    return only if is_dataclass and not others else None
 
 
 def _hints(cls: type) -> dict[str, Any]:
@@ -182,6 +207,13 @@ def _tuple(converters: list[Converter]) -> Converter:
 
 def _union(members: Mapping[object, Converter]) -> Converter:
     def convert(node: object, path: Path) -> object:
+        # A number becomes a string only if no member takes it as it is.
+        if (ordinary := unwrapped(node)) != node:
+            with suppress(MismatchError):
+                return choose(ordinary, path)
+        return choose(node, path)
+
+    def choose(node: object, path: Path) -> object:
         # Text stays a string if it may, and an integer stays one although `float` would accept it.
         if exact := members.get(str if isinstance(node, Text) else type(node)):
             return exact(node, path)

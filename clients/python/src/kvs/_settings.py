@@ -43,7 +43,7 @@ class Connector:
         self._open_token(settings, None if cert else secret)
         self._ca.open(settings.get("ca") or os.getenv("KVS_CA"), secret, "ca.crt")
         self._cert.open(cert)
-        self.tls = self._ca.value or ssl.create_default_context()
+        self.tls: ssl.SSLContext | None = None
         try:
             self._apply_certificates()
         except ValueError as fault:
@@ -67,7 +67,7 @@ class Connector:
         # The address comes first: if the Secret changes in between, a new address still gets its authority and token.
         for setting in self._servers, self._ca, self._cert, self._token:
             setting.reload()
-        if self._applied != (self._ca.value, self._cert.value):
+        if last != (self.urls, (self._ca.value, self._cert.value)):
             # A context takes a client certificate only from its file, so a new authority waits until that is valid.
             with contextlib.suppress(ValueError):
                 self._apply_certificates()
@@ -87,7 +87,10 @@ class Connector:
 
     def _apply_certificates(self) -> None:
         context = self._ca.value or self.tls
-        if self._cert.file:
+        # Loading the authorities of the system takes long, and plain HTTP needs none.
+        if not context and (self._cert.file or any(url.startswith("https:") for url in self.urls)):
+            context = ssl.create_default_context()
+        if context and self._cert.file:
             # Other threads may be opening connections with this context.
             with guard():
                 _load_certificate(context, self._cert.file)
@@ -95,7 +98,11 @@ class Connector:
 
 
 def base_urls(servers: str | Sequence[str]) -> list[str]:
-    return [_base_url(server.strip()) for server in (servers.split(",") if isinstance(servers, str) else servers)]
+    listed = servers.split(",") if isinstance(servers, str) else list(servers)
+    # No address has this sign. What precedes it may be a password, even across commas.
+    if "@" in (text := ",".join(listed)):
+        listed = [f"***@{text.rpartition('@')[2].partition(',')[0]}"]
+    return [_base_url(server.strip()) for server in listed]
 
 
 def _base_url(server: str) -> str:

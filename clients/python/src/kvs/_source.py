@@ -3,11 +3,13 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from functools import partial
+from inspect import iscoroutinefunction
 from types import UnionType
 from typing import Any, Generic, TypedDict, Unpack, overload
 
 from ._bound import AsyncBound, Binding, Bound
-from ._copy import Copy
+from ._copy import CANNOT_AWAIT, Copy
+from ._errors import log
 from ._io import Io, T, run
 from ._live import AsyncLive, Live, NamedCopy
 from ._request import check_names
@@ -53,6 +55,8 @@ class Source(_Origin):
         `type` is a dataclass, a `TypedDict`, a pydantic model, or an annotation that is made of those and of built-in
         types. Without it, the value is the plain document. An invalid change keeps the last valid value.
         """
+        if iscoroutinefunction(options.get("on_change")):
+            raise TypeError(CANNOT_AWAIT)
         return Bound(run(self._start_binding(key, type, options)), self)
 
     def live(
@@ -69,6 +73,9 @@ class Source(_Origin):
         `defaults`, which stand for missing names. `on_change` gets the copy and the names that have changed, in another
         thread. For its own reads, the copy stands still until it returns.
         """
+        # Programs for 0.2 start with such a callback, so it cannot be refused.
+        if iscoroutinefunction(on_change):
+            log.error(CANNOT_AWAIT)
         live = Live(copy := NamedCopy(self._new_io(), prefix, cache_file, defaults), self)
         copy.on_change = partial(on_change, live) if on_change else None
         run(self._start(copy))

@@ -36,9 +36,18 @@ class CaughtUp:
     """If the node `is_behind`, it lacks writes that the stream had delivered before a reload."""
 
     is_behind: bool
+    now: float | None
 
 
-Update = Change | Repeated | CaughtUp | Literal["metadata", "settled", "lagging", "heartbeat", "other"]
+@dataclass(frozen=True)
+class Settled:
+    """Unless it `is_whole`, the stream lags behind the node. `now` is the node's time in Unix milliseconds."""
+
+    is_whole: bool
+    now: float | None
+
+
+Update = Change | Repeated | CaughtUp | Settled | Literal["metadata", "rights", "heartbeat", "other"]
 
 
 class Stream:
@@ -152,13 +161,20 @@ class Stream:
                 return Change("reset", event.id)
             case "caught-up":
                 self._needs_session = False
-                return CaughtUp(bool(_json.loads(event.data or "{}").get("behind")))
+                fields = _json.loads(event.data or "{}")
+                return CaughtUp(bool(fields.get("behind")), _time_in(fields))
             case "settled":
-                return "settled" if _json.loads(event.data)["whole"] else "lagging"
-            case "metadata":
-                return "metadata"
+                fields = _json.loads(event.data)
+                return Settled(bool(fields["whole"]), _time_in(fields))
+            case "metadata" | "rights" as name:
+                return name
             case "cut-off":
                 self.cut_off_at = monotonic() - _json.loads(event.data)["seconds"]
             case "in-contact":
                 self.cut_off_at = None
         return "other" if event.name else "heartbeat"
+
+
+def _time_in(fields: dict[str, float]) -> float | None:
+    """Nodes of 0.2 send none."""
+    return float(fields["now"]) if "now" in fields else None

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, TypeVar, overload
 
 from . import _json
-from ._document import Text
+from ._document import Bare, Text
 from ._schema import Schema
 
 JSON = "application/json"
@@ -84,7 +84,7 @@ class Change:
 def node_of(value: object) -> object:
     """A stored value as a part of a document. Any UTF-8 without a NUL is text, since Consul clients send no type."""
     if not isinstance(value, Blob):
-        return value
+        return Bare(value) if isinstance(value, bool) or _json.is_number(value) else value
     try:
         return value.data if b"\0" in value.data else Text(value.data, "utf-8")
     except UnicodeDecodeError:
