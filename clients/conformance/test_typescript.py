@@ -17,8 +17,32 @@ assert.deepEqual([config.get("a"), config.get("b")], [[[1]], bytes]);
 await config.close();
 """
 
+DECODE = """
+import assert from "node:assert/strict";
+import { z } from "./typescript/node_modules/zod/index.js";
+import { Bytes, Client, decode, InvalidConfigError } from "./typescript/dist/index.js";
+const [client, key] = [new Client(), `${process.argv[1]}/version`];
+await client.put(key, new Bytes(Buffer.from("1.10"), "application/json"));
+const changes = await client.watch(key, { after: "start" });
+const entries = [await client.get(key), ...(await client.batch([{ op: "get", key }])), (await changes.next()).value];
+for await (const entry of client.tree(process.argv[1])) entries.push(entry);
+assert.deepEqual(entries.map((entry) => [entry.value, decode(entry, z.string())]), Array(4).fill([1.1, "1.10"]));
+assert.deepEqual(entries[0], JSON.parse(JSON.stringify(entries[0])));
+assert.throws(() => decode(entries[0].value, z.string()), InvalidConfigError);
+assert.deepEqual(Object.keys((await changes.next()).value), ["op", "cursor"]);
+await changes.return();
+"""
+
+
+def run(program, cluster, key):
+    environment = ENVIRONMENT | {"KVS_SERVER": cluster.nodes[0].url, "KVS_TOKEN": cluster.token}
+    command = ["node", "--input-type=module", "--eval", program, key]
+    subprocess.run(command, cwd=CLIENTS, env=environment, check=True, timeout=DEADLINE)
+
 
 def test_modifying_a_value_does_not_change_the_copy(cluster, key):
-    environment = ENVIRONMENT | {"KVS_SERVER": cluster.nodes[0].url, "KVS_TOKEN": cluster.token}
-    command = ["node", "--input-type=module", "--eval", MODIFY, key]
-    subprocess.run(command, cwd=CLIENTS, env=environment, check=True, timeout=DEADLINE)
+    run(MODIFY, cluster, key)
+
+
+def test_each_kind_of_entry_is_decoded_with_its_stored_digits(cluster, key):
+    run(DECODE, cluster, key)

@@ -27,6 +27,6 @@ export function batchRequest(operations: readonly Operation[], { acks, sites }: 
 
 export function toResult({ op, key }: Operation, fields: Fields & { problem?: Problem }): Result {
   if (fields.problem) return { key, error: fromProblem(fields.problem) };
-  if (op === "get") return toEntry({ ...fields, key });
+  if (op === "get") return toEntry(fields, key);
   return op === "put" ? { key, uuid: fields.uuid, timestamp: fields.timestamp } : { key };
 }

@@ -3,7 +3,6 @@ import type { Publication } from "./content.js";
 import { Document, expandDefaults } from "./document.js";
 import { InvalidConfigError, type KvsError } from "./errors.js";
 import { Follower, type Origin } from "./follower.js";
-import type { LiveOptions } from "./live.js";
 import { frozenCopy, isEqual, isPlainObject } from "./objects.js";
 import { FIRST_PATIENCE } from "./retry.js";
 import { convert, isSchema, type Schema } from "./schema.js";
@@ -16,7 +15,7 @@ type Part<T> = T extends readonly unknown[] ? T : T extends object ? { [Name in 
 /** A part of a document, in which a name such as "db/host" stands for a nested member. */
 export type Defaults<T> = Part<T> | (Part<T> & Record<`${string}/${string}`, unknown>) | ReadonlyMap<string, unknown>;
 
-export interface BindOptions<T = unknown, Input = T> extends Pick<LiveOptions, "signal"> {
+export interface BindOptions<T = unknown, Input = T> {
   /**
    * The values beneath those of the store. If they are valid by themselves, the start waits three seconds at most.
    * `{}` stands for the schema's own defaults.
@@ -29,6 +28,8 @@ export interface BindOptions<T = unknown, Input = T> extends Pick<LiveOptions, "
   cache?: string;
   /** Gets each new value. The next call waits until the returned promise has settled, and gets the newest value. */
   onChange?: (value: T) => unknown;
+  /** Limits only the start. `close` ends the binding. */
+  signal?: AbortSignal;
 }
 
 /** Valid content, and what it was converted to. */
@@ -55,7 +56,7 @@ export class Bound<T = unknown> {
 
   private constructor(origin: Origin, key: string, schema: Schema | undefined, options: BindOptions) {
     const view = {
-      isStrict: true,
+      isBinding: true,
       update: (publication: Publication, wasCurrentAt: number) => this.#update(publication, wasCurrentAt),
       shown: () => this.#converter.idle,
       notify: () => options.onChange?.(this.value),
@@ -159,7 +160,7 @@ export class Bound<T = unknown> {
   async #convert(snapshot: Snapshot): Promise<Valid | InvalidConfigError> {
     const { content, origin, signal } = this.#follower;
     try {
-      const document = new Document(content.prefix, snapshot.entries, this.#defaults);
+      const document = new Document(content.prefix, snapshot.entries, Boolean(this.#schema), this.#defaults);
       const converted = await atMost(origin.timeout, Promise.resolve(convert(document, this.#schema)), signal);
       if (!converted) return document.invalid(`the schema has not finished within ${origin.timeout} ms`);
       return { ...snapshot, document, value: frozenCopy(converted.value) };

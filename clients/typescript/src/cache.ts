@@ -3,7 +3,7 @@ import { isWithin } from "./request.js";
 import { Serial } from "./serial.js";
 import type { Platform } from "./settings.js";
 import { aborted, within } from "./time.js";
-import { type Entry, type Fields, toEntry, valueFields } from "./values.js";
+import { type Entry, type Fields, savedFields, toEntry } from "./values.js";
 
 /** The least milliseconds between two writes. */
 const WRITE_INTERVAL = 1000;
@@ -84,8 +84,9 @@ export class Cache {
   }
 
   #serialize({ entries, currentAt }: Snapshot): string {
-    const items = entries.map(({ key, uuid, timestamp, expires, value }) => {
-      return { key, uuid, timestamp, expires, ...valueFields(value, "data") };
+    const items = entries.map((entry) => {
+      const { key, uuid, timestamp, expires } = entry;
+      return { key, uuid, timestamp, expires, ...savedFields(entry) };
     });
     return stringify({ prefix: this.prefix, current_at: currentAt, items }, { allowsInfinity: true });
   }

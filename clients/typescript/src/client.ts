@@ -43,7 +43,7 @@ export class Client extends Source {
   /** Reads a key, or a version from its history. Throws `NotFoundError` if there is no value. */
   async get<T = unknown>(key: string, options: CallOptions & { revision?: string } = {}): Promise<Entry<T>> {
     const request = { path: keyPath(key), query: { revision: options.revision } };
-    return toEntry({ ...(await this.#transport.call<Fields>(request, options.signal)), key });
+    return toEntry(await this.#transport.call<Fields>(request, options.signal), key);
   }
 
   /**

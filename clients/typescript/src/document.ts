@@ -2,74 +2,61 @@
 import { Bytes, textOf } from "./bytes.js";
 import { InvalidConfigError } from "./errors.js";
 import { parse } from "./json.js";
-import { clone, entriesOf, isPlainObject, kindOf, mapLeaves, merge } from "./objects.js";
-import type { Entry } from "./values.js";
-
-/** Stored text. Unlike a JSON string, it may stand for a value of another type. */
-class Text {
-  value: unknown;
-  isParsed = false;
-
-  constructor(readonly text: string) {
-    this.value = text;
-  }
-
-  /** Returns whether the text now stands for another value. Quotation marks are never removed. */
-  parse(): boolean {
-    if (this.isParsed) return false;
-    const text = this.text.trim();
-    try {
-      const value = parse(/^(true|false)$/i.test(text) ? text.toLowerCase() : text);
-      if (typeof value !== "string") [this.value, this.isParsed] = [value, true];
-    } catch {
-      // The schema's issue about the string remains.
-    }
-    return this.isParsed;
-  }
-}
+import { clone, entriesOf, isPlainObject, kindOf, merge } from "./objects.js";
+import { type Entry, literalOf } from "./values.js";
 
 /** A key, which need not have a value, with the keys directly below it. */
 interface Branch {
-  entry?: Pick<Entry, "key" | "value">;
+  key?: string;
+  value?: unknown;
+  /** Stored text that has not been parsed. Unlike a JSON string, it may stand for a value of another type. */
+  text?: string;
+  /** The stored text of a number or boolean that has not become a string. */
+  literal?: string;
   children: Map<string, Branch>;
 }
 
 export class Document {
-  /** What the store has, with a {@link Text} for each text. */
-  readonly #stored: unknown;
   readonly #root: Branch = { children: new Map() };
   readonly #defaults: unknown;
 
-  /** Throws `InvalidConfigError` if a key has keys below it, and a value that is not an object. */
   constructor(
     readonly key: string,
     entries: Pick<Entry, "key" | "value">[],
+    readonly isTyped: boolean,
     defaults?: unknown,
   ) {
-    for (const entry of entries) this.#add(entry);
+    for (const entry of [...entries].sort((a, b) => (a.key < b.key ? -1 : 1))) this.#add(entry);
     // Without keys, even defaults that are no object stay as they are.
-    this.#stored = entries.length || defaults === undefined ? this.#assemble(this.#root) : defaults;
+    if (!entries.length) this.#root.value = defaults === undefined ? {} : defaults;
     this.#defaults = defaults;
   }
 
   /** Returns new objects each time, since a schema may modify its input. */
   plain(): unknown {
-    const stored = mapLeaves(this.#stored, (leaf) => (leaf instanceof Text ? leaf.value : leaf));
-    return clone(merge(this.#defaults, stored));
+    return clone(merge(this.#defaults, assemble(this.#root)));
   }
 
   /** Parses the text at a path as JSON. Returns false if there is no text, or nothing to change. */
   parseTextAt(path: readonly PropertyKey[]): boolean {
-    const member = memberAt(this.#stored, path);
-    return member instanceof Text && member.parse();
+    const branch = this.#branchAt(path);
+    return branch !== undefined && parseText(branch);
+  }
+
+  /** Turns the number or boolean that is the whole value of the key at a path into its stored text, if there is one. */
+  quoteAt(path: readonly PropertyKey[]): boolean {
+    const branch = this.#branchAt(path);
+    if (branch?.literal === undefined) return false;
+    [branch.value, branch.literal] = [branch.literal, undefined];
+    return true;
   }
 
   /** The key whose value has the member at a path, or would have to have it. */
   keyAt(path: readonly PropertyKey[]): string | undefined {
-    let [branch, key]: [Branch | undefined, string | undefined] = [this.#root, this.#root.entry?.key];
+    let [branch, key]: [Branch | undefined, string | undefined] = [this.#root, this.#root.key];
     for (const step of path) {
       branch = branch?.children.get(String(step));
-      key = branch?.entry?.key ?? key;
+      key = branch?.key ?? key;
     }
     return key;
   }
@@ -78,22 +65,45 @@ export class Document {
     return new InvalidConfigError(`the ${this.key ? `configuration "${this.key}"` : "value"} is invalid: ${reason}`);
   }
 
+  #branchAt(path: readonly PropertyKey[]): Branch | undefined {
+    return path.reduce<Branch | undefined>((branch, step) => branch?.children.get(String(step)), this.#root);
+  }
+
+  /** A key must be added before those below it. */
   #add(entry: Pick<Entry, "key" | "value">): void {
     let branch = this.#root;
     for (const segment of entry.key.slice(this.key.length).split("/").filter(Boolean)) {
+      // The keys below a text make it an object, so no schema would ask for the text to be parsed.
+      if (this.isTyped) parseText(branch);
       const child = branch.children.get(segment) ?? { children: new Map() };
       branch.children.set(segment, child);
       branch = child;
     }
-    branch.entry = entry;
+    const { key, value } = entry;
+    const text = value instanceof Bytes ? textOf(value.data) : undefined;
+    const plain = value instanceof Bytes ? (text ?? value.data) : value;
+    Object.assign(branch, { key, value: plain, text, literal: literalOf(entry) });
   }
+}
 
-  #assemble({ entry, children }: Branch): unknown {
-    const own = entry ? leafOf(entry.value) : {};
-    if (!children.size) return own;
-    if (!isPlainObject(own)) throw this.invalid(`the key ${entry?.key} has keys below it, but its value is no object`);
-    const sorted = [...children].sort(([a], [b]) => (a < b ? -1 : 1));
-    return merge(own, Object.fromEntries(sorted.map(([name, child]) => [name, this.#assemble(child)])));
+/** The keys below a key are merged into its value, or replace it if it is no object. */
+function assemble({ value, children }: Branch): unknown {
+  if (!children.size) return value;
+  return merge(value, Object.fromEntries(Array.from(children, ([name, child]) => [name, assemble(child)])));
+}
+
+/** Returns whether the text now stands for another value. Quotation marks are never removed. */
+function parseText(branch: Branch): boolean {
+  // This also removes a byte order mark.
+  const text = branch.text?.trim();
+  branch.text = undefined;
+  if (!text || text.startsWith('"')) return false;
+  try {
+    branch.value = parse(/^(true|false)$/i.test(text) ? text.toLowerCase() : text);
+    return true;
+  } catch {
+    // The schema's issue about the string remains.
+    return false;
   }
 }
 
@@ -120,10 +130,4 @@ function mergeAll(parts: unknown[]): unknown {
   if (parts.length < 2) return parts[0] ?? {};
   const middle = parts.length >> 1;
   return merge(mergeAll(parts.slice(0, middle)), mergeAll(parts.slice(middle)));
-}
-
-function leafOf(value: unknown): unknown {
-  if (!(value instanceof Bytes)) return value;
-  const text = textOf(value.data);
-  return text === undefined ? value.data : new Text(text);
 }

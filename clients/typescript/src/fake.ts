@@ -5,7 +5,7 @@ import { DEFAULT_TIMEOUT } from "./retry.js";
 import type { Settings } from "./settings.js";
 import { Source } from "./source.js";
 import { aborted } from "./time.js";
-import { type Change, encode, toEntry, valueFields } from "./values.js";
+import { type Change, encode, toPut, valueFields } from "./values.js";
 import { warnerOf } from "./warnings.js";
 
 type Values = Readonly<Record<string, unknown>> | ReadonlyMap<string, unknown>;
@@ -45,7 +45,7 @@ export class FakeStore extends Source {
   #toPuts(values: Values): Write[] {
     return entriesOf(values).map(([key, value]) => {
       const version = { key: checkedKey(key), uuid: String(++this.#versions), timestamp: Date.now() };
-      return { op: "put", cursor: "", ...toEntry({ ...version, ...valueFields(encode(value), "data") }) };
+      return toPut({ ...version, ...valueFields(encode(value), "data") }, "");
     });
   }
 

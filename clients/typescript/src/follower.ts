@@ -9,6 +9,7 @@ import { atMost, link } from "./time.js";
 import { describe } from "./warnings.js";
 
 const LAGGING = "the copy lags behind the node";
+const CATCHING_UP = "the node is catching up after it was cut off";
 /** The milliseconds between two searches for expired values. */
 const EXPIRY_INTERVAL = 1000;
 
@@ -28,8 +29,11 @@ export interface Origin {
 
 /** What `Live` and `Bound` add to a follower. */
 export interface View {
-  /** Whether a prefix beyond the caller's scopes fails the start. */
-  isStrict: boolean;
+  /**
+   * Unlike a live copy, a binding shows the value of the prefix itself, fails to start beyond the caller's scopes, and
+   * heeds the caller's signal only during the start.
+   */
+  isBinding: boolean;
   /** Reacts to a publication. The earlier content was last current at the given time. */
   update(publication: Publication, wasCurrentAt: number): void;
   /** Settles when the view shows all publications. */
@@ -64,7 +68,7 @@ export class Follower {
     readonly view: View,
     { cache, signal }: { cache?: string; signal?: AbortSignal },
   ) {
-    this.content = new Content(barePrefix(prefix));
+    this.content = new Content(barePrefix(prefix), view.isBinding);
     this.cache =
       cache && origin.storage ? new Cache(cache, this.content.prefix, origin.storage, origin.warn) : undefined;
     this.callbacks = new Serial(() => this.#notify(), origin.nextTurn);
@@ -90,7 +94,8 @@ export class Follower {
     this.#callerSignal?.throwIfAborted();
     if (saved) this.content.restore(saved);
     const restored = saved && this.content.snapshot();
-    link(this.#ending, this.#callerSignal);
+    const starting = new AbortController();
+    link(this.#ending, this.#callerSignal, this.view.isBinding ? starting.signal : this.signal);
     this.#startedAt = performance.now();
     this.#running = this.#run();
     try {
@@ -101,6 +106,8 @@ export class Follower {
       await this.close();
       this.#callerSignal?.throwIfAborted();
       throw error;
+    } finally {
+      starting.abort();
     }
     if (!this.content.isLoaded && !this.error) this.#report(new KvsError("no node has responded yet"));
   }
@@ -127,6 +134,7 @@ export class Follower {
     const publication = update instanceof KvsError ? undefined : this.content.apply(update, cutOffAt);
     if (update instanceof KvsError) this.#report(update);
     else if (cutOffAt !== undefined) this.#report(new KvsError(CUT_OFF));
+    else if (this.content.isCatchingUp) this.#report(new KvsError(CATCHING_UP));
     else if (publication) this.#report(this.content.isLagging ? new KvsError(LAGGING) : undefined);
     const { names = [], hidden = [], endsLoad = false } = publication ?? {};
     const changed = names.concat(this.#dropExpired(endsLoad));
@@ -188,5 +196,5 @@ export class Follower {
 /** The errors of one outage vary, but are logged as one. */
 function kindOfError(error: KvsError): string {
   if (remedyFor(error) === "give-up") return error.code;
-  return [CUT_OFF, LAGGING, UNDECODABLE].find((text) => error.message.startsWith(text)) ?? "outage";
+  return [CUT_OFF, CATCHING_UP, LAGGING, UNDECODABLE].find((text) => error.message.startsWith(text)) ?? "outage";
 }

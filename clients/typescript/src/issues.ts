@@ -60,6 +60,8 @@ function textsIn(value: unknown): string[] {
   mapLeaves(value, (leaf) => {
     if (typeof leaf === "number" || typeof leaf === "bigint") texts.push(String(leaf));
     if (typeof leaf === "string") texts.push(leaf, leaf.trim(), leaf.toLowerCase(), JSON.stringify(leaf).slice(1, -1));
+    // The message may be about the number that has since become this string.
+    if (typeof leaf === "string" && /^-?\d/.test(leaf)) texts.push(String(Number(leaf)));
   });
   return texts;
 }

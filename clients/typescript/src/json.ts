@@ -2,30 +2,48 @@
 import { Bytes } from "./bytes.js";
 import { formatPath, kindOf } from "./objects.js";
 
-/** Marks a string that stands for a bigint. It is random, so that no stored string begins with it. */
-const MARK = `bigint${Math.random().toString(36).slice(2)}:`;
-const MARKED = new RegExp(`"${MARK}(-?[\\de]+)"`, "g");
+/** Marks a string that stands for a number. It is random, so that no stored string begins with it. */
+const MARK = `number${Math.random().toString(36).slice(2)}:`;
+const MARKED = new RegExp(`"${MARK}([\\d.eE+-]+)"`, "g");
+/** A large integer, or a stored number that JavaScript may write with other digits. */
+const MAY_LOSE_DIGITS = /[[:,\s]-?\d{16}|"data"\s*:\s*(-0|-?\d+[.eE])/;
+
+/** For a parsed object whose member `data` is a number such as 1.10, this has the digits that the number has lost. */
+export const dataLiterals = new WeakMap<object, string>();
 
 export function parse<T>(text: string): T {
   try {
-    return parseBigints(text);
+    const value = JSON.parse(text);
+    return MAY_LOSE_DIGITS.test(` ${text}`) ? parseExactly(text) : value;
   } catch {
     // The parser's own message quotes the text, which may be a secret.
     throw new SyntaxError("the text is not valid JSON");
   }
 }
 
-function parseBigints<T>(text: string): T {
-  if (!/[[:,\s]-?\d{16}/.test(` ${text}`)) return JSON.parse(text);
+/** The text must be valid, since a malformed number would pass as a marked string. */
+function parseExactly<T>(text: string): T {
   let isInString = false;
   const marked = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
     if (token === '"') isInString = !isInString;
-    const isBig = !isInString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
-    return isBig ? `"${MARK}${token}"` : token;
+    const isInexact = !isInString && token !== '"' && (isBig(token) || String(Number(token)) !== token);
+    return isInexact ? `"${verbatim(token)}"` : token;
   });
-  return JSON.parse(marked, (_, value) =>
-    typeof value === "string" && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value,
-  );
+  return JSON.parse(marked, function (this: object, name, value) {
+    if (typeof value !== "string" || !value.startsWith(MARK)) return value;
+    const literal = value.slice(MARK.length);
+    if (name === "data") dataLiterals.set(this, literal);
+    return isBig(literal) ? BigInt(literal) : Number(literal);
+  });
+}
+
+function isBig(literal: string): boolean {
+  return /^-?\d+$/.test(literal) && !Number.isSafeInteger(Number(literal));
+}
+
+/** Returns what `stringify` writes as a number with exactly these digits. */
+export function verbatim(literal: string): string {
+  return MARK + literal;
 }
 
 /**
@@ -35,8 +53,8 @@ function parseBigints<T>(text: string): T {
 export function stringify(value: unknown, { allowsInfinity = false } = {}): string {
   const ancestors: Ancestor[] = [];
   const text: string | undefined = JSON.stringify(value, function (this: Record<string, unknown>, name, member) {
-    if (allowsInfinity && [Infinity, -Infinity].includes(member)) return `${MARK}${Math.sign(member)}e400`;
-    if (typeof member === "bigint") return MARK + member;
+    if (allowsInfinity && [Infinity, -Infinity].includes(member)) return verbatim(`${Math.sign(member)}e400`);
+    if (typeof member === "bigint") return verbatim(String(member));
     while (ancestors.length && ancestors.at(-1)?.written !== this) ancestors.pop();
     const step = Array.isArray(this) ? Number(name) : name;
     const fault = member === null ? faultOfNull(this[name]) : faultOf(member, step, ancestors);

@@ -33,7 +33,7 @@ export class Live {
 
   /** @internal */
   constructor(origin: Origin, prefix: string, options: LiveOptions) {
-    const view = { isStrict: false, update: (it: Publication) => this.#update(it), notify: () => this.#notify() };
+    const view = { isBinding: false, update: (it: Publication) => this.#update(it), notify: () => this.#notify() };
     this.#follower = new Follower(origin, prefix, view, options);
     this.#options = options;
     this.#defaults = new Map(entriesOf(options.defaults ?? {}).map(([name, value]) => [name, clone(value)]));

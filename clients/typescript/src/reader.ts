@@ -17,15 +17,14 @@ export function originOf(transport: Transport): Origin {
 async function read(transport: Transport, follower: Follower): Promise<never> {
   const { content, view } = follower;
   const stream = new Stream(transport, content.prefix, "start", {
-    isStrict: () => view.isStrict || content.isLoaded,
+    isStrict: () => view.isBinding || content.isLoaded,
     has: (key) => content.has(key),
   });
   while (true) {
     for await (const update of stream.follow(follower.signal)) {
       stream.forget(follower.receive(update, stream.cutOffAt));
-      if (!follower.error && performance.now() > content.reloadAt) break;
+      if (!follower.error && content.isReloadDue) break;
     }
     stream.reload();
-    content.reloadAt = Infinity;
   }
 }

@@ -1,6 +1,7 @@
 import { Document } from "./document.js";
 import { describeIssues, describeThrown, type Issue, pathOf, pathsWithin } from "./issues.js";
 import { formatPath } from "./objects.js";
+import { isEntry } from "./values.js";
 
 /** The part of version 1 of Standard Schema that the library uses. zod, Valibot and ArkType implement it. */
 export interface Schema<Input = unknown, Output = Input> {
@@ -17,15 +18,19 @@ export type OutputOf<S extends Schema> = NonNullable<S["~standard"]["types"]>["o
 
 type Outcome<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-/** Returns a stored value as JSON, as a string if it is text, or else as a `Uint8Array`. Its type is not checked. */
-export function decode<T = unknown>(value: unknown): T;
 /**
- * Converts a stored value by a synchronous schema, as `bind` does: text is parsed as JSON if the schema rejects the
- * string. Throws `InvalidConfigError`.
+ * Takes an entry or a stored value, and returns the value as JSON, as a string if it is text, or else as a
+ * `Uint8Array`. Its type is not checked.
  */
-export function decode<S extends Schema>(value: unknown, schema: S): OutputOf<S>;
-export function decode(value: unknown, schema?: Schema): unknown {
-  const document = new Document("", [{ key: "", value }]);
+export function decode<T = unknown>(stored: unknown): T;
+/**
+ * Converts an entry or a stored value by a synchronous schema, as `bind` does. A number fits a string only if you pass
+ * the entry, which has its stored digits. Throws `InvalidConfigError`.
+ */
+export function decode<S extends Schema>(stored: unknown, schema: S): OutputOf<S>;
+export function decode(stored: unknown, schema?: Schema): unknown {
+  const entry = isEntry(stored) ? stored : { key: "", value: stored };
+  const document = new Document(entry.key, [entry], Boolean(schema));
   const converted = convert(document, schema);
   if (!isThenable(converted)) return converted.value;
   // Nobody gets this promise, so its failure must not end the program.
@@ -41,25 +46,22 @@ export function isSchema(value: unknown): value is Schema {
 export function convert(document: Document, schema?: Schema): { value: unknown } | Promise<{ value: unknown }> {
   if (!schema) return { value: document.plain() };
   if (!isSchema(schema)) throw new TypeError("the schema does not implement Standard Schema");
-  return validate(document, schema, new Map());
+  return validate(document, schema, { asText: new Map(), unquoted: new Map() });
 }
 
-/**
- * A schema does not reveal its types. So the texts that it rejects are parsed, and it gets the document again.
- * `asText` has the issues that those texts had, by their paths.
- */
-function validate(document: Document, schema: Schema, asText: Map<string, Issue>): ReturnType<typeof convert> {
+/** The issues that values had before they were converted, by their paths. */
+type Earlier = Record<"asText" | "unquoted", Map<string, Issue>>;
+
+/** A schema does not reveal its types. So the values that it rejects are converted, and it gets the document again. */
+function validate(document: Document, schema: Schema, earlier: Earlier): ReturnType<typeof convert> {
   const fail = (thrown: unknown): never => {
     throw document.invalid(describeThrown(thrown, document));
   };
   const judge = (outcome: Outcome<unknown>) => {
     if (!outcome.issues) return { value: outcome.value };
-    const parsed = outcome.issues.filter((issue) => pathsWithin(issue).filter((it) => document.parseTextAt(it)).length);
-    for (const issue of parsed) asText.set(formatPath(pathOf(issue)), issue);
-    if (parsed.length) return validate(document, schema, asText);
-    // A text that was too short, for example, is not wrong for being a number.
-    const original = (issue: Issue) => (wantsString(issue) && asText.get(formatPath(pathOf(issue)))) || issue;
-    throw document.invalid(describeIssues(Array.from(outcome.issues, original), document));
+    if (convertRejected(document, outcome.issues, earlier)) return validate(document, schema, earlier);
+    const issues = Array.from(outcome.issues, (issue) => causeOf(issue, earlier));
+    throw document.invalid(describeIssues(issues, document));
   };
   let outcome: ReturnType<Schema["~standard"]["validate"]>;
   try {
@@ -68,6 +70,24 @@ function validate(document: Document, schema: Schema, asText: Map<string, Issue>
     return fail(thrown);
   }
   return isThenable(outcome) ? outcome.then(judge, fail) : judge(outcome);
+}
+
+/** Returns whether anything has changed. Texts come first, since a union may take a number once they are parsed. */
+function convertRejected(document: Document, issues: readonly Issue[], { asText, unquoted }: Earlier): boolean {
+  const convertAll = (convertAt: (path: PropertyKey[]) => boolean, before: Map<string, Issue>) => {
+    const converted = issues.filter((issue) => pathsWithin(issue).filter(convertAt).length);
+    for (const issue of converted) before.set(formatPath(pathOf(issue)), issue);
+    return converted.length > 0;
+  };
+  return convertAll((it) => document.parseTextAt(it), asText) || convertAll((it) => document.quoteAt(it), unquoted);
+}
+
+/** A text that was too short is not wrong for being a number, nor a number that was too large for being a string. */
+function causeOf(issue: Issue, { asText, unquoted }: Earlier): Issue {
+  const path = formatPath(pathOf(issue));
+  const asNumber = unquoted.get(path);
+  if (asNumber && !wantsString(asNumber)) return asNumber;
+  return (wantsString(issue) && asText.get(path)) || issue;
 }
 
 function wantsString({ message }: Issue): boolean {

@@ -63,7 +63,10 @@ export function parseUrl(text: string): URL | undefined {
 }
 
 export function baseUrls(servers: Settings["servers"]): string[] {
-  return String(servers?.length ? servers : "127.0.0.1")
+  const list = String(servers?.length ? servers : "127.0.0.1");
+  // A password may contain a comma, so it is removed before the list is split. The "@" keeps the address invalid.
+  return list
+    .replace(/^(\w+:\/\/)?.*@/s, "$1…@")
     .split(",")
     .map((server) => baseUrl(server.trim()));
 }

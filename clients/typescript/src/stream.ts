@@ -7,7 +7,7 @@ import type { Reply } from "./settings.js";
 import { type Event, Parser } from "./sse.js";
 import { link, sleep, within } from "./time.js";
 import { bodyOf, type Transport } from "./transport.js";
-import { type Change, type Fields, toEntry } from "./values.js";
+import { type Change, type Fields, toPut } from "./values.js";
 
 export const CUT_OFF = "the node reaches no other member";
 export const UNDECODABLE = "an event cannot be decoded";
@@ -16,14 +16,14 @@ const MAX_SILENCE = 6000;
 
 /** The updates with a cursor are those that a watch delivers. */
 export type Update =
-  | (Change & { isBehind?: boolean })
+  | (Change & { isBehind?: boolean; now?: number })
   // All keys follow. After "restart" they replace the content, and after "reload" they are ordinary changes.
   | { op: "restart" | "reload" }
   // A change that is not newer than an earlier one.
   | { op: "repeated"; key: string }
-  // The changes so far belong together. Unless they are whole, the node has more.
-  | { op: "settled"; isWhole: boolean }
-  | { op: "metadata" | "heartbeat" | "other" };
+  // The changes so far belong together. Unless they are whole, the node has more. `now` is the node's time.
+  | { op: "settled"; isWhole: boolean; now?: number }
+  | { op: "metadata" | "rights" | "heartbeat" | "other" };
 
 /** What a stream needs to know about the live copy that it serves. */
 export interface Copy {
@@ -164,7 +164,7 @@ export class Stream {
       case "expire": {
         const fields = parse<Fields & { order: string }>(data);
         if (typeof fields.key !== "string") throw new TypeError("the key is missing");
-        const change = op === "put" ? { op, ...toEntry(fields), cursor } : { op, key: fields.key, cursor };
+        const change = op === "put" ? toPut(fields, cursor) : { op, key: fields.key, cursor };
         // An expiry has the order of its put, and follows it.
         const isNew = this.#orders.advance(fields.key, fields.order + (op === "expire" ? "+" : ""));
         return isNew ? change : { op: "repeated", key: fields.key };
@@ -172,12 +172,17 @@ export class Stream {
       case "reset":
         this.#orders.clear();
         return { op, cursor };
-      case "caught-up":
+      case "caught-up": {
         this.#needsSession = false;
-        return parse<{ behind?: boolean }>(data || "{}").behind ? { op, cursor, isBehind: true } : { op, cursor };
-      case "settled":
-        return { op, isWhole: parse<{ whole: boolean }>(data).whole };
+        const { behind, now } = parse<{ behind?: boolean; now?: number }>(data || "{}");
+        return this.#copy ? { op, cursor, isBehind: behind, now } : { op, cursor };
+      }
+      case "settled": {
+        const { whole, now } = parse<{ whole: boolean; now?: number }>(data);
+        return { op, isWhole: whole, now };
+      }
       case "metadata":
+      case "rights":
         return { op };
       case "cut-off":
         this.cutOffAt = Date.now() - parse<{ seconds: number }>(data).seconds * 1000;

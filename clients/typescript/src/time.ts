@@ -30,11 +30,15 @@ export function atMost<T>(milliseconds: number, promise: Promise<T>, signal: Abo
   return within(milliseconds, signal, (s) => Promise.race([promise, aborted(s)]));
 }
 
-/** Aborts the controller when the signal aborts. The listener is removed once the controller has aborted. */
-export function link(controller: AbortController, signal: AbortSignal | undefined): AbortController {
+/** Aborts the controller when the signal aborts. The listener is removed once `until` has aborted. */
+export function link(
+  controller: AbortController,
+  signal: AbortSignal | undefined,
+  until = controller.signal,
+): AbortController {
   const abort = () => controller.abort(signal?.reason);
   signal?.addEventListener("abort", abort);
-  controller.signal.addEventListener("abort", () => signal?.removeEventListener("abort", abort));
+  until.addEventListener("abort", () => signal?.removeEventListener("abort", abort));
   if (signal?.aborted) abort();
   return controller;
 }

@@ -1,10 +1,12 @@
 // What the store returns, and its form in JSON.
 import { TextDecoder } from "#platform";
 import { Bytes, toUint8Array } from "./bytes.js";
-import { parse, stringify } from "./json.js";
+import { dataLiterals, parse, stringify, verbatim } from "./json.js";
 import { isUint8Array } from "./objects.js";
 
 const JSON_TYPE = "application/json";
+/** The hidden member of each entry, which has the stored digits of a number. All copies of the library know it. */
+const LITERAL = Symbol.for("kalzu-kvs.literal");
 
 /** Identifies a write. */
 export interface Version {
@@ -68,12 +70,49 @@ export function valueFields(value: unknown, jsonField: string): object {
   };
 }
 
-export function toEntry<T>({ key, uuid, timestamp, expires, data, content_type, data_base64 }: Fields): Entry<T> {
-  if (data === undefined) {
-    if (data_base64 === undefined) throw new TypeError(`the value of ${key} is missing`);
-    const bytes = Uint8Array.from(atob(data_base64), (character) => character.charCodeAt(0));
-    // In a stream, JSON with a carriage return arrives as bytes.
-    data = content_type === JSON_TYPE ? parse(new TextDecoder().decode(bytes)) : new Bytes(bytes, content_type);
-  }
-  return { key, uuid, timestamp, value: data as T, ...(expires && { expires }) };
+/** The value of an entry as a cache file has it. */
+export function savedFields(entry: Entry): object {
+  const literal = typeof entry.value === "number" && literalOf(entry);
+  return valueFields(literal ? verbatim(literal) : entry.value, "data");
+}
+
+/** The fields must be the object that `parse` has returned, since a copy lacks the digits of a number. */
+export function toEntry<T>(fields: Fields, key = fields.key): Entry<T> {
+  const { uuid, timestamp, expires } = fields;
+  const [value, literal] = readValue(fields, key);
+  return marked({ key, uuid, timestamp, value: value as T, ...(expires && { expires }) }, literal);
+}
+
+export function toPut(fields: Fields, cursor: string): Change & Entry {
+  const entry = toEntry(fields);
+  return marked({ op: "put" as const, ...entry, cursor }, literalOf(entry));
+}
+
+/** Whether the library has returned this as an entry. A stored document with the same members is none. */
+export function isEntry(value: unknown): value is Entry {
+  return LITERAL in Object(value);
+}
+
+/** The stored text of an entry whose value is a number or a boolean. */
+export function literalOf(entry: Pick<Entry, "value">): string | undefined {
+  const { value } = entry;
+  if (typeof value === "number") return Object(entry)[LITERAL];
+  return typeof value === "boolean" || typeof value === "bigint" ? String(value) : undefined;
+}
+
+function marked<T>(entry: T, literal: string | undefined): T {
+  return Object.defineProperty(entry, LITERAL, { value: literal });
+}
+
+function readValue(fields: Fields, key: string): [value: unknown, literal?: string] {
+  const { data, content_type, data_base64 } = fields;
+  if (typeof data === "number") return [data, dataLiterals.get(fields) ?? String(data)];
+  if (data !== undefined) return [data];
+  if (data_base64 === undefined) throw new TypeError(`the value of ${key} is missing`);
+  const bytes = Uint8Array.from(atob(data_base64), (character) => character.charCodeAt(0));
+  if (content_type !== JSON_TYPE) return [new Bytes(bytes, content_type)];
+  // In a stream, JSON with a carriage return arrives as bytes.
+  const text = new TextDecoder().decode(bytes);
+  const value = parse(text);
+  return typeof value === "number" ? [value, text.trim()] : [value];
 }

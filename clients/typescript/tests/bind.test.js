@@ -5,6 +5,7 @@ import { z } from "zod";
 import { Bytes, FakeStore, InvalidConfigError } from "../dist/index.js";
 
 const text = (string) => new Bytes(Buffer.from(string));
+const json = (string) => new Bytes(Buffer.from(string), "application/json");
 const schemaOf = (validate) => ({ "~standard": { version: 1, vendor: "test", validate } });
 
 function fake(values) {
@@ -44,6 +45,20 @@ for (const [vendor, s] of Object.entries({ zod: z, valibot: v })) {
     });
   });
 
+  test(`a number becomes its stored text only where a schema of ${vendor} rejects it`, async () => {
+    const store = new FakeStore({ "shop/version": json("1.10"), "shop/any": json("1.10"), "shop/db/id": 1 });
+    await store.put("shop/db/port", text("80"));
+    const schema = s.object({
+      version: s.string(),
+      any: s.union([s.string(), s.number()]),
+      db: s.union([s.object({ id: s.string(), url: s.string() }), s.object({ id: s.number(), port: s.number() })]),
+    });
+    const config = await store.bind("shop", schema);
+    assert.deepEqual(config.value, { version: "1.10", any: 1.1, db: { id: 1, port: 80 } });
+    await store.put("shop/version", json("1.100"));
+    assert.equal(config.value.version, "1.100");
+  });
+
   test(`an issue of ${vendor} names the field and its key, but not the value`, async () => {
     for (const pin of ["hunter2", 'a"b', text("hunter2"), 98765.5]) {
       const message = await refusalOf(
@@ -61,6 +76,26 @@ test("a text that fails a check of strings is reported for that check", async ()
     await refusalOf({ "shop/pin": text("123") }, z.object({ pin: z.string().min(8, "short") })),
     /pin: short$/,
   );
+});
+
+test("a number is reported for the check that it fails, and without its digits", async () => {
+  const schema = z.object({
+    pin: z.string().min(8, "short"),
+    port: z.number().max(9, { error: (it) => `${it.input}!` }),
+  });
+  assert.match(await refusalOf({ "shop/pin": 123, "shop/port": json("1e3") }, schema), /pin: short; .*port: …!$/);
+});
+
+test("a document in text is merged with what lies above and below it", async () => {
+  const store = new FakeStore({
+    shop: text(`\ufeff{"db": {"host": "db1", "user": "old"}}`),
+    "shop/db": text(`{"user": "ann"}`),
+    "shop/port": 80,
+  });
+  const schema = z.object({ db: z.record(z.string(), z.string()).optional(), port: z.number() });
+  const { value } = await store.bind("shop", schema, { defaults: { "db/name": "a" } });
+  assert.deepEqual(value, { db: { name: "a", host: "db1", user: "ann" }, port: 80 });
+  assert.deepEqual((await store.bind("shop")).value, { db: `{"user": "ann"}`, port: 80 });
 });
 
 test("values are removed from the application's own messages", async () => {
@@ -168,12 +203,22 @@ test("a callback may fail, change the store and close its copy", async () => {
   );
 });
 
-test("a signal that ends a copy shows in its error and in the log", async () => {
+test("a signal that ends a live copy shows in its error and in the log", async () => {
   const [[store, log], controller] = [fake(), new AbortController()];
-  const copies = [await store.live("shop", controller), await store.bind("shop", { signal: controller.signal })];
+  const live = await store.live("shop", controller);
   controller.abort();
-  await Promise.all(copies.map((copy) => copy.close()));
-  for (const message of [...copies.map((copy) => copy.error.message), log[0], log[1]]) assert.match(message, /signal/);
+  await live.close();
+  for (const message of [live.error.message, log[0]]) assert.match(message, /signal/);
+});
+
+test("the signal of a binding limits only its start", async () => {
+  const [store, late, early] = [new FakeStore({ shop: 0 }), new AbortController(), new AbortController()];
+  const config = await store.bind("shop", { signal: late.signal });
+  late.abort();
+  await store.put("shop", 1);
+  assert.deepEqual([config.value, config.error], [1, undefined]);
+  const hanging = schemaOf(() => new Promise(() => early.abort()));
+  await assert.rejects(store.bind("shop", hanging, { signal: early.signal }), { name: "AbortError" });
 });
 
 test("a fake store refuses a whole change if a client would refuse a part", async () => {

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { parse, stringify } from "../dist/json.js";
 import { baseUrls } from "../dist/settings.js";
 import { Parser } from "../dist/sse.js";
+import { literalOf, toEntry } from "../dist/values.js";
 import { property, textOf } from "./properties.js";
 
 const sizes = fc.integer({ min: 1, max: 40 });
@@ -34,6 +35,22 @@ const tricky = textOf('"', "\\", ":", "\0", "12345678901234567890");
 const doubles = fc.double({ min: 0, max: Number.MAX_SAFE_INTEGER, noNaN: true });
 property("only large integers become bigints", tricky, fc.bigInt({ min: 2n ** 53n }), doubles, (text, big, double) => {
   for (const value of [big, { [text]: [text, big, double, -big] }]) assert.deepEqual(parse(stringify(value)), value);
+});
+
+const literals = fc.stringMatching(/^-?(0|[1-9]\d{0,20})(\.\d{1,20})?([eE][+-]?\d{1,3})?$/);
+property("an entry keeps the digits of its number", literals, tricky, textOf(" ", "\n"), (literal, key, space) => {
+  const entry = toEntry(parse(`{"key":${JSON.stringify(key)},"data":${space}${literal}${space}}`));
+  assert.equal(literalOf(entry), literal);
+  assert.deepEqual(entry, { key, uuid: undefined, timestamp: undefined, value: parse(literal) });
+});
+
+test("a malformed number is no JSON", () => {
+  for (const text of [`{"data":1.}`, "012345678901234567890"]) assert.throws(() => parse(text), SyntaxError);
+});
+
+test("the error for an address omits its password", () => {
+  for (const servers of ["ann:secret@db", "ftp://ann:secret,x@db", ["db", "http://ann:a@secret/#@db"]])
+    assert.throws(() => baseUrls(servers), { message: /^(?!.*secret).*@db" is not an address/ });
 });
 
 test("what JSON cannot express is not written as null", () => {

@@ -21,6 +21,11 @@ test("an unsupported proxy is an error only for a server that needs it", () => {
   assert.equal(proxyFor("http://localhost", variables), undefined);
 });
 
+test("a part of the credentials never passes for the proxy", () => {
+  for (const sign of "#?/\\")
+    assert.throws(() => proxyFor("http://db", { HTTP_PROXY: `ann:12${sign}3@proxy` }), { message: /^HTTP_PROXY\D*$/ });
+});
+
 for (const [entry, direct, proxied] of [
   ["", ["localhost", "127.9.9.9", "[::1]", "[::ffff:127.0.0.1]"], ["db", "128.0.0.1"]],
   [" Shop.test ", ["shop.test", "db.shop.test:81"], ["myshop.test"]],

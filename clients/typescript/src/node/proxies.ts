@@ -54,8 +54,10 @@ export function endpointOf({ protocol, hostname, port }: URL): Endpoint {
 function parseProxy(variable: string, text: string): HttpProxy | undefined {
   if (!text) return undefined;
   const url = parseUrl(text.includes("://") ? text : `http://${text}`);
+  // After a "#", "?" or "/" in a password, the user's name would pass for the host.
+  const isValid = url && /^https?:$/.test(url.protocol) && !(url.pathname + url.search + url.hash).includes("@");
   // The text may have a password, so the message omits it.
-  if (!url || !/^https?:$/.test(url.protocol)) throw new KvsError(`${variable} is not an http:// or https:// address`);
+  if (!isValid) throw new KvsError(`${variable} is not an http:// or https:// address`);
   const credentials = Buffer.from(percentDecode(`${url.username}:${url.password}`)).toString("base64");
   const headers: HttpProxy["headers"] = url.username ? { "proxy-authorization": `Basic ${credentials}` } : {};
   return { ...endpointOf(url), address: url.origin, headers };

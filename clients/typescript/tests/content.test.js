@@ -1,0 +1,50 @@
+// The rules of a copy that depend on time.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Content } from "../dist/content.js";
+
+const CAUGHT_UP = { op: "caught-up", cursor: "" };
+const put = (key, timestamp, expires) => ({ op: "put", key, uuid: `${timestamp}`, timestamp, expires });
+
+/** Returns a function that lets so many milliseconds pass. */
+function clock(t) {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  return (milliseconds) => {
+    now += milliseconds;
+  };
+}
+
+/** The content after a first load from a node that is cut off. The cache was current at the time 10. */
+function startedCutOff(saved, loaded, showsOwnValue = true) {
+  const content = new Content("shop", showsOwnValue);
+  content.restore({ entries: saved, currentAt: 10 });
+  for (const update of [{ op: "restart" }, ...loaded, CAUGHT_UP]) content.apply(update, 0);
+  return content;
+}
+
+test("a load that was held back is shown after 20 seconds of unbroken contact", (t) => {
+  const pass = clock(t);
+  const content = startedCutOff([put("shop/a", 2)], [put("shop/a", 1)]);
+  const steps = [[0], [15_000, 0], [0], [19_000], [1000]].map(([milliseconds, cutOffAt]) => {
+    pass(milliseconds);
+    return content.apply({ op: "heartbeat" }, cutOffAt)?.names;
+  });
+  assert.deepEqual([steps, content.isCatchingUp], [[undefined, undefined, undefined, undefined, ["a"]], false]);
+});
+
+test("only a key that the cache would have had counts as deleted", () => {
+  const isShown = (...parts) => startedCutOff(...parts).isLoaded;
+  assert.deepEqual([isShown([], [put("shop/a", 9)]), isShown([], [put("shop/a", 11)])], [false, true]);
+  assert.deepEqual([isShown([], [put("shop", 9)]), isShown([], [put("shop", 9)], false)], [false, true]);
+  assert.ok(isShown([], [put("shop/expired", 8, 9)]));
+});
+
+test("new rights during a load lead to a reload after it", (t) => {
+  const [pass, content] = [clock(t), new Content("shop", true)];
+  for (const update of [{ op: "restart" }, put("shop/a", 1), { op: "rights" }]) content.apply(update);
+  pass(2000);
+  assert.equal(content.isReloadDue, false);
+  content.apply(CAUGHT_UP);
+  assert.equal(content.isReloadDue, true);
+});
