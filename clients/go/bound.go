@@ -37,8 +37,9 @@ type Bound[T any] struct {
 // The context limits only the start.
 //
 // The conversion follows encoding/json, with [json.Number] for numbers in an interface. In addition, text is parsed as JSON where T
-// wants no string, and a [time.Duration] may be a string such as "30s". If T has a method `Validate() error`, it must accept the
-// value. An invalid change keeps the last valid value, and shows in [Bound.Err] and in the log.
+// wants no string, a number or boolean that is the whole value of a key fits a string, and a [time.Duration] may be a string such
+// as "30s". Null fits only a pointer, map, slice, interface or [json.Unmarshaler]. If T has a method `Validate() error`, it must
+// accept the value. An invalid change keeps the last valid value, and shows in [Bound.Err] and in the log.
 //
 // It takes [Defaults], [CacheFile] and [OnValue], and starts with the first valid content of the store, the cache file and the
 // defaults. Without any, the error is [ErrInvalidConfig] or [ErrUnavailable].

@@ -55,6 +55,15 @@ func TestAStoredValueWinsOverADefaultInAnotherCase(t *testing.T) {
 	}
 }
 
+func TestAChangeOfTextBeneathKeysGivesANewValue(t *testing.T) {
+	store := NewFakeStore(map[string]any{"shop": []byte(`{"port": 80}`), "shop/pools/a": 1})
+	config := must(Bind[settings](background, store, "shop"))
+	defer config.Close()
+	if err := store.Put("shop", []byte(`{"port": 81}`)); err != nil || config.Value().Port != 81 {
+		t.Fatal(err, config.Value())
+	}
+}
+
 func TestASingleNumberCanBeBound(t *testing.T) {
 	store := NewFakeStore(nil)
 	port := must(Bind[int](background, store, "shop/port", Defaults(80)))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -14,6 +15,14 @@ func TestSchemeAndPortAreOptional(t *testing.T) {
 	} {
 		if got, err := baseURL(given); got != want {
 			t.Errorf("%s: got %q (%v), want %q", given, got, err, want)
+		}
+	}
+}
+
+func TestAnInvalidAddressIsShownWithoutItsPassword(t *testing.T) {
+	for _, server := range []string{"ftp://ann:secret@db", "ann:secret,secret@db", "db1,http://ann:p@secret#@db"} {
+		if _, err := baseURLs(server); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v", server, err)
 		}
 	}
 }

@@ -36,6 +36,10 @@ type Config struct {
 
 // baseURLs parses addresses that are separated by commas.
 func baseURLs(list string) (urls []string, err error) {
+	// What precedes an "@" may be a password, and may have commas itself.
+	if at := strings.LastIndexByte(list, '@'); at >= 0 {
+		return nil, invalidAddress("…" + list[at:])
+	}
 	for _, server := range strings.Split(list, ",") {
 		base, err := baseURL(strings.TrimSpace(server))
 		if err != nil {
@@ -52,14 +56,18 @@ func baseURL(server string) (string, error) {
 		text = "http://" + server
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || strings.ContainsAny(text, "?#@") || strings.HasPrefix(server, "unix:") ||
+	if err != nil || u.Hostname() == "" || strings.ContainsAny(text, "?#") || strings.HasPrefix(server, "unix:") ||
 		(u.Scheme != "http" && u.Scheme != "https") {
-		return "", fmt.Errorf("%q is not an address such as db1:8080 or https://db1", server)
+		return "", invalidAddress(server)
 	}
 	if text != server && u.Port() == "" {
 		u.Host = net.JoinHostPort(u.Hostname(), "8080")
 	}
 	return strings.TrimRight(u.String(), "/"), nil
+}
+
+func invalidAddress(server string) error {
+	return fmt.Errorf("%q is not an address such as db1:8080 or https://db1", server)
 }
 
 // lineBreaks separate addresses as a comma does.

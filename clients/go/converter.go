@@ -49,11 +49,7 @@ func (c converter[T]) hasDefaults() bool { return c.hasBase || c.defaults != nil
 
 // convert calls methods of T, which may take any time. The error says what is invalid.
 func (c converter[T]) convert(entries map[string]Entry) (conversion[T], error) {
-	root, err := c.document(entries)
-	if err != nil {
-		return conversion[T]{}, err
-	}
-	plain := root.Plain()
+	root := c.document(entries)
 	value, err := document.Clone(c.base)
 	// Without keys, the document is an empty object, which would not fit a default such as a number.
 	if err == nil && (len(entries) > 0 || !c.hasBase) {
@@ -62,10 +58,11 @@ func (c converter[T]) convert(entries map[string]Entry) (conversion[T], error) {
 	if err == nil {
 		err = root.Validate(&value)
 	}
-	return conversion[T]{&value, plain}, err
+	// Only now does the document have the text that lies beneath keys and that the type has used.
+	return conversion[T]{&value, root.Plain()}, err
 }
 
-func (c converter[T]) document(entries map[string]Entry) (*document.Node, error) {
+func (c converter[T]) document(entries map[string]Entry) *document.Node {
 	stored, defaults := make(map[string]*document.Node, len(entries)), map[string]*document.Node{}
 	for name, entry := range entries {
 		stored[name] = entry.node()
@@ -74,13 +71,9 @@ func (c converter[T]) document(entries map[string]Entry) (*document.Node, error)
 		entry.Key = ""
 		defaults[name] = entry.node()
 	}
-	upper, err := document.Build(c.key, stored)
-	if err != nil || len(defaults) == 0 {
-		return upper, err
+	upper := document.Build(c.key, stored)
+	if len(defaults) == 0 {
+		return upper
 	}
-	lower, err := document.Build("", defaults)
-	if err != nil {
-		return nil, fmt.Errorf("a default: %w", err)
-	}
-	return document.Merge(lower, upper), nil
+	return document.Merge(document.Build("", defaults), upper)
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"kalzu.dev/kvs/internal/document"
@@ -41,6 +39,7 @@ type Entry struct {
 //
 // Text, which is any Blob in UTF-8 without a NUL, goes into a string as it is, and is parsed as JSON for other types. Any Blob goes
 // into a []byte. A *any takes only JSON, so that its error tells JSON from bytes. [Entry.Plain] takes both.
+// A value that is a number or boolean also fits a string. Null is treated as by encoding/json.
 func (e Entry) Decode(target any) error {
 	var err error
 	if _, isUntyped := target.(*any); e.JSON != nil {
@@ -48,7 +47,7 @@ func (e Entry) Decode(target any) error {
 	} else if isUntyped || !e.hasBlob() {
 		return fmt.Errorf("kvs: %q has no JSON value", e.Key)
 	} else {
-		err = document.Bytes("", e.Bytes).Decode(target)
+		err = document.Bytes("", e.Bytes).Lenient().Decode(target)
 	}
 	if err != nil {
 		return fmt.Errorf("kvs: the value of %q: %w", e.Key, err)
@@ -60,9 +59,8 @@ func (e Entry) decodeJSON(target any) error {
 	decoder := json.NewDecoder(bytes.NewReader(e.JSON))
 	decoder.UseNumber()
 	err := decoder.Decode(target)
-	// A type that Bind accepts may have a duration such as "30s".
-	var mismatch *json.UnmarshalTypeError
-	if errors.As(err, &mismatch) && mismatch.Type == reflect.TypeFor[time.Duration]() && e.node().Decode(target) == nil {
+	// As in Bind, a duration may be a string such as "30s", and a string may be stored as a number.
+	if err != nil && e.node().MayMend(err) && e.node().Lenient().Decode(target) == nil {
 		return nil
 	}
 	return err

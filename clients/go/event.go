@@ -14,7 +14,7 @@ func (s *stream) decode(e event) (Change, error) {
 	case OpReset:
 		s.isSettled, s.orders = false, orders{}
 		return Change{Op: op}, nil
-	case opMetadata:
+	case opMetadata, opRights:
 		return Change{Op: op}, nil
 	case OpCaughtUp, opSettled, "cut-off":
 		var data signal
@@ -36,9 +36,14 @@ func (s *stream) decode(e event) (Change, error) {
 type signal struct {
 	Whole, Behind bool
 	Seconds       uint32
+	// The time of the node in Unix milliseconds, or 0.
+	Now int64
 }
 
 func (s *stream) decodeSignal(op Op, data signal) Change {
+	if data.Now != 0 {
+		s.nodeTime, s.nodeTimeAt = time.UnixMilli(data.Now), time.Now()
+	}
 	switch op {
 	case OpCaughtUp:
 		s.needsSession, s.isSettled, s.isBehind = false, true, data.Behind

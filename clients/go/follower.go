@@ -12,9 +12,14 @@ const (
 	reloadInterval = 10 * time.Minute
 	// A node that lacks writes of the copy cannot tell which keys are hidden.
 	reloadIntervalIfBehind = time.Minute
+	// How long a node that was cut off at the start may take to get what the cache file has.
+	catchUpTime = 20 * time.Second
 )
 
-var errLagging = errors.New("the copy lags behind the node")
+var (
+	errLagging    = errors.New("the copy lags behind the node")
+	errCatchingUp = errors.New("the node is catching up with the other members")
+)
 
 // follower collects the changes of a stream, and publishes whole commits to a replica.
 type follower struct {
@@ -29,6 +34,13 @@ type follower struct {
 	// After a reset, the listed entries may be older than those of the replica, and replace them only at once.
 	isReset, isCaughtUp bool
 	reloadAt, tidiedAt  time.Time
+	// Whether the rights of the caller have changed since the last reload began.
+	hasNewRights bool
+	// When the content of the cache file was current, or zero without one.
+	savedAt time.Time
+	// Whether a node has been cut off, and since when the stream has had one with contact.
+	wasCutOff bool
+	contactAt time.Time
 	// The kinds of failures that were logged since the copy was last current.
 	logged map[string]bool
 }
@@ -38,7 +50,7 @@ func newFollower(r *replica, s *stream) *follower {
 }
 
 func (f *follower) run(ctx context.Context) {
-	f.status = f.replica.status
+	f.status, f.savedAt = f.replica.status, f.replica.status.currentAt
 	for f.follow(ctx); sleep(ctx, time.Second); {
 		f.follow(ctx)
 	}
@@ -72,7 +84,7 @@ func (f *follower) needsReload(change Change) bool {
 }
 
 func (f *follower) reload() {
-	f.listed, f.isCaughtUp = map[string]bool{}, false
+	f.listed, f.isCaughtUp, f.hasNewRights = map[string]bool{}, false, false
 	f.stream.reloadFrom, f.stream.cursor = f.stream.cursor, FromStart
 }
 
@@ -117,7 +129,8 @@ func (f *follower) collect(change Change) {
 		f.pending, f.listed, f.isReset, f.isCaughtUp = map[string]Entry{}, map[string]bool{}, true, false
 	case OpCaughtUp:
 		f.isCaughtUp = true
-	case opMetadata:
+	case opMetadata, opRights:
+		f.hasNewRights = f.hasNewRights || change.Op == opRights
 		if time.Until(f.reloadAt) > time.Second {
 			f.reloadAt = time.Now().Add(time.Second)
 		}
@@ -139,8 +152,13 @@ func (f *follower) collect(change Change) {
 
 // settle returns the changes that can be published, or nil.
 func (f *follower) settle(op Op) map[string]Entry {
-	// A node that is cut off may lack what the copy already has.
-	if f.isReset && (!f.isCaughtUp || !f.stream.cutOffAt.IsZero() && !f.coversCache()) {
+	if f.isReset && !f.isCaughtUp {
+		return nil
+	}
+	if f.isReset && f.mayGoBack() {
+		if f.stream.cutOffAt.IsZero() {
+			f.status.err = errCatchingUp
+		}
 		return nil
 	}
 	if f.listed != nil && f.isCaughtUp {
@@ -156,13 +174,28 @@ func (f *follower) settle(op Op) map[string]Entry {
 	return changes
 }
 
-// coversCache reports whether the listed content is the first, and has each saved value or a newer one.
-func (f *follower) coversCache() bool {
+// mayGoBack reports whether the listed content may be older than that of the copy, since its node is or was just cut off.
+func (f *follower) mayGoBack() bool {
+	isCutOff := !f.stream.cutOffAt.IsZero()
 	if f.status.isLoaded {
-		return false
+		return isCutOff
 	}
+	isCatchingUp := f.wasCutOff && (f.contactAt.IsZero() || time.Since(f.contactAt) < catchUpTime)
+	return (isCutOff || isCatchingUp) && !f.coversCache()
+}
+
+// coversCache reports whether the listed content has each saved value or a newer one, and no key that was deleted before.
+func (f *follower) coversCache() bool {
 	for name, entry := range f.replica.entries {
 		if f.pending[name].Timestamp < entry.Timestamp {
+			return false
+		}
+	}
+	now := f.stream.now()
+	for name, entry := range f.pending {
+		_, isSaved := f.replica.entries[name]
+		isShown := entry.Key != "" && !entry.hasExpired(now) && (name != ownName || !f.replica.omitsOwnValue)
+		if isShown && !isSaved && entry.Timestamp < f.savedAt.UnixMilli() {
 			return false
 		}
 	}
@@ -177,7 +210,7 @@ func (f *follower) finishListing() {
 		f.removeUnlisted()
 	}
 	// A prefix beyond the token's scopes looks empty too, but only until the stream is strict.
-	if !f.stream.isStrict && len(f.listed) == 0 {
+	if f.hasNewRights || !f.stream.isStrict && len(f.listed) == 0 {
 		interval = time.Second
 	}
 	f.listed, f.isReset, f.reloadAt = nil, false, time.Now().Add(interval)
@@ -198,25 +231,27 @@ func (f *follower) removeUnlisted() {
 
 func (f *follower) noteCutOff() {
 	if at := f.stream.cutOffAt; !at.IsZero() {
-		f.status.err = errCutOff
+		f.status.err, f.wasCutOff, f.contactAt = errCutOff, true, time.Time{}
 		if at.Before(f.status.currentAt) {
 			f.status.currentAt = at
 		}
+	} else if f.contactAt.IsZero() {
+		f.contactAt = time.Now()
 	}
 }
 
 // withExpired adds the deletions of expired entries. It does not rely on the node, which may be away or may never have had them.
 func (f *follower) withExpired(changes map[string]Entry) map[string]Entry {
-	now := time.Now()
+	now := f.stream.now()
 	for name, entry := range changes {
 		if entry.hasExpired(now) {
 			changes[name] = Entry{}
 		}
 	}
-	if now.Sub(f.tidiedAt) < time.Second {
+	if time.Since(f.tidiedAt) < time.Second {
 		return changes
 	}
-	f.tidiedAt = now
+	f.tidiedAt = time.Now()
 	for name, entry := range f.replica.entries {
 		if _, isChanged := changes[name]; entry.hasExpired(now) && !isChanged {
 			if changes == nil {
@@ -237,7 +272,7 @@ func (f *follower) logFailure(kind string) {
 
 // kindOf tells apart the failures that need different remedies. All others count as one outage.
 func kindOf(err error) string {
-	for _, kind := range []error{errLagging, errCutOff, errInvalidEvent, errCertificateRefused} {
+	for _, kind := range []error{errLagging, errCutOff, errCatchingUp, errInvalidEvent, errCertificateRefused} {
 		if errors.Is(err, kind) {
 			return kind.Error()
 		}

@@ -111,6 +111,30 @@ func TestAReloadTakesNothingBackAndRemovesWhatIsHidden(t *testing.T) {
 	s.expect("[a:5 hidden:5]", put("a", 5), put("hidden", 5), caughtUp)
 }
 
+func TestNewRightsDuringALoadLeadToOneReload(t *testing.T) {
+	s := newScript(t, put("a", 1), event{name: "rights", data: []byte("{}")}, caughtUp)
+	if time.Until(s.reloadAt) > time.Second {
+		t.Fatal("the first reload is at ", s.reloadAt)
+	}
+	s.reload()
+	if s.feed(put("a", 1), caughtUp); time.Until(s.reloadAt) < reloadIntervalIfBehind {
+		t.Fatal("the second reload is at ", s.reloadAt)
+	}
+}
+
+func TestANodeThatWasCutOffGetsALimitedTimeToCatchUp(t *testing.T) {
+	s := newScript(t)
+	s.replica.entries["a"] = Entry{Key: "shop/a", Version: Version{Timestamp: 5}, JSON: []byte("5")}
+	s.expect("[a:5]", cutOff, put("a", 1), caughtUp, inContact, heartbeat)
+	s.contactAt = s.contactAt.Add(-catchUpTime)
+	s.expect("[a:5]", cutOff, heartbeat, inContact, heartbeat)
+	if s.replica.err() != errCatchingUp {
+		t.Fatal(s.replica.err())
+	}
+	s.contactAt = s.contactAt.Add(-catchUpTime)
+	s.expect("[a:1]", heartbeat)
+}
+
 func TestACopyHasTheNewestChangesOfTheLastCommitInAnyOrder(t *testing.T) {
 	for seed := range uint64(200) {
 		random, s := rand.New(rand.NewPCG(seed, 0)), newScript(t, caughtUp)

@@ -34,7 +34,7 @@ func startLive(ctx context.Context, source Source, prefix string, options follow
 	if view.defaults, err = defaultEntries(r.prefix, options.defaults); err != nil {
 		return nil, err
 	}
-	r.view, view.callbacks.work = view, view.report
+	r.view, r.omitsOwnValue, view.callbacks.work = view, true, view.report
 	saved, cacheErr := r.cache.open(view.content)
 	if saved.entries != nil {
 		delete(saved.entries, ownName)

@@ -180,6 +180,19 @@ func TestOnlyOneFinalSlashIsAccepted(t *testing.T) {
 	}
 }
 
+func TestDecodeIgnoresNullAndTakesANumberAsAString(t *testing.T) {
+	for _, value := range []any{nil, map[string]any{"port": nil}, map[string]any{"port": nil, "timeout": "1s"}, []byte(`{"port":null}`)} {
+		got := settings{Port: 80}
+		if err := must(newEntry("a", value)).Decode(&got); err != nil || got.Port != 80 {
+			t.Errorf("%v: got %v (%v)", value, got, err)
+		}
+	}
+	number, text, port := Entry{Key: "a", JSON: []byte("1.10")}, "", 80
+	if err := number.Decode(&text); err != nil || text != "1.10" || number.Decode(&port) == nil || port != 80 {
+		t.Error(err, text, port)
+	}
+}
+
 func TestTextIsDecodedButStillToldFromJSON(t *testing.T) {
 	defaults := Defaults(map[string]any{"port": []byte("5432"), "timeout": "30s"})
 	live := must(NewFakeStore(nil).Live(background, "shop", defaults))

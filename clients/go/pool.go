@@ -34,7 +34,7 @@ func newPool(authorities *x509.CertPool, certificates []tls.Certificate) *pool {
 		return &tls.Certificate{}, nil
 	}
 	p.Transport = &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
+		Proxy:               proxyFor,
 		DialContext:         dial,
 		TLSClientConfig:     &tls.Config{RootCAs: authorities, GetClientCertificate: choose},
 		TLSHandshakeTimeout: firstPatience,
@@ -42,15 +42,6 @@ func newPool(authorities *x509.CertPool, certificates []tls.Certificate) *pool {
 		IdleConnTimeout:     30 * time.Second,
 	}
 	return p
-}
-
-// throughProxy returns the words that name the proxy of a request without its credentials, or "" if it has none.
-func throughProxy(request *http.Request) string {
-	proxy, err := http.ProxyFromEnvironment(request)
-	if proxy == nil || err != nil {
-		return ""
-	}
-	return " through the proxy " + proxy.Scheme + "://" + proxy.Host
 }
 
 // explainAlert marks the TLS alerts with which a node refuses a client certificate. With TLS 1.3, they arrive only after the

@@ -49,6 +49,8 @@ type replica struct {
 	feed  func(context.Context)
 	view  view
 	cache *cacheFile
+	// Whether the view and its cache file lack the value of the prefix itself.
+	omitsOwnValue bool
 
 	// The outcome of the start. The first one counts.
 	started chan error

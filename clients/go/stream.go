@@ -42,12 +42,22 @@ type stream struct {
 	settles, isSettled bool
 	// Whether the node lacked writes of the copy at the last caught-up.
 	isBehind bool
+	// The last time that a node has told, and when that arrived. Both are zero before the first.
+	nodeTime, nodeTimeAt time.Time
 }
 
 func newStream(t *transport, prefix, cursor string) (*stream, error) {
 	path, err := keyPath(withoutFinalSlash(prefix), "/_changes")
 	node, _ := t.nodes.current()
 	return &stream{transport: t, path: path, cursor: cursor, node: node, needsSession: cursor == FromStart}, err
+}
+
+// now returns the time by which values expire. It continues that of the node, since the clock of this machine may be wrong.
+func (s *stream) now() time.Time {
+	if s.nodeTime.IsZero() {
+		return time.Now()
+	}
+	return s.nodeTime.Add(time.Since(s.nodeTimeAt))
 }
 
 // follow yields each change, an empty change for other signs of life, and an error for each failed connection.

@@ -20,6 +20,8 @@ const (
 	OpCaughtUp Op = "caught-up"
 
 	opMetadata Op = "metadata"
+	// The scopes or groups of the caller have changed.
+	opRights Op = "rights"
 	// The stream has repeated a change of the key, or has sent an older one.
 	opListed Op = "listed"
 	// The changes so far are whole commits, and the node has no further ones.
@@ -30,7 +32,7 @@ const (
 
 // isInternal reports whether only live copies get such a change.
 func (op Op) isInternal() bool {
-	return op == "" || op == opMetadata || op == opListed || op == opSettled || op == opLagging
+	return op == "" || op == opMetadata || op == opRights || op == opListed || op == opSettled || op == opLagging
 }
 
 // Positions for [Client.Watch], besides the cursor of a change.

@@ -42,23 +42,35 @@ func isUnmarshaler(t reflect.Type) bool {
 		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// decodeCustom cannot know what a type wants. It offers text as a string, and parses the text that the type refuses.
+// decodeCustom cannot know what a type wants. It offers text as a string, and a number as a number, and tries the other
+// form of what the type refuses.
 func (n *Node) decodeCustom(target reflect.Value, path string) error {
 	var cause error
 	for {
+		n.expandObjects()
 		value := n.inherit(target)
 		err := guarded(func() error { return json.Unmarshal(n.appendJSON(nil), value.Addr().Interface()) })
 		if err == nil {
 			target.Set(value)
 			return nil
 		}
-		// A type that refuses both forms of a text has told its reason for the first.
+		// A type that refuses both forms of a value has told its reason for the first.
 		if cause == nil || n.isObject() {
 			cause = err
 		}
-		if !n.parseRefusedText(err) {
+		if !n.convertRefused(err) {
 			reason := fmt.Sprintf("expected %s: %s", describe(target.Type()), n.redact(withoutQuotations(fmt.Sprint(cause))))
 			return &Error{Key: n.key, Field: path, Reason: reason, cause: cause}
+		}
+	}
+}
+
+// expandObjects is for an unmarshaler, which must want an object wherever the document has one.
+func (n *Node) expandObjects() {
+	if n.isObject() {
+		*n = *n.expanded()
+		for _, member := range n.members {
+			member.expandObjects()
 		}
 	}
 }
@@ -100,34 +112,69 @@ func (n *Node) inheritFields(target, defaults reflect.Value) {
 	}
 }
 
-// parseRefusedText reports whether it has replaced any text with the value that it spells.
-func (n *Node) parseRefusedText(err error) bool {
-	var mismatch *json.UnmarshalTypeError
-	if n.members != nil && errors.As(err, &mismatch) && mismatch.Value == "string" {
-		return n.parseTextAt(strings.FieldsFunc(mismatch.Field, func(r rune) bool { return r == '.' }))
+// convertRefused reports whether it has replaced any value with its other form.
+func (n *Node) convertRefused(err error) bool {
+	if n.members == nil {
+		return n.parse() || n.quote()
 	}
-	return n.members == nil && n.parseTextAt(nil)
+	var mismatch *json.UnmarshalTypeError
+	if !errors.As(err, &mismatch) {
+		return false
+	}
+	path := strings.FieldsFunc(mismatch.Field, func(r rune) bool { return r == '.' })
+	if mismatch.Value == "string" {
+		return n.convertAt(path, (*Node).parse)
+	}
+	return wantsString(mismatch) && n.convertAt(path, (*Node).quote)
 }
 
-// parseTextAt takes a path of encoding/json, which omits the keys of maps and may have the names of embedded structs.
-func (n *Node) parseTextAt(path []string) (hasChanged bool) {
-	if len(path) == 0 {
-		if parsed := n.parsed(); parsed != nil && !parsed.isNull() {
-			*n = *parsed
-			return true
-		}
+// wantsString reports whether a number or boolean was refused by a type that may take a string.
+func wantsString(mismatch *json.UnmarshalTypeError) bool {
+	if mismatch.Type == nil || mismatch.Value != "number" && mismatch.Value != "bool" {
+		return false
+	}
+	t := pointee(mismatch.Type)
+	return t.Kind() == reflect.String || isUnmarshaler(t)
+}
+
+// parse replaces text with the value that it spells, and reports whether it did.
+func (n *Node) parse() bool {
+	parsed := n.parsed()
+	if parsed == nil || parsed.isNull() {
+		return false
+	}
+	if parsed.isObject() {
+		parsed = n.expanded()
+	}
+	*n = *parsed
+	return true
+}
+
+// quote replaces a number or boolean that may be text with a string, and reports whether it did.
+func (n *Node) quote() bool {
+	if !n.mayBeText() {
+		return false
+	}
+	*n = *n.part(appendScalar(nil, string(n.json)))
+	return true
+}
+
+// convertAt takes a path of encoding/json, which omits the keys of maps and may have the names of embedded structs.
+func (n *Node) convertAt(path []string, convert func(*Node) bool) (hasChanged bool) {
+	if len(path) == 0 && convert(n) {
+		return true
 	}
 	isOnPath := false
 	for name, member := range n.members {
 		if i := slices.IndexFunc(path, func(step string) bool { return strings.EqualFold(step, name) }); i >= 0 {
-			isOnPath, hasChanged = true, member.parseTextAt(path[i+1:]) || hasChanged
+			isOnPath, hasChanged = true, member.convertAt(path[i+1:], convert) || hasChanged
 		}
 	}
 	if isOnPath {
 		return hasChanged
 	}
 	for _, member := range n.members {
-		hasChanged = member.parseTextAt(path) || hasChanged
+		hasChanged = member.convertAt(path, convert) || hasChanged
 	}
 	return hasChanged
 }

@@ -2,6 +2,7 @@ package document
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -15,7 +16,8 @@ var (
 )
 
 // Decode sets what target points to by the rules of encoding/json, and parses text where the type wants no string.
-// Objects are merged deeply into what target already has, and all other values replace it.
+// Objects are merged deeply into what target already has, and all other values replace it. Null is invalid for a type
+// that cannot be null. Afterwards, the node has the text that counted as an object in that form.
 func (n *Node) Decode(target any) error {
 	pointer := reflect.ValueOf(target)
 	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
@@ -24,10 +26,25 @@ func (n *Node) Decode(target any) error {
 	return n.decode(pointer.Elem(), "")
 }
 
+// MayMend reports whether Decode may accept the node although encoding/json has returned this error for it.
+func (n *Node) MayMend(err error) bool {
+	var mismatch *json.UnmarshalTypeError
+	return errors.As(err, &mismatch) && (mismatch.Type == durationType || n.mayBeText() && wantsString(mismatch))
+}
+
 // decode walks through containers itself, to find the text in them and to know the path of a failure. It leaves all other
 // values to encoding/json.
 func (n *Node) decode(target reflect.Value, path string) error {
-	switch kind := target.Kind(); {
+	kind := target.Kind()
+	if (kind == reflect.Struct || kind == reflect.Map) && !isUnmarshaler(target.Type()) {
+		*n = *n.expanded()
+	}
+	switch {
+	case n.isNull() && !isNullable(target.Type()):
+		if n.isLenient {
+			return nil
+		}
+		return n.mismatch(target.Type(), path)
 	case kind == reflect.Struct && n.isObject() && !(target.CanSet() && isUnmarshaler(target.Type())):
 		return n.decodeStruct(target, path)
 	case !target.CanSet():
@@ -42,6 +59,9 @@ func (n *Node) decode(target reflect.Value, path string) error {
 		return n.decodeDuration(target, path)
 	case n.stored != nil:
 		return n.decodeStored(target, path)
+	case kind == reflect.String && target.Type() != numberType && n.mayBeText():
+		target.SetString(string(n.json))
+		return nil
 	case kind == reflect.Map && n.isObject():
 		return n.decodeMap(target, path)
 	case (kind == reflect.Slice || kind == reflect.Array) && n.isArray():
@@ -52,6 +72,14 @@ func (n *Node) decode(target reflect.Value, path string) error {
 		return n.mismatch(target.Type(), path)
 	}
 	return nil
+}
+
+func isNullable(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
+		return true
+	}
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 }
 
 func (n *Node) decodePointer(target reflect.Value, path string) error {
@@ -121,7 +149,7 @@ func (n *Node) decodeStruct(target reflect.Value, path string) error {
 			return &Error{Key: member.key, Field: path, Reason: "an embedded pointer to an unexported struct cannot be set"}
 		}
 		decode := member.decode
-		if field.isQuoted && member.json != nil {
+		if field.isQuoted && member.json != nil && !member.mayBeText() {
 			decode = member.decodeQuoted
 		}
 		if err := decode(value, path); err != nil {
@@ -133,6 +161,10 @@ func (n *Node) decodeStruct(target reflect.Value, path string) error {
 
 // decodeQuoted decodes a field with the option ",string".
 func (n *Node) decodeQuoted(target reflect.Value, path string) error {
+	// For encoding/json, both forms are null.
+	if n.isNull() || string(n.json) == `"null"` {
+		return n.part([]byte("null")).decode(target, path)
+	}
 	holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: target.Type(), Tag: `json:",string"`}}))
 	if guarded(func() error { return json.Unmarshal(fmt.Appendf(nil, `{"V":%s}`, n.json), holder.Interface()) }) != nil {
 		return &Error{Key: n.key, Field: path, Reason: "expected a string with " + describe(target.Type())}

@@ -76,7 +76,7 @@ func TestJSONIsDecodedAsByEncodingJSON(t *testing.T) {
 		var got, want sample
 		decoder := json.NewDecoder(strings.NewReader(input))
 		decoder.UseNumber()
-		err, wantErr := stored{"": input}.decode(&got), decoder.Decode(&want)
+		err, wantErr := JSON("shop", []byte(input)).Lenient().Decode(&got), decoder.Decode(&want)
 		if (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(got, want) {
 			t.Fatalf("seed %d, %s: got %+v (%v), want %+v (%v)", seed, input, got, err, want, wantErr)
 		}
@@ -129,12 +129,44 @@ func TestTextBecomesWhatTheTypeAsksFor(t *testing.T) {
 	check(t, text("7"), big.NewInt(7))
 	refuse[int](t, `"7"`, text(`"7"`), text(""), text("null"), text("7 8"), text("1.5"), text("7\x00"))
 	refuse[bool](t, text("yes"), text("1"))
-	refuse[string](t, "7", text("\xff"), text("a\x00"))
+	refuse[string](t, text("\xff"), text("a\x00"))
 	refuse[sample](t, text(`{"port": "7"}`))
 	var quoted sample
 	if err := (stored{"quoted": text("7")}).decode(&quoted); err != nil || *quoted.Quoted != 7 {
 		t.Errorf("got %+v (%v)", quoted, err)
 	}
+}
+
+// label is a string that decodes itself.
+type label struct{ text string }
+
+func (l *label) UnmarshalText(text []byte) error { l.text = string(text); return nil }
+
+func TestANumberOrBooleanInAKeyOfItsOwnFitsAString(t *testing.T) {
+	for _, value := range []string{"1.10", "12345e7", "-0", "1e400", "true"} {
+		check(t, value, value)
+		check(t, value, &value)
+		check(t, value, label{value})
+		var got custom
+		if err := (stored{"name": value, "port": "7"}).decode(&got); err != nil || got.Name != value || got.Port != 7 {
+			t.Errorf("%s: got %+v (%v)", value, got, err)
+		}
+	}
+	check[any](t, "7", json.Number("7"))
+	refuse[string](t, "null", "[7]", "{}")
+	refuse[[]string](t, "[7]", text("[7]"))
+	refuse[custom](t, `{"name":7}`)
+	refuse[json.Number](t, "true")
+}
+
+func TestNullFitsOnlyWhatCanBeNull(t *testing.T) {
+	refuse[sample](t, "null", `{"port":null}`, `{"ip":null}`, `{"pair":null}`, `{"list":[null]}`, text(`{"name":null}`))
+	refuse[map[string]int](t, `{"a":null}`)
+	refuse[struct {
+		Port int `json:",string"`
+	}](t, `{"port":null}`, `{"port":"null"}`)
+	check(t, `{"next":null,"list":null,"byid":null,"any":null,"quoted":null}`, sample{})
+	check(t, "null", time.Time{})
 }
 
 func TestADurationIsAStringOrANumber(t *testing.T) {
@@ -263,7 +295,7 @@ func FuzzDecode(f *testing.F) {
 				t.Fatalf("%v names no place", err)
 			}
 		}
-		if root, err := values.build(); err == nil && !json.Valid(root.appendJSON(nil)) {
+		if root := values.build(); !json.Valid(root.appendJSON(nil)) {
 			t.Fatalf("%q is not JSON", root.appendJSON(nil))
 		}
 	})

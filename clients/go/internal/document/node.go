@@ -18,8 +18,12 @@ type Node struct {
 	json    []byte
 	stored  []byte
 	members map[string]*Node
-	// The node that this one has replaced, which counts again if this one is the text of an object.
-	replaced *Node
+	// The nodes that this one was merged from, or nil. Text in them counts again where the type wants an object.
+	lower, upper *Node
+	// Whether the JSON is the whole value of a stored key.
+	isWhole bool
+	// Whether null leaves alone what cannot be null, instead of being invalid.
+	isLenient bool
 }
 
 // JSON returns the node for a JSON value. A value that is not valid JSON counts as stored bytes.
@@ -27,7 +31,7 @@ func JSON(key string, value []byte) *Node {
 	if !json.Valid(value) {
 		return Bytes(key, value)
 	}
-	return &Node{key: key, json: bytes.TrimSpace(value)}
+	return &Node{key: key, json: bytes.TrimSpace(value), isWhole: key != ""}
 }
 
 // Bytes returns the node for stored bytes, which are text if they are valid UTF-8 without a NUL.
@@ -38,60 +42,62 @@ func Bytes(key string, value []byte) *Node {
 	return &Node{key: key, stored: value}
 }
 
+// Lenient returns a node that treats null as encoding/json does.
+func (n Node) Lenient() *Node {
+	n.isLenient = true
+	return &n
+}
+
 // Build nests values by their names, such as "db/host". The name "" is that of the key itself. It takes over the nodes.
-func Build(key string, values map[string]*Node) (*Node, error) {
-	root := cmp.Or(values[""], newObject(key))
-	// A name sorts before those below it, so the deeper key wins.
-	for _, name := range slices.Sorted(maps.Keys(values)) {
+func Build(key string, values map[string]*Node) *Node {
+	if own := values[""]; own != nil && len(values) == 1 {
+		return own
+	}
+	keys, groups := map[string]string{}, map[string]map[string]*Node{}
+	for name, value := range values {
 		if name == "" {
 			continue
 		}
-		if parent := scalarAbove(name, values); parent != nil {
-			return nil, &Error{Key: parent.key, Reason: "the value is not an object, but there are keys below it"}
+		first, rest, _ := strings.Cut(name, "/")
+		if groups[first] == nil {
+			keys[first], groups[first] = strings.TrimSuffix(value.key, "/"+rest), map[string]*Node{}
 		}
-		root.insert(name, values[name])
+		groups[first][rest] = value
 	}
-	return root, nil
+	below := &Node{key: key, members: make(map[string]*Node, len(groups))}
+	for name, group := range groups {
+		below.members[name] = Build(keys[name], group)
+	}
+	return Merge(values[""], below)
 }
 
-// scalarAbove returns a value above the name that is not an object, or nil.
-func scalarAbove(name string, values map[string]*Node) *Node {
-	for name != "" {
-		name = name[:max(0, strings.LastIndexByte(name, '/'))]
-		if value := values[name]; value != nil && !value.isObject() {
-			return value
-		}
-	}
-	return nil
-}
-
-func (n *Node) insert(name string, value *Node) {
-	n.members, n.json = n.object(), nil
-	first, rest, isNested := strings.Cut(name, "/")
-	if !isNested {
-		n.members[first] = Merge(n.members[first], value)
-		return
-	}
-	if member := n.members[first]; member == nil || !member.isObject() {
-		n.members[first] = newObject(strings.TrimSuffix(value.key, "/"+rest))
-	}
-	n.members[first].insert(rest, value)
-}
-
-// Merge merges objects deeply, and otherwise returns the upper node. It takes over both. The lower one may be nil.
+// Merge merges objects deeply, and otherwise lets the upper node win. It takes over both. The lower one may be nil.
 func Merge(lower, upper *Node) *Node {
-	if lower == nil || !lower.isObject() {
+	if lower == nil {
 		return upper
 	}
-	if !upper.isObject() {
-		upper.replaced = lower
-		return upper
+	merged := *upper
+	merged.lower, merged.upper = lower, upper
+	if lower.isObject() && upper.isObject() {
+		merged.json, merged.members = nil, maps.Clone(lower.object())
+		for name, member := range upper.object() {
+			merged.members[name] = Merge(merged.members[name], member)
+		}
 	}
-	members := lower.object()
-	for name, member := range upper.object() {
-		members[name] = Merge(members[name], member)
+	return &merged
+}
+
+// expanded returns the node as it is if text that spells an object counts as one. This does not apply to its members.
+func (n *Node) expanded() *Node {
+	if n.upper != nil {
+		merged := Merge(n.lower.expanded(), n.upper.expanded())
+		merged.lower, merged.upper = nil, nil
+		return merged
 	}
-	return &Node{key: upper.key, members: members}
+	if parsed := n.parsed(); parsed != nil && parsed.isObject() {
+		return parsed
+	}
+	return n
 }
 
 // Plain returns the value with text as a string, other bytes as []byte, and numbers as [json.Number].
@@ -114,7 +120,10 @@ func (n *Node) Plain() (value any) {
 	return value
 }
 
-func newObject(key string) *Node { return &Node{key: key, members: map[string]*Node{}} }
+// part returns a node for JSON that was found in this one.
+func (n *Node) part(value []byte) *Node {
+	return &Node{key: n.key, json: value, isLenient: n.isLenient}
+}
 
 func (n *Node) isText() bool {
 	return n.stored != nil && utf8.Valid(n.stored) && bytes.IndexByte(n.stored, 0) < 0
@@ -124,6 +133,11 @@ func (n *Node) isObject() bool { return n.members != nil || n.beginsWith('{') }
 func (n *Node) isArray() bool  { return n.beginsWith('[') }
 func (n *Node) isString() bool { return n.beginsWith('"') }
 func (n *Node) isNull() bool   { return n.beginsWith('n') }
+
+// mayBeText reports whether the node is a number or boolean that an import or a Consul client may have made from text.
+func (n *Node) mayBeText() bool {
+	return n.isWhole && !n.isObject() && !n.isArray() && !n.isString() && !n.isNull()
+}
 
 func (n *Node) beginsWith(first byte) bool { return n.json != nil && n.json[0] == first }
 
@@ -136,7 +150,7 @@ func (n *Node) object() map[string]*Node {
 	_ = json.Unmarshal(n.json, &values) // The JSON of a node is valid.
 	members := make(map[string]*Node, len(values))
 	for name, value := range values {
-		members[name] = &Node{key: n.key, json: value}
+		members[name] = n.part(value)
 	}
 	return members
 }
@@ -147,7 +161,7 @@ func (n *Node) array() []*Node {
 	_ = json.Unmarshal(n.json, &values) // The JSON of a node is valid.
 	items := make([]*Node, len(values))
 	for i, value := range values {
-		items[i] = &Node{key: n.key, json: value}
+		items[i] = n.part(value)
 	}
 	return items
 }
@@ -162,14 +176,14 @@ func byPrecedence(members map[string]*Node) []string {
 
 // parsed returns the JSON value that a text spells, or nil.
 func (n *Node) parsed() *Node {
-	text := bytes.TrimSpace(n.stored)
+	text := bytes.TrimSpace(bytes.TrimPrefix(n.stored, []byte("\ufeff")))
 	if bytes.EqualFold(text, []byte("true")) || bytes.EqualFold(text, []byte("false")) {
 		text = bytes.ToLower(text)
 	}
 	if !n.isText() || !json.Valid(text) {
 		return nil
 	}
-	return Merge(n.replaced, &Node{key: n.key, json: text})
+	return n.part(text)
 }
 
 // appendJSON writes text as a string, and other bytes in Base64.

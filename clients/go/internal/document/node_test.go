@@ -15,7 +15,7 @@ type text string
 // stored maps names below the key "shop" to text, or to JSON in a string.
 type stored map[string]any
 
-func (s stored) build() (*Node, error) {
+func (s stored) build() *Node {
 	values := map[string]*Node{}
 	for name, value := range s {
 		key := strings.TrimSuffix("shop/"+name, "/")
@@ -29,10 +29,8 @@ func (s stored) build() (*Node, error) {
 }
 
 func (s stored) decode(target any) error {
-	root, err := s.build()
-	if err == nil {
-		err = root.Decode(target)
-	}
+	root := s.build()
+	err := root.Decode(target)
 	if err == nil {
 		err = root.Validate(target)
 	}
@@ -55,26 +53,37 @@ func TestKeysAreMergedIntoOneDocument(t *testing.T) {
 		`{"a":{"b":"5"},"a-b":"AP8="}`:   {"a/b": text("5"), "a-b": text("\x00\xff")},
 		`{"db":{"host":3,"port":2}}`:     {"": `{"db":{"host":1,"port":1}}`, "db": `{"host":2,"port":2}`, "db/host": "3"},
 		`{"db":{"host":1}}`:              {"": `{"db":5}`, "db/host": "1"},
+		`{"a":1}`:                        {"": "1", "a": "1"},
+		`{"db":{"a":{"b":1}}}`:           {"db": text(`{"c":1}`), "db/a/b": "1"},
 		`{"db":null}`:                    {"": `{"db":{"host":1}}`, "db": "null"},
 		`{"__proto__":{"a":1},"a/b":[]}`: {"": `{"__proto__":{"a":1},"a/b":[]}`},
 	} {
-		root, err := values.build()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := marshal(t, root.Plain()); got != want {
+		if got := marshal(t, values.build().Plain()); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }
 
-func TestAValueWithKeysBelowItMustBeAnObject(t *testing.T) {
-	for key, values := range map[string]stored{
-		"shop":    {"": "1", "a": "1"},
-		"shop/db": {"db": text("{}"), "db-a": "1", "db/a/b": "1"},
+func TestADocumentInTextLiesBetweenTheDefaultsAndTheKeysBelowIt(t *testing.T) {
+	const want = `{"Limits":{"a":{"Count":1},"b":{"Count":2},"c":{"Count":3}}}`
+	type limits struct {
+		Limits map[string]struct{ Count int }
+	}
+	const document = `{"b":{"count":2},"c":{"count":2}}`
+	for _, values := range []stored{
+		{"": text("\ufeff" + `{"limits":` + document + "}"), "limits/c/count": "3"},
+		{"limits": text(document), "limits/c": text(`{"count":3}`)},
 	} {
-		if _, err := values.build(); err == nil || !strings.HasPrefix(err.Error(), fmt.Sprintf("key %q:", key)) {
-			t.Errorf("got %v, want an error that names %s", err, key)
+		var ordinary limits
+		var own custom
+		for _, target := range []any{&ordinary, &own} {
+			defaults := JSON("", []byte(`{"limits":{"a":{"count":1},"b":{"count":1}}}`))
+			if err := Merge(defaults, values.build()).Decode(target); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if marshal(t, ordinary) != want || marshal(t, limits{own.Limits}) != want {
+			t.Errorf("%v: got %v and %v", values, ordinary, own)
 		}
 	}
 }
