@@ -320,7 +320,14 @@ fn parse_base(text: &str) -> Result<Url, ClientError> {
 }
 
 fn invalid_base(url: &str, reason: impl Into<String>) -> ClientError {
-    ClientError::BaseUrl { url: url.to_owned(), reason: reason.into() }
+    ClientError::BaseUrl { url: without_credentials(url), reason: reason.into() }
+}
+
+/// The text may be no valid URL, so a password can have any character.
+fn without_credentials(url: &str) -> String {
+    let Some((start, host)) = url.rsplit_once('@') else { return url.to_owned() };
+    let scheme = start.split_once("://").filter(|(scheme, _)| !scheme.contains(':'));
+    scheme.map_or_else(|| format!("…@{host}"), |(scheme, _)| format!("{scheme}://…@{host}"))
 }
 
 fn bearer(token: &str) -> Result<HeaderValue, ClientError> {

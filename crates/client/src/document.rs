@@ -3,20 +3,18 @@
 
 mod error;
 mod reader;
+mod retry;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 pub use self::error::DecodeError;
-use self::error::Suspect;
-use self::reader::Reader;
 use crate::{JSON_CONTENT_TYPE, Value};
 
 /// The nesting that one value may have, as in `serde_json`. It limits the recursion of all functions here.
@@ -31,6 +29,8 @@ pub(crate) enum Document {
     List(Vec<Self>),
     Object(BTreeMap<String, Self>),
     Text(Text),
+    /// A number or boolean that is the whole value of a key. It also fits a string, since imports store such text as JSON.
+    Literal(String),
     Bytes(Bytes),
 }
 
@@ -45,7 +45,10 @@ impl Document {
     pub(crate) fn of(value: &Value) -> Result<Self, DecodeError> {
         let as_json = || serde_json::from_slice::<&RawValue>(value.as_bytes()).ok();
         if let Some(json) = (value.content_type() == JSON_CONTENT_TYPE).then(as_json).flatten() {
-            return Self::parse(json, MAX_DEPTH);
+            return Ok(match Self::parse(json, MAX_DEPTH)? {
+                Self::Bool(_) | Self::Number(_) => Self::Literal(json.get().to_owned()),
+                other => other,
+            });
         }
         Ok(match value.as_text() {
             Some(text) => Self::text(text),
@@ -57,20 +60,19 @@ impl Document {
     pub(crate) fn assemble<'a>(
         values: impl IntoIterator<Item = (&'a str, &'a Value)>,
     ) -> Result<Option<Self>, DecodeError> {
-        let (mut root, mut leaves) = (None, BTreeSet::new());
+        let (mut root, values) = (None, values.into_iter().collect::<BTreeMap<_, _>>());
+        let has_keys_below = |name: &str| {
+            let start = format!("{name}/");
+            let next = values.range::<&str, _>(start.as_str()..).next();
+            next.is_some_and(|(next, _)| next.starts_with(&start))
+        };
         // A name sorts before those below it.
-        for (name, value) in values.into_iter().collect::<BTreeMap<_, _>>() {
+        for (name, value) in &values {
             let path: Vec<&str> = name.split_terminator('/').collect();
-            let mut above = (0..path.len()).map(|depth| &path[..depth]);
-            if let Some(leaf) = above.find(|above| leaves.contains(*above)) {
-                let reason = "the key has keys below it, so its own value must be a JSON object";
-                return Err(DecodeError::new(reason).within(leaf));
-            }
             let document = Self::of(value).map_err(|error| error.within(&path))?;
-            if !matches!(document, Self::Object(_)) {
-                leaves.insert(path.clone());
+            if !has_keys_below(name) || document.members().is_some() {
+                root.get_or_insert_with(Self::empty).insert(&path, document);
             }
-            root.get_or_insert_with(Self::empty).insert(&path, document);
         }
         Ok(root)
     }
@@ -78,7 +80,7 @@ impl Document {
     /// The document of defaults, in which a member such as `db/host` stands for nested objects.
     pub(crate) fn of_defaults(defaults: &impl Serialize) -> Result<Self, DecodeError> {
         let unfit = |_error| DecodeError::new("the defaults cannot be serialised as JSON");
-        match Self::of(&Value::json(defaults).map_err(unfit)?)? {
+        match Self::parse(&serde_json::value::to_raw_value(defaults).map_err(unfit)?, MAX_DEPTH)? {
             Self::Null => Ok(Self::empty()),
             Self::Object(members) => Ok(Self::expand(members)),
             other => Ok(other),
@@ -89,36 +91,49 @@ impl Document {
         Self::Object(BTreeMap::new())
     }
 
-    /// Merges objects at all levels. Anything else is replaced.
+    /// Merges objects at all levels, also those in text. Anything else is replaced.
     pub(crate) fn merge(&mut self, upper: Self) {
-        match (self, upper) {
-            (Self::Object(members), Self::Object(upper)) => {
-                for (name, member) in upper {
-                    members.entry(name).or_insert(Self::Null).merge(member);
-                }
+        // With nothing to merge, text stays as it is, since the type may want a string.
+        if upper.members().is_none() || self.members().is_none_or(BTreeMap::is_empty) {
+            *self = upper;
+            return;
+        }
+        let mut members = std::mem::replace(self, Self::Null).into_members();
+        for (name, member) in upper.into_members() {
+            members.entry(name).or_insert(Self::Null).merge(member);
+        }
+        *self = Self::Object(members);
+    }
+
+    /// Whether two documents differ at most in which numbers and booleans have a key of their own.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Object(own), Self::Object(others)) => {
+                own.keys().eq(others.keys())
+                    && own.values().zip(others.values()).all(|(a, b)| a.is_like(b))
             }
-            (lower, upper) => *lower = upper,
+            (Self::Literal(json), Self::Number(digits))
+            | (Self::Number(digits), Self::Literal(json)) => json == digits,
+            (Self::Literal(json), Self::Bool(value)) | (Self::Bool(value), Self::Literal(json)) => {
+                json.parse() == Ok(*value)
+            }
+            _ => self == other,
         }
     }
 
-    /// Serde buffers the members of flattened structs, and of enums that are untagged or internally tagged, before it knows
-    /// their types. So text in them is offered as a string first, and parsed for another attempt if it is refused.
-    pub(crate) fn convert<T: DeserializeOwned>(mut self) -> Result<T, DecodeError> {
-        let mut guessed: Option<DecodeError> = None;
-        loop {
-            let error = match Reader(&self).read(T::deserialize) {
-                Ok(value) => return Ok(value),
-                Err(error) => error,
-            };
-            let Some(part) = self.part(error.path()) else { return Err(error) };
-            if !part.parse_texts(error.suspect()) {
-                let located = part.locate(error);
-                // A wrong guess may have caused this error.
-                return Err(guessed.filter(|guess| guess.encloses(&located)).unwrap_or(located));
-            }
-            if error.suspect() == Suspect::AnyText {
-                guessed = Some(error);
-            }
+    /// Those of an object, also of one in text.
+    fn members(&self) -> Option<&BTreeMap<String, Self>> {
+        match self {
+            Self::Object(members) => Some(members),
+            Self::Text(text) => text.parsed()?.members(),
+            _ => None,
+        }
+    }
+
+    fn into_members(self) -> BTreeMap<String, Self> {
+        match self {
+            Self::Object(members) => members,
+            other => other.members().cloned().unwrap_or_default(),
         }
     }
 
@@ -166,57 +181,12 @@ impl Document {
         let nest = |inner, name: &&str| Self::Object(BTreeMap::from([((*name).to_owned(), inner)]));
         self.merge(path.iter().rev().fold(document, nest));
     }
-
-    fn part(&mut self, path: &[String]) -> Option<&mut Self> {
-        let Some((name, rest)) = path.split_first() else { return Some(self) };
-        match self {
-            Self::Object(members) => members.get_mut(name)?.part(rest),
-            Self::List(items) => items.get_mut(name.parse::<usize>().ok()?)?.part(rest),
-            _ => None,
-        }
-    }
-
-    /// Completes the path of an error in this part, at which serde has buffered the string that was refused.
-    fn locate(&self, error: DecodeError) -> DecodeError {
-        let Suspect::TextAt(_) = error.suspect() else { return error };
-        let path = self.path_of(error.suspect()).unwrap_or_default();
-        error.below(path.into_iter().rev())
-    }
-
-    /// The names on the way to a string, the innermost first.
-    fn path_of(&self, suspect: Suspect) -> Option<Vec<String>> {
-        let within = |name: &dyn ToString, part: &Self| {
-            Some([part.path_of(suspect)?, vec![name.to_string()]].concat())
-        };
-        match self {
-            Self::Object(members) => members.iter().find_map(|(name, part)| within(name, part)),
-            Self::List(items) => items.iter().enumerate().find_map(|(at, part)| within(&at, part)),
-            // All empty strings have the same address.
-            Self::String(text) | Self::Text(Text { text, .. }) if !text.is_empty() => {
-                suspect.includes(text).then(Vec::new)
-            }
-            _ => None,
-        }
-    }
-
-    /// Replaces the suspected texts with what they mean as JSON. Returns whether there was any.
-    fn parse_texts(&mut self, suspect: Suspect) -> bool {
-        let parse = |found, part: &mut Self| part.parse_texts(suspect) | found;
-        match self {
-            Self::Object(members) => members.values_mut().fold(false, parse),
-            Self::List(items) => items.iter_mut().fold(false, parse),
-            Self::Text(text) if suspect.includes(&text.text) => {
-                text.parsed().cloned().map(|parsed| *self = parsed).is_some()
-            }
-            _ => false,
-        }
-    }
 }
 
 impl Text {
     /// What the text means as JSON, unless that is a string or `null`.
     fn parsed(&self) -> Option<&Document> {
-        let parse = || match self.text.trim() {
+        let parse = || match self.text.trim_start_matches('\u{feff}').trim() {
             word if word.eq_ignore_ascii_case("true") => Some(Document::Bool(true)),
             word if word.eq_ignore_ascii_case("false") => Some(Document::Bool(false)),
             json if json.starts_with(['"', 'n']) => None,
@@ -231,7 +201,7 @@ impl Serialize for Document {
         match self {
             Self::Null => serializer.serialize_unit(),
             Self::Bool(value) => value.serialize(serializer),
-            Self::Number(digits) => serde_json::from_str::<&RawValue>(digits)
+            Self::Number(json) | Self::Literal(json) => serde_json::from_str::<&RawValue>(json)
                 .map_err(serde::ser::Error::custom)?
                 .serialize(serializer),
             Self::String(text) | Self::Text(Text { text, .. }) => text.serialize(serializer),

@@ -12,7 +12,7 @@ pub enum ClientError {
     /// The URL of the server is invalid. Nothing was sent.
     #[error("{url:?} is not the address of a server: {reason}")]
     BaseUrl {
-        /// The invalid URL.
+        /// The invalid URL, without a user name or password.
         url: String,
         /// What is wrong and what is allowed.
         reason: String,

@@ -130,7 +130,10 @@ impl From<reqwest::Client> for Transport {
 
 /// The words that name a proxy after an address, if there is one.
 pub(crate) fn through(proxy: Option<&Url>) -> String {
-    let words = |url: &Url| format!(" through the proxy {}", url.as_str().trim_end_matches('/'));
+    let words = |url: &Url| match proxies::invalid_variable(url) {
+        Some(variable) => format!(" through the proxy in {variable}"),
+        None => format!(" through the proxy {}", url.as_str().trim_end_matches('/')),
+    };
     proxy.map(words).unwrap_or_default()
 }
 

@@ -19,7 +19,8 @@ use super::Client;
 use super::endpoint::SESSION_WAIT;
 use super::retry;
 use super::servers::{SECOND, Servers};
-use super::watch::{Received, copying::Opening};
+use super::watch::Received;
+use super::watch::copying::{Opening, Start};
 use crate::{
     ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, Selection, Watch, WatchUpdate,
 };
@@ -238,12 +239,26 @@ impl Follow {
         self.connection.as_ref().and(self.watch.as_ref()).map(|watch| watch.opening)
     }
 
+    /// The last time that the stream of a live copy had from a node, continued with the monotonic clock.
+    pub(super) fn node_time(&self) -> Option<Duration> {
+        let (time, received_at) = self.watch.as_ref()?.node_time?;
+        Some(Duration::from_millis(time).saturating_add(received_at.elapsed()))
+    }
+
     /// Makes the stream of a live copy list all keys again, on a new connection to the same node.
     pub(super) fn reload(&mut self) {
         if let Some(watch) = &mut self.watch {
             watch.start_over();
         }
         self.disconnect();
+    }
+
+    /// Continues the stream of a live copy after a load.
+    pub(super) fn finish_load(&mut self) {
+        self.finish_start();
+        if self.watch.as_mut().is_some_and(Watch::rewind) {
+            self.disconnect();
+        }
     }
 
     async fn receive(&mut self) -> Result<Option<Received<FollowEvent>>, ClientError> {
@@ -311,15 +326,17 @@ impl Follow {
         } else if let Some(watch) = &mut self.watch {
             watch.reconnect_to(client).await?;
         }
+        let Some(watch) = &mut self.watch else { return Ok(()) };
         // A node that lacks a part of the session and does not know the cursor either has a store that was restored or founded
         // apart. If that has the same cluster file, the node takes the session for one of its own.
-        let position = self.watch.as_ref().and_then(Watch::position);
-        if !self.is_starting && client.is_behind() && position.is_some() {
-            let query = ChangesQuery::new([""]).after(position);
-            let polled = client.poll_changes(&query, Some(1), 0).await;
-            if polled.is_err_and(|error| error.status() == Some(CURSOR_UNKNOWN)) {
-                return Err(retry::other_store(name));
-            }
+        if !self.is_starting && client.is_behind() && is_unknown(client, watch.position()).await {
+            return Err(retry::other_store(name));
+        }
+        // A node of 0.2 has not checked that its keys are of the same history.
+        if watch.opening == (Opening { settles: false, start: Start::Reload })
+            && is_unknown(client, watch.position()).await
+        {
+            watch.start_fresh();
         }
         Ok(())
     }
@@ -343,6 +360,13 @@ impl Follow {
         let name = self.rotation.current.as_ref().map_or("the node".to_owned(), Endpoint::describe);
         retry::unavailable(format!("{name} does not respond"))
     }
+}
+
+/// Whether the node cannot continue from a cursor.
+async fn is_unknown(client: &Client, cursor: Option<&str>) -> bool {
+    let query = ChangesQuery::new([""]).after(cursor);
+    let is_refusal = |error: ClientError| error.status() == Some(CURSOR_UNKNOWN);
+    cursor.is_some() && client.poll_changes(&query, Some(1), 0).await.is_err_and(is_refusal)
 }
 
 impl Connection {

@@ -127,7 +127,12 @@ fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
         }
         parse_base(&with_scheme(server))
     };
-    list.split(',').map(str::trim).map(parse).collect()
+    let urls: Result<_, _> = list.split(',').map(str::trim).map(parse).collect();
+    urls.map_err(|error| match error {
+        // The invalid address may be the part of a password before a comma.
+        ClientError::BaseUrl { reason, .. } if list.contains('@') => invalid_base(list, reason),
+        other => other,
+    })
 }
 
 fn variable<T: From<String>>(name: &str) -> Option<T> {
@@ -137,6 +142,16 @@ fn variable<T: From<String>>(name: &str) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_error_of_an_address_omits_its_password() {
+        for list in
+            ["ftp://ann:hush@db", "ann:hush@db", "a,http://ann:hush,x@db", "ann:hush://#@@db"]
+        {
+            let error = parse_urls(list).expect_err("invalid").to_string();
+            assert!(error.contains("…@db") && !error.contains("hush"), "{error}");
+        }
+    }
 
     #[test]
     fn scheme_and_port_of_an_address_are_optional() {

@@ -118,7 +118,10 @@ fn an_invalid_address_is_refused_with_the_reason() {
         ("http://a/?b", "must not contain '?' or '#'"),
     ] {
         let error = Client::new(url, None).expect_err(url).to_string();
-        assert!(error.contains(url) && error.contains(reason), "{error}");
+        assert!(
+            error.contains(&url.replace("me:secret", "…")) && error.contains(reason),
+            "{error}"
+        );
     }
 }
 

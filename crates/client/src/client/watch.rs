@@ -12,9 +12,10 @@ use reqwest::{Method, Response, Url, header::ACCEPT};
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
-use self::copying::{Mark, Opening};
+use self::copying::{Mark, Opening, Start};
 use self::shown::{Novelty, Shown};
-use super::{Client, add_parameter, content_type, seconds};
+use super::{Client, add_parameter, content_type, seconds, via};
+use crate::transport::Via;
 use crate::{
     Change, ChangesQuery, ClientError, FullChange, HEARTBEAT_HEADER, Reset, SESSION_INVALID,
     sse::{Event, Parser},
@@ -86,6 +87,9 @@ pub struct Watch {
     /// Whether the end of the last chunk has yet to be marked.
     is_reading: bool,
     pub(super) opening: Opening,
+    /// The last time that a node has sent, in Unix milliseconds, and when it arrived.
+    pub(super) node_time: Option<(u64, Instant)>,
+    via: Option<Via>,
     shown: Shown,
 }
 
@@ -121,6 +125,8 @@ impl Client {
             waiting_since: None,
             is_reading: false,
             opening: Opening::default(),
+            node_time: None,
+            via: None,
             shown: Shown::default(),
         };
         watch.reconnect().await?;
@@ -207,8 +213,11 @@ impl Watch {
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
         (self.waiting_since, self.is_reading) = (None, false);
-        self.opening = Opening::of(response.headers(), self.is_at_start());
-        self.chunks = response.bytes_stream().boxed();
+        let lists_all = self.is_at_start();
+        if let Some(preferences) = &mut self.query.copying {
+            self.opening = preferences.open(response.headers(), lists_all);
+        }
+        (self.via, self.chunks) = (via(&response), response.bytes_stream().boxed());
         // Without heartbeats, nothing would limit the wait.
         if self.cursor.is_none() && heartbeat.is_some() {
             self.cursor = self.first_id().await?;
@@ -244,6 +253,24 @@ impl Watch {
             preferences.reload = position;
         }
         (self.chunks, self.cursor) = (stream::empty().boxed(), Some(ChangesQuery::START.into()));
+    }
+
+    /// Closes the stream after a reload at a node of 0.2, and returns whether that was one. The next connection continues
+    /// from the cursor before it.
+    pub(super) fn rewind(&mut self) -> bool {
+        let Some(cursor) = self.take_rewind() else { return false };
+        (self.chunks, self.cursor) = (stream::empty().boxed(), Some(cursor));
+        true
+    }
+
+    /// Makes a reload that has just begun replace the content.
+    pub(super) fn start_fresh(&mut self) {
+        self.take_rewind();
+        self.opening.start = Start::Fresh;
+    }
+
+    fn take_rewind(&mut self) -> Option<String> {
+        self.query.copying.as_mut()?.rewind.take()
     }
 
     /// The last cursor that a node has sent, also if a reload is about to begin.
@@ -289,17 +316,26 @@ impl Watch {
             },
         };
         (self.waiting_since, self.is_reading) = (None, true);
-        Some(chunk.map_err(|error| ClientError::transport(self.url.clone(), error)))
+        Some(chunk.map_err(|error| {
+            ClientError::transport(self.url.clone(), error).through(self.via.as_ref())
+        }))
     }
 
     /// The next complete update in the buffer. Skips events with unknown names, which newer nodes may send.
     fn parse(&mut self) -> Result<Option<Received<WatchUpdate>>, String> {
         while let Some(event) = self.parser.pop().map_err(|error| error.to_string())? {
             if let Some(preferences) = &mut self.query.copying
-                && let Some(mark) = Mark::decode(&event).map_err(|error| error.to_string())?
+                && let Some((mut mark, now)) =
+                    Mark::decode(&event).map_err(|error| error.to_string())?
             {
-                // A copy that has its content must not lose it silently together with a scope.
-                preferences.is_strict |= matches!(mark, Mark::CaughtUp { .. });
+                if let Mark::CaughtUp { is_behind } = &mut mark {
+                    // A copy that has its content must not lose it silently together with a scope.
+                    preferences.is_strict = true;
+                    // A node of 0.2 does not report this.
+                    *is_behind |= preferences.rewind.is_some()
+                        && (self.client.is_behind() || self.client.cut_off().is_some());
+                }
+                self.node_time = now.map(|now| (now, Instant::now())).or(self.node_time);
                 self.advance(None);
                 return Ok(Some(Received::Mark(mark)));
             }
@@ -316,7 +352,8 @@ impl Watch {
     /// The update, unless it was not requested, or it or a newer one was returned for its key.
     fn if_new(&mut self, update: WatchUpdate) -> Option<WatchUpdate> {
         // A copy also needs the repeated changes, to learn which keys a reload lists.
-        if self.query.copying.is_some() {
+        if let Some(preferences) = &mut self.query.copying {
+            preferences.rewind.take_if(|_| matches!(update, WatchUpdate::Reset(_)));
             return Some(update);
         }
         if matches!(update, WatchUpdate::Reset(_)) {
@@ -345,7 +382,7 @@ impl Watch {
     }
 
     fn unexpected(&self, detail: String) -> ClientError {
-        ClientError::unexpected(self.url.clone(), 200, detail)
+        ClientError::unexpected(self.url.clone(), 200, detail).through(self.via.as_ref())
     }
 }
 

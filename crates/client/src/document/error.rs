@@ -21,13 +21,24 @@ pub struct DecodeError {
     suspect: Suspect,
 }
 
-/// Which text may have been refused only because it was offered as a string.
+/// Which part of a document the type may accept in another form, or do without.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Suspect {
     Nothing,
-    /// Serde's buffers borrow their strings. So the address tells two fields with the same text apart.
+    /// A text that was offered as a string. Serde's buffers borrow their strings, so the address tells equal ones apart.
     TextAt(usize),
+    /// Any text or literal.
     AnyText,
+    /// A literal with these bits as a float, where the type wants a string.
+    Number(u64),
+    /// A literal with this value, where the type wants a string.
+    Bool(bool),
+    /// A member that the variant of an internally tagged enum does not know.
+    NameAt(usize),
+    /// Any member of an object that has several variants of an enum.
+    AnyName,
+    /// The member at the path, which is also there under an alias.
+    Duplicate,
 }
 
 impl DecodeError {
@@ -53,6 +64,10 @@ impl DecodeError {
     pub(super) fn within(mut self, path: &[&str]) -> Self {
         self.path.splice(..0, path.iter().map(|name| (*name).to_owned()));
         self
+    }
+
+    pub(super) fn suspecting(self, suspect: Suspect) -> Self {
+        Self { suspect, ..self }
     }
 
     pub(super) fn below(mut self, path: impl Iterator<Item = String>) -> Self {
@@ -85,6 +100,11 @@ impl DecodeError {
 }
 
 impl Suspect {
+    pub(super) const fn number(value: f64) -> Self {
+        // The sum turns `-0` into `0`, as which it is offered.
+        Self::Number((value + 0.0).to_bits())
+    }
+
     pub(super) fn includes(self, text: &str) -> bool {
         self == Self::AnyText || self == Self::TextAt(text.as_ptr().addr())
     }
@@ -111,12 +131,19 @@ impl de::Error for DecodeError {
         }
     }
 
+    #[expect(clippy::cast_precision_loss, reason = "the digits are rounded in the same way")]
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let literal = |suspect| {
+            if expected.to_string().contains("string") { suspect } else { Suspect::Nothing }
+        };
         let (kind, suspect) = match found {
             Unexpected::Str(text) => ("a string", Suspect::TextAt(text.as_ptr().addr())),
-            Unexpected::Bool(_) => ("a boolean", Suspect::Nothing),
-            Unexpected::Unsigned(_) | Unexpected::Signed(_) => ("an integer", Suspect::Nothing),
-            Unexpected::Float(_) => ("a floating-point number", Suspect::Nothing),
+            Unexpected::Bool(value) => ("a boolean", literal(Suspect::Bool(value))),
+            Unexpected::Unsigned(value) => ("an integer", literal(Suspect::number(value as f64))),
+            Unexpected::Signed(value) => ("an integer", literal(Suspect::number(value as f64))),
+            Unexpected::Float(value) => {
+                ("a floating-point number", literal(Suspect::number(value)))
+            }
             Unexpected::Unit => ("null", Suspect::Nothing),
             Unexpected::Seq => ("a list", Suspect::Nothing),
             Unexpected::Map => ("an object", Suspect::Nothing),
@@ -138,8 +165,9 @@ impl de::Error for DecodeError {
         Self::new(format!("expected one of {}", expected.join(", ")))
     }
 
-    fn unknown_field(_: &str, expected: &'static [&'static str]) -> Self {
+    fn unknown_field(name: &str, expected: &'static [&'static str]) -> Self {
         Self::new(format!("the field is unknown, expected one of {}", expected.join(", ")))
+            .suspecting(Suspect::NameAt(name.as_ptr().addr()))
     }
 
     fn missing_field(name: &'static str) -> Self {
@@ -147,7 +175,7 @@ impl de::Error for DecodeError {
     }
 
     fn duplicate_field(name: &'static str) -> Self {
-        Self::new("the field has several values").within(&[name])
+        Self::new("the field has several values").within(&[name]).suspecting(Suspect::Duplicate)
     }
 }
 
@@ -173,7 +201,7 @@ fn hide_values(part: &Document, reason: &str, hidden: &mut [bool]) {
             hide(&String::from_utf8_lossy(bytes), reason, hidden);
             hide(&format!("{:?}", &bytes[..]), reason, hidden);
         }
-        Document::Number(digits) => {
+        Document::Number(digits) | Document::Literal(digits) => {
             hide(digits, reason, hidden);
             hide(&digits.parse::<f64>().unwrap_or(f64::NAN).to_string(), reason, hidden);
         }

@@ -40,7 +40,9 @@ impl<'de> Reader<'de> {
 
     /// Most visitors refuse 128 bits, so only a type that asks for them gets them.
     fn wide_integer<V: Visitor<'de>>(self, visitor: V) -> Outcome<V::Value> {
-        let Document::Number(digits) = self.0 else { return self.deserialize_any(visitor) };
+        let (Document::Number(digits) | Document::Literal(digits)) = self.0 else {
+            return self.deserialize_any(visitor);
+        };
         match (digits.parse(), digits.parse()) {
             (Ok(unsigned), _) => visitor.visit_u128(unsigned),
             (_, Ok(signed)) => visitor.visit_i128(signed),
@@ -64,7 +66,10 @@ impl<'de> Deserializer<'de> for Reader<'de> {
         match self.0 {
             Document::Null => visitor.visit_unit(),
             Document::Bool(value) => visitor.visit_bool(*value),
-            Document::Number(digits) => number(digits, visitor),
+            Document::Number(json) | Document::Literal(json) => match json.parse() {
+                Ok(value) => visitor.visit_bool(value),
+                Err(_) => number(json, visitor),
+            },
             Document::String(text) | Document::Text(Text { text, .. }) => {
                 visitor.visit_borrowed_str(text)
             }
@@ -83,7 +88,22 @@ impl<'de> Deserializer<'de> for Reader<'de> {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
     }
 
-    forward_to_deserialize_any! { char str string identifier unit unit_struct }
+    forward_to_deserialize_any! { identifier unit unit_struct }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Outcome<V::Value> {
+        match self.0 {
+            Document::Literal(json) => visitor.visit_borrowed_str(json),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Outcome<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Outcome<V::Value> {
+        self.deserialize_str(visitor)
+    }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Outcome<V::Value> {
         self.parsed().wide_integer(visitor)
@@ -170,7 +190,9 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     ) -> Outcome<V::Value> {
         match (self.parsed().0, self.0) {
             (Document::Object(members), _) => visitor.visit_enum(Variant::only(members)?),
-            (_, Document::String(name)) => visitor.visit_enum(Variant::unit(name)),
+            (_, Document::String(name) | Document::Literal(name)) => {
+                visitor.visit_enum(Variant::unit(name))
+            }
             (_, Document::Text(Text { text, .. })) => {
                 visitor.visit_enum(Variant::unit(text.trim()))
             }

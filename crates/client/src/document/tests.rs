@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::*;
@@ -122,16 +122,48 @@ fn bytes_are_a_list_of_bytes_and_of_nothing_else() {
 }
 
 #[test]
-fn deeper_keys_win_and_need_an_object_above_them() {
+fn deeper_keys_win_and_replace_what_is_no_object() {
     let values = [
         ("db/port", raw("2")),
         ("", raw(r#"{"db": {"port": 1, "a": 1}, "b": 1}"#)),
         ("b/c", text("3")),
     ];
     assert_eq!(of_keys(&values).ok(), Some(json!({"db": {"port": 2, "a": 1}, "b": {"c": "3"}})));
-    let error =
-        of_keys::<serde_json::Value>(&[("a", raw("1")), ("a-b", raw("1")), ("a/b/c", raw("1"))]);
-    assert_eq!(show(error), "a: the key has keys below it, so its own value must be a JSON object");
+    let values =
+        [("", raw(r#"{"a": {"z": 1}}"#)), ("a", raw("1")), ("a-b", raw("1")), ("a/b", raw("1"))];
+    assert_eq!(of_keys(&values).ok(), Some(json!({"a": {"z": 1, "b": 1}, "a-b": 1})));
+    assert_eq!(of_keys(&[("", raw("[1]")), ("a", raw("1"))]).ok(), Some(json!({"a": 1})));
+}
+
+#[test]
+fn an_object_in_text_is_merged_and_otherwise_stays_text() {
+    let values =
+        [("", text("\u{feff}{\"a\": {\"x\": 1}}")), ("a", text(r#"{"y": 1}"#)), ("b", text("{}"))];
+    assert_eq!(of_keys(&values).ok(), Some(json!({"a": {"x": 1, "y": 1}, "b": "{}"})));
+}
+
+#[test]
+fn a_whole_number_or_boolean_fits_a_string_also_where_serde_buffers_it() {
+    #[derive(Debug, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        db: Database,
+    }
+    #[derive(Debug, Deserialize)]
+    #[serde(untagged)]
+    enum Union<T> {
+        Name(String),
+        Other(T),
+    }
+    for json in ["5432", "1.10", "-0", "-7", "123456789012345678901234567890", "true"] {
+        assert_eq!(raw(json).decode::<String>().ok().as_deref(), Some(json));
+        let values = [("password", raw(json)), ("port", raw("5432")), ("tls", raw("true"))];
+        assert_eq!(of_keys(&values).map(|it: Flat| it.db.password).ok().as_deref(), Some(json));
+    }
+    assert_eq!(show(raw("5").decode::<Union<u8>>()), "Other(5)");
+    assert_eq!(show(raw("5").decode::<Union<bool>>()), "Name(\"5\")");
+    assert_eq!(show(raw("5").decode::<Vec<u8>>()), "expected a sequence, found an integer");
+    assert!(raw("null").decode::<String>().is_err());
 }
 
 #[test]

@@ -86,7 +86,10 @@ impl TlsFault {
     pub fn remedy(&self, setting: &str) -> String {
         match self {
             Self::Certificate(CertificateFault::UnknownAuthority) => {
-                format!("give the certificate of its authority in {setting}")
+                format!(
+                    "give the certificate of its authority in {setting}, or add the intermediate \
+                     certificates to the server's certificate file if that lacks them"
+                )
             }
             Self::Certificate(CertificateFault::Authority) => {
                 format!("to trust it, give exactly that certificate in {setting}")

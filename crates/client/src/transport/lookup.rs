@@ -14,6 +14,8 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::proxies::INVALID_HOST;
+
 /// How long a connection waits for a lookup. [`Transport::send`](super::Transport::send) then waits without one.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The result of a lookup is kept if it took this long. This is less than [`PATIENCE`], so that all who gave up find it.
@@ -22,6 +24,7 @@ const SLOW: Duration = Duration::from_millis(500);
 const KEEP_ADDRESSES: Duration = Duration::from_secs(30);
 /// How long such a failure is repeated: only for those who have waited for it.
 const KEEP_FAILURE: Duration = Duration::from_secs(1);
+const INVALID_PROXY: &str = "the address of the proxy is invalid (check its port, and write # in a password as %23, / as %2F and ? as %3F)";
 
 /// Shared by the whole process, since commands and edges build a new HTTP client after each failure.
 static LOOKUPS: Mutex<BTreeMap<String, Lookup>> = Mutex::new(BTreeMap::new());
@@ -56,7 +59,10 @@ impl Resolve for Resolver {
 impl Lookup {
     /// Starts a lookup, unless one is under way or its result is kept.
     pub(super) fn start(name: &str) -> Self {
-        Self::start_with(name, |name| Ok((name, 0).to_socket_addrs()?.collect()))
+        Self::start_with(name, |name| match name {
+            INVALID_HOST => Err(io::Error::other(INVALID_PROXY)),
+            name => Ok((name, 0).to_socket_addrs()?.collect()),
+        })
     }
 
     pub(super) fn pending(name: &str) -> Option<Self> {

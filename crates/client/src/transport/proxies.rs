@@ -8,6 +8,9 @@ use reqwest::Url;
 
 /// A proxy of another kind is ignored. SOCKS needs that feature of reqwest, and fails without it.
 const SCHEMES: [&str; 6] = ["http", "https", "socks4", "socks4a", "socks5", "socks5h"];
+/// The host that stands for an invalid proxy, with the name of its variable as the path. The resolver refuses it, so only
+/// the requests that would use that proxy fail, and do so like those to any proxy that is down.
+pub(super) const INVALID_HOST: &str = "proxy.invalid";
 
 /// The proxies for requests, and the servers that are reached without them. The default has none.
 #[derive(Clone, Default)]
@@ -45,10 +48,10 @@ impl Proxies {
         if variable("REQUEST_METHOD").is_some() {
             return Self::default();
         }
-        let filled = |name: &str| variable(name).filter(|text| !text.is_empty());
-        let either = |name: &str| filled(name).or_else(|| filled(&name.to_lowercase()));
-        let proxy = |name| parse_proxy(&either(name)?);
-        let exceptions = either("NO_PROXY").unwrap_or_default().to_lowercase();
+        let filled = |name: String| Some((variable(&name).filter(|text| !text.is_empty())?, name));
+        let either = |name: &str| filled(name.to_owned()).or_else(|| filled(name.to_lowercase()));
+        let proxy = |name| either(name).and_then(|(text, name)| parse_proxy(text.trim(), &name));
+        let exceptions = either("NO_PROXY").unwrap_or_default().0.to_lowercase();
         Self {
             http: proxy("HTTP_PROXY").or_else(|| proxy("ALL_PROXY")),
             https: proxy("HTTPS_PROXY").or_else(|| proxy("ALL_PROXY")),
@@ -120,10 +123,27 @@ impl Hosts {
     }
 }
 
-fn parse_proxy(text: &str) -> Option<Url> {
-    let scheme = if text.contains("://") { "" } else { "http://" };
-    let url = Url::parse(&format!("{scheme}{}", text.trim())).ok();
-    url.filter(|url| url.has_host() && SCHEMES.contains(&url.scheme()))
+fn parse_proxy(text: &str, variable: &str) -> Option<Url> {
+    let scheme = text.split_once("://").map(|(scheme, _)| scheme).filter(|it| !it.contains(':'));
+    let is_other = |scheme: &str| !SCHEMES.iter().any(|known| known.eq_ignore_ascii_case(scheme));
+    if text.is_empty() || scheme.is_some_and(is_other) {
+        return None;
+    }
+    // A character such as `#` in a password ends the authority, so that the user name would be taken for the host.
+    let is_misread = |url: &Url| {
+        [Some(url.path()), url.query(), url.fragment()].iter().flatten().any(|it| it.contains('@'))
+    };
+    let url = Url::parse(&format!("{}{text}", if scheme.is_some() { "" } else { "http://" })).ok();
+    url.filter(|url| url.has_host() && !is_misread(url))
+        .or_else(|| Url::parse(&format!("http://{INVALID_HOST}/{variable}")).ok())
+}
+
+/// The variable of a proxy that is invalid.
+pub(super) fn invalid_variable(proxy: &Url) -> Option<&str> {
+    proxy
+        .path()
+        .strip_prefix('/')
+        .filter(|name| !name.is_empty() && proxy.domain() == Some(INVALID_HOST))
 }
 
 fn parse_address(text: &str) -> Option<IpAddr> {
@@ -160,6 +180,36 @@ mod tests {
         assert_eq!(proxy(&variables, "https://db").as_deref(), Some("b"));
         assert_eq!(proxy(&[("HTTPS_PROXY", "http://a")], "http://db"), None);
         assert_eq!(proxy(&[("HTTP_PROXY", "a"), ("REQUEST_METHOD", "GET")], "http://db"), None);
+    }
+
+    #[test]
+    fn an_invalid_proxy_is_neither_skipped_nor_named_by_its_address() {
+        for text in [
+            "u:pa#ss@a",
+            "http://u:12#ss@a",
+            "http://u:12/ss@a",
+            "u:12?ss@a",
+            "u:p://s@a",
+            "a:99999",
+        ] {
+            let proxies = Proxies::of(|name| match name {
+                "http_proxy" => Some(text.to_owned()),
+                "ALL_PROXY" => Some("b".to_owned()),
+                _ => None,
+            });
+            let words =
+                |url: &str| super::super::through(proxies.find(&url.parse().expect("a URL")));
+            assert_eq!(words("http://db"), " through the proxy in http_proxy", "{text}");
+            assert_eq!(
+                [words("https://db"), words("http://[::1]")],
+                [" through the proxy http://b", ""]
+            );
+        }
+        assert_eq!(
+            proxy(&[("HTTP_PROXY", "HTTP://u:p@ss@a/path")], "http://db").as_deref(),
+            Some("a")
+        );
+        assert_eq!(proxy(&[("ALL_PROXY", "socks://a")], "http://db"), None);
     }
 
     #[test]

@@ -86,7 +86,8 @@ impl Value {
     }
 
     /// Converts JSON, [text](Self::as_text) or other bytes to a type. Text stays as it is where the type has a string, and is
-    /// parsed as JSON where it has a number, a boolean, a list or an object.
+    /// parsed as JSON where it has a number, a boolean, a list or an object. A value that is just a number or a boolean also fits
+    /// a string.
     ///
     /// ```
     /// let port = kvs_client::Value::bytes("text/plain", "5432");

@@ -125,8 +125,9 @@ impl Conversion {
     ) -> Result<Valid<T>, InvalidConfig> {
         let this = self.clone();
         let work = move || {
-            let document = this.document(content.as_ref().map_or(&Items::new(), |it| &it.items))?;
-            Ok(Valid { value: this.value(document.clone())?, document, content })
+            let (document, stored) =
+                this.document(content.as_ref().map_or(&Items::new(), |it| &it.items))?;
+            Ok(Valid { value: this.value(document.clone(), stored.as_ref())?, document, content })
         };
         if !self.needs_thread {
             return work();
@@ -135,21 +136,29 @@ impl Conversion {
         spawn_blocking(work).await.map_err(cancelled)?
     }
 
-    fn document(&self, items: &Items) -> Result<Document, InvalidConfig> {
+    /// The whole document, and its stored part if that was merged into defaults.
+    fn document(&self, items: &Items) -> Result<(Document, Option<Document>), InvalidConfig> {
         let values = items.iter().map(|(name, item)| (name.as_str(), &item.value));
         let stored = Document::assemble(values).map_err(|error| self.invalid(&error))?;
-        let mut document = self.defaults.as_deref().cloned().unwrap_or(Document::empty());
-        if let Some(stored) = stored {
-            document.merge(stored);
+        let Some(mut document) = self.defaults.as_deref().cloned() else {
+            return Ok((stored.unwrap_or(Document::empty()), None));
+        };
+        if let Some(stored) = &stored {
+            document.merge(stored.clone());
         }
-        Ok(document)
+        Ok((document, stored))
     }
 
     /// The message of a panic is omitted, since it may quote a value.
-    fn value<T: DeserializeOwned>(&self, document: Document) -> Result<T, InvalidConfig> {
+    fn value<T: DeserializeOwned>(
+        &self,
+        document: Document,
+        stored: Option<&Document>,
+    ) -> Result<T, InvalidConfig> {
         let panicked =
             |_panic| Err(DecodeError::new("the type has panicked while it was deserialised"));
-        let result = catch_unwind(AssertUnwindSafe(|| document.convert())).unwrap_or_else(panicked);
+        let result = catch_unwind(AssertUnwindSafe(|| document.convert_merged(stored)))
+            .unwrap_or_else(panicked);
         result.map_err(|error| self.invalid(&error))
     }
 
@@ -189,13 +198,14 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
 
     /// `None` if the document is that of the current value.
     fn new_value(&mut self, items: &Items) -> Result<Option<T>, InvalidConfig> {
-        let document = self.conversion.document(items)?;
+        let (document, stored) = self.conversion.document(items)?;
         if document == self.document {
             return Ok(None);
         }
-        let value = self.conversion.value(document.clone())?;
+        let value = self.conversion.value(document.clone(), stored.as_ref())?;
+        let is_new = !self.document.is_like(&document);
         self.document = document;
-        Ok(Some(value))
+        Ok(is_new.then_some(value))
     }
 
     /// The value and the error change in one step. The old value is dropped outside of the lock.

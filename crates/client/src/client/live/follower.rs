@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::now;
 use super::replica::{Input, Moment, RELOAD_SOON};
 use super::state::{Kind, Shared};
+use super::{millis, now};
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::{Received, copying::Preferences};
@@ -39,7 +39,7 @@ impl Follower {
         let is_strict = kind == Kind::Bound;
         let query = ChangesQuery::new([shared.read().replica.prefix()]);
         let mut query = query.with_values(true).after(Some(ChangesQuery::START));
-        query.copying = Some(Preferences { is_strict, reload: None });
+        query.copying = Some(Preferences { is_strict, ..Preferences::default() });
         let mut stream = Follow::of(client);
         stream.watch(query);
         let (started, ticked_at) = (Some(started), Instant::now());
@@ -93,7 +93,8 @@ impl Follower {
     }
 
     async fn apply(&mut self, input: Input) {
-        let moment = Moment { now: now(), cut_off: self.stream.cut_off() };
+        let node_now = self.stream.node_time().map_or_else(now, millis);
+        let moment = Moment { now: now(), node_now, cut_off: self.stream.cut_off() };
         let effects = self.shared.update(|state| state.apply(input, moment));
         if effects.has_loaded || !(self.is_anchored || effects.changed.is_empty()) {
             self.anchor_session().await;
@@ -119,7 +120,7 @@ impl Follower {
     }
 
     fn finish_load(&mut self) {
-        self.stream.finish_start();
+        self.stream.finish_load();
         self.reload_at = None;
         // Only a strict request shows whether the content is empty because it is forbidden.
         let was_strict = std::mem::replace(&mut self.is_strict, true);
@@ -136,11 +137,8 @@ impl Follower {
         self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
     }
 
-    /// The reload at a node of 0.2 replaces the content, which would stop all updates while that node is cut off.
     fn may_reload(&self) -> bool {
-        let Some(opening) = self.stream.opening() else { return false };
-        (opening.settles || self.stream.cut_off().is_none())
-            && !self.shared.read().replica.is_loading()
+        self.stream.opening().is_some() && !self.shared.read().replica.is_loading()
     }
 
     /// A refusal fails the start, unless that has ended without a node.

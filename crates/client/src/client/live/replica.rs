@@ -4,7 +4,7 @@ mod orders;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
+/// The milliseconds of contact after which a node that was cut off counts as caught up.
+const CATCH_UP: u64 = 20_000;
 
 /// Items by their names without the prefix. The value of the prefix itself has the empty name.
 pub(super) type Items = BTreeMap<String, Arc<TreeItem>>;
@@ -30,6 +32,9 @@ pub(super) struct Replica {
     /// The changes that readers do not see yet.
     buffer: BTreeMap<String, Option<Arc<TreeItem>>>,
     orders: Orders,
+    /// The names that no load has listed since they were written, and whether that was on an earlier connection. The session
+    /// does not cover those, and the present node may lack them.
+    streamed: HashMap<String, bool>,
     load: Option<Load>,
     /// Whether the items are from a node, not from a cache file.
     is_loaded: bool,
@@ -38,10 +43,23 @@ pub(super) struct Replica {
     is_settled: Option<bool>,
     /// The greatest order of any metadata so far.
     newest_metadata: Option<String>,
-    /// Whether metadata has changed since the load began.
+    /// Whether metadata or rights have changed since the load began.
     needs_reload: bool,
     /// When the items were last known to be current, in Unix milliseconds.
     current_at: Option<u64>,
+    /// Whether the cache file would have the value of the prefix itself.
+    saves_own_value: bool,
+    hold: Hold,
+}
+
+/// Whether the first load was held back, because its node was cut off and had older content than the cache file.
+#[derive(Debug, Default)]
+enum Hold {
+    #[default]
+    Never,
+    CutOff,
+    /// The node has contact again, and may catch up until this time.
+    Until(u64),
 }
 
 /// The node is listing all keys.
@@ -66,8 +84,10 @@ pub(super) enum Input {
 /// The circumstances of an input.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
-    /// In Unix milliseconds.
+    /// The time of this machine, from which the age counts, in Unix milliseconds.
     pub(super) now: u64,
+    /// The time of the node as far as it is known, by which values expire.
+    pub(super) node_now: u64,
     /// For how long the node has reached no other member.
     pub(super) cut_off: Option<Duration>,
 }
@@ -89,6 +109,7 @@ pub(super) struct Effects {
 pub(super) enum Freshness {
     Current,
     Lagging,
+    CatchingUp,
     CutOff,
 }
 
@@ -119,11 +140,17 @@ impl Replica {
     }
 
     /// Takes the items of a cache file, until a node delivers the content.
-    pub(super) fn restore(&mut self, items: Vec<TreeItem>, current_at: u64, now: u64) {
+    pub(super) fn restore(
+        &mut self,
+        items: Vec<TreeItem>,
+        saves_own_value: bool,
+        current_at: u64,
+        now: u64,
+    ) {
         let named = |item: TreeItem| Some((self.name(&item.key)?.to_owned(), Arc::new(item)));
         self.items =
             items.into_iter().filter(|item| !is_expired(item, now)).filter_map(named).collect();
-        self.current_at = Some(current_at);
+        (self.current_at, self.saves_own_value) = (Some(current_at), saves_own_value);
     }
 
     pub(super) fn apply(&mut self, input: Input, moment: Moment) -> Effects {
@@ -135,8 +162,9 @@ impl Replica {
             }
             Input::Change(full) => self.change(full),
             Input::Reset => self.start_anew(),
+            Input::Mark(Mark::NewRights) => self.needs_reload = true,
             Input::Mark(mark) => self.mark(mark, moment, &mut effects),
-            Input::Tick => self.expire(moment.now, &mut effects),
+            Input::Tick => self.expire(moment.node_now, &mut effects),
         }
         if self.load.is_none() && std::mem::take(&mut self.needs_reload) {
             effects.reload_within = Some(RELOAD_SOON);
@@ -150,7 +178,9 @@ impl Replica {
     fn open(&mut self, Opening { settles, start }: Opening) {
         self.is_settled = settles.then_some(false);
         match (start, &self.load) {
-            (Start::Resumed, _) => {}
+            (Start::Resumed, _) => {
+                self.streamed.values_mut().for_each(|is_earlier| *is_earlier = true);
+            }
             // The orders that a merge needs are gone once a replacement has begun.
             (Start::Fresh, _) | (Start::Reload, Some(Load::Replacing { .. })) => self.start_anew(),
             (Start::Reload, _) => self.load = Some(Load::Merging { listed: HashSet::new() }),
@@ -158,7 +188,7 @@ impl Replica {
     }
 
     fn start_anew(&mut self) {
-        (self.buffer, self.orders) = Default::default();
+        (self.buffer, self.orders, self.streamed) = Default::default();
         self.load = Some(Load::Replacing { is_complete: false });
         self.note_settled(false);
     }
@@ -185,6 +215,7 @@ impl Replica {
         self.note_settled(false);
         if let Some(Load::Merging { listed }) = &mut self.load {
             listed.insert(name.clone());
+            self.streamed.remove(&name);
         }
         if order.is_some_and(|order| !self.orders.raise(&name, order, change.op)) {
             return;
@@ -192,6 +223,11 @@ impl Replica {
         let (key, uuid, timestamp, expires) =
             (change.key, change.uuid, change.timestamp, change.expires);
         let item = value.map(|value| Arc::new(TreeItem { key, uuid, timestamp, expires, value }));
+        if item.is_none() {
+            self.streamed.remove(&name);
+        } else if self.load.is_none() {
+            self.streamed.insert(name.clone(), false);
+        }
         // Keys that come and go must not pile up while nothing can be published.
         if item.is_none() && !self.items.contains_key(&name) {
             self.buffer.remove(&name);
@@ -209,17 +245,20 @@ impl Replica {
             Mark::Settled { is_whole } => is_whole,
             Mark::EndOfRead { .. } if self.is_settled.is_none() => true,
             Mark::EndOfRead { is_within_event: false } if self.is_settled == Some(true) => true,
-            Mark::EndOfRead { .. } => return,
+            Mark::EndOfRead { .. } | Mark::NewRights => return,
         };
         self.note_settled(is_whole);
         if let Some(Load::Replacing { is_complete }) = self.load {
-            // A node that is cut off may lack what the copy already has.
-            if !is_complete || (moment.cut_off.is_some() && !self.covers_cache()) {
+            if !is_complete {
+                return;
+            }
+            if self.holds_back(moment) {
+                effects.freshness = Some(Freshness::CatchingUp);
                 return;
             }
             self.finish_replacing(effects);
         }
-        self.publish(moment.now, effects);
+        self.publish(moment.node_now, effects);
         if !is_whole {
             effects.freshness = Some(Freshness::Lagging);
         } else if self.load.is_none() {
@@ -234,7 +273,13 @@ impl Replica {
             None => {}
             Some(Load::Replacing { .. }) => self.load = Some(Load::Replacing { is_complete: true }),
             Some(Load::Merging { .. }) if is_behind => effects.note_load(RELOAD_WHILE_BEHIND),
-            Some(Load::Merging { listed }) => {
+            Some(Load::Merging { mut listed }) => {
+                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered.
+                let is_old = self.is_settled.is_none();
+                self.streamed.retain(|name, is_earlier| {
+                    is_old && *is_earlier && self.items.contains_key(name)
+                });
+                listed.extend(self.streamed.keys().cloned());
                 self.hide_all_but(&listed);
                 effects.note_load(RELOAD_INTERVAL);
             }
@@ -251,11 +296,31 @@ impl Replica {
         }
     }
 
-    /// Whether this is the first content, and has each saved value or a newer one.
-    fn covers_cache(&self) -> bool {
+    /// A node that is cut off may lack what the copy already has, and so may one that has just regained contact.
+    fn holds_back(&mut self, Moment { node_now, cut_off, .. }: Moment) -> bool {
+        if self.is_loaded {
+            return cut_off.is_some();
+        }
+        match (cut_off, &self.hold) {
+            (Some(_), _) => self.hold = Hold::CutOff,
+            (None, Hold::CutOff) => self.hold = Hold::Until(node_now.saturating_add(CATCH_UP)),
+            (None, Hold::Until(end)) if node_now < *end => {}
+            (None, _) => return false,
+        }
+        !self.covers_cache(node_now)
+    }
+
+    /// Whether the load has each saved value or a newer one, and no key that was deleted before the file was saved.
+    fn covers_cache(&self, now: u64) -> bool {
         let loaded = |name| self.buffer.get(name)?.as_ref().map(|item| item.timestamp);
-        !self.is_loaded
-            && self.items.iter().all(|(name, item)| loaded(name) >= Some(item.timestamp))
+        let was_deleted = |(name, item): (&String, &Option<Arc<TreeItem>>)| {
+            let is_old =
+                |item: &TreeItem| Some(item.timestamp) < self.current_at && !is_expired(item, now);
+            let is_saved = self.saves_own_value || !name.is_empty();
+            is_saved && !self.items.contains_key(name) && item.as_deref().is_some_and(is_old)
+        };
+        self.items.iter().all(|(name, item)| loaded(name) >= Some(item.timestamp))
+            && !self.buffer.iter().any(was_deleted)
     }
 
     fn finish_replacing(&mut self, effects: &mut Effects) {

@@ -12,6 +12,8 @@ use crate::TreeItem;
 
 const CUT_OFF: &str = "the node reaches no other member";
 const LAGGING: &str = "the copy lags behind the node";
+const CATCHING_UP: &str =
+    "the node is catching up, and still has older content than the cache file";
 const CLOSED: &str = "the copy is closed";
 
 #[derive(Clone, Debug)]
@@ -107,6 +109,9 @@ impl State {
             None => {}
             Some(Freshness::Current) => (self.fault, self.logged) = Default::default(),
             Some(Freshness::Lagging) => self.fail(BindError::Unavailable(LAGGING.to_owned())),
+            Some(Freshness::CatchingUp) => {
+                self.fail(BindError::Unavailable(CATCHING_UP.to_owned()));
+            }
             Some(Freshness::CutOff) => self.fail(BindError::Unavailable(CUT_OFF.to_owned())),
         }
         self.renew_valid();
@@ -123,8 +128,8 @@ impl State {
             BindError::Refused(error) => error.problem().map(|problem| problem.kind.as_str()),
             _ => None,
         };
-        let is_outage =
-            matches!(&fault, BindError::Unavailable(_)) && text != CUT_OFF && text != LAGGING;
+        let is_outage = matches!(&fault, BindError::Unavailable(_))
+            && ![CUT_OFF, LAGGING, CATCHING_UP].contains(&text.as_str());
         let cause = kind.unwrap_or(if is_outage { "" } else { &text });
         if self.logged.insert(cause.to_owned()) {
             let suffix = kind.map(|kind| format!(" [{kind}]")).unwrap_or_default();
@@ -165,7 +170,7 @@ impl State {
     /// Takes the items of a cache file.
     pub(super) fn restore(&mut self, mut items: Vec<TreeItem>, current_at: u64, now: u64) {
         items.retain(|item| self.is_shown(item));
-        self.replica.restore(items, current_at, now);
+        self.replica.restore(items, self.kind == Kind::Bound, current_at, now);
     }
 
     /// The items for the cache file, and when they were current.

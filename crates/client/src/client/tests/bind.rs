@@ -85,6 +85,41 @@ fn defaults_may_be_a_value_of_the_type_even_if_that_is_no_object() {
 }
 
 #[test]
+fn a_stored_variant_or_alias_replaces_the_default() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Plain {
+        File { path: u8, mode: u8 },
+        S3 { bucket: u8 },
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(tag = "kind", deny_unknown_fields)]
+    enum Tagged {
+        File { path: u8, mode: u8 },
+        S3 { bucket: u8, mode: u8 },
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct All {
+        plain: Plain,
+        tagged: Tagged,
+        #[serde(alias = "old")]
+        new: u8,
+    }
+    let (plain, tagged) =
+        (json!({"File": {"path": 1, "mode": 1}}), json!({"kind": "File", "path": 1, "mode": 1}));
+    let store = FakeStore::new([("k/plain/File/path", json(2))]).expect("a key");
+    let defaults = json!({"plain": plain, "tagged": tagged, "new": 1});
+    let config = store.bind::<All>("k").defaults(defaults).now().expect("valid");
+    assert_eq!(config.value().plain, Plain::File { path: 2, mode: 1 });
+    let stored =
+        json!({"plain": {"S3": {"bucket": 3}}, "tagged": {"kind": "S3", "bucket": 3}, "old": 3});
+    store.put("k", json(stored)).expect("a key");
+    assert!(matches!(config.error(), Some(BindError::InvalidConfig(it)) if it.field == "plain"));
+    store.delete("k/plain/File/path").expect("a key");
+    let tagged = Tagged::S3 { bucket: 3, mode: 1 };
+    assert_eq!(*config.value(), All { plain: Plain::S3 { bucket: 3 }, tagged, new: 3 });
+}
+
+#[test]
 fn all_waiting_tasks_and_all_clones_get_a_change_until_the_binding_is_closed() {
     fn shared<T: Send + Sync>(value: T) -> Arc<T> {
         Arc::new(value)

@@ -72,6 +72,31 @@ async fn an_empty_copy_is_strict_once_it_has_loaded_and_reloads_from_its_cursor(
 }
 
 #[tokio::test]
+async fn a_reload_at_an_old_node_takes_a_value_back_only_if_its_cursor_is_unknown() {
+    for (poll, expected) in [(ResponseTemplate::new(200), 2), (ResponseTemplate::new(409), 1)] {
+        let (server, client) = server().await;
+        let load = |number, id| events(put("shop/a", number) + &caught_up(id));
+        let start = || Mock::given(query_param("after", "start"));
+        start().respond_with(load(2, "first")).up_to_n_times(1).mount(&server).await;
+        start().respond_with(load(1, "second")).mount(&server).await;
+        let after = |id| Mock::given(wiremock::matchers::header("last-event-id", id));
+        let metadata = put("shop/a", 3).replace("put", "metadata");
+        after("first").respond_with(events(metadata)).up_to_n_times(1).mount(&server).await;
+        Mock::given(path("/kv/_changes")).respond_with(poll).mount(&server).await;
+        Mock::given(any()).respond_with(events(String::new())).mount(&server).await;
+        let live = client.live("shop").await.expect("loaded");
+        let resumed = async || {
+            let requests = server.received_requests().await.expect("recorded");
+            let mut reloaded = requests.iter().skip_while(|it| it.url.path() != "/kv/_changes");
+            reloaded.find_map(|it| it.headers.get("last-event-id").cloned())
+        };
+        eventually(async || resumed().await.is_some()).await;
+        assert_eq!(live.json("a").ok(), Some(Some(expected)));
+        assert_eq!(resumed().await.expect("a cursor"), if expected == 2 { "c" } else { "second" });
+    }
+}
+
+#[tokio::test]
 async fn a_copy_of_a_client_without_a_session_does_not_change_to_another_store() {
     let (_own, client) = node(&put("shop/a", 1)).await;
     let (other, other_client) = server().await;

@@ -15,6 +15,9 @@ pub(in crate::client) struct Preferences {
     pub(in crate::client) is_strict: bool,
     /// The cursor before a reload, until the node has sent a new one.
     pub(in crate::client) reload: Option<String>,
+    /// The cursor before a reload at a node of 0.2, which ignores `reload`. The stream continues from it afterwards, so that
+    /// a lost write still causes a reset.
+    pub(in crate::client) rewind: Option<String>,
 }
 
 /// How a connection has begun.
@@ -36,7 +39,7 @@ pub(in crate::client) enum Start {
     Fresh,
 }
 
-/// A point of the stream at which a copy may publish its changes.
+/// A point of the stream at which a copy may publish its changes, or has to reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::client) enum Mark {
     /// The stream has reached the end of the node's commits, or else has not for some time.
@@ -45,6 +48,8 @@ pub(in crate::client) enum Mark {
     CaughtUp { is_behind: bool },
     /// All complete events of one read from the network have been returned. A heartbeat is such a read too.
     EndOfRead { is_within_event: bool },
+    /// The caller's scopes or groups have changed.
+    NewRights,
 }
 
 impl Preferences {
@@ -55,33 +60,36 @@ impl Preferences {
         all.extend(session_wait.map(|seconds| format!("wait={seconds}")));
         all.join(", ")
     }
-}
 
-impl Opening {
-    pub(super) fn of(headers: &HeaderMap, lists_all: bool) -> Self {
-        let start = match (lists_all, is_applied(headers, "reload")) {
-            (false, _) => Start::Resumed,
-            (true, true) => Start::Reload,
-            (true, false) => Start::Fresh,
-        };
-        Self { settles: is_applied(headers, "settle"), start }
+    pub(super) fn open(&mut self, headers: &HeaderMap, lists_all: bool) -> Opening {
+        let settles = is_applied(headers, "settle");
+        if !lists_all {
+            return Opening { settles, start: Start::Resumed };
+        }
+        self.rewind = self.rewind.take().or_else(|| self.reload.clone()).filter(|_| !settles);
+        let is_reload = self.rewind.is_some() || is_applied(headers, "reload");
+        Opening { settles, start: if is_reload { Start::Reload } else { Start::Fresh } }
     }
 }
 
 impl Mark {
-    pub(super) fn decode(event: &Event) -> Result<Option<Self>, serde_json::Error> {
+    /// Also returns the node's time in Unix milliseconds, if the event has it.
+    pub(super) fn decode(event: &Event) -> Result<Option<(Self, Option<u64>)>, serde_json::Error> {
         #[derive(Default, Deserialize)]
         #[serde(default)]
         struct Data {
             whole: bool,
             behind: bool,
+            now: Option<u64>,
         }
-        let data = || serde_json::from_str::<Data>(&event.data);
-        Ok(match event.name.as_str() {
-            "settled" => Some(Self::Settled { is_whole: data()?.whole }),
-            "caught-up" => Some(Self::CaughtUp { is_behind: data()?.behind }),
-            _ => None,
-        })
+        let mark: fn(&Data) -> Self = match event.name.as_str() {
+            "settled" => |data| Self::Settled { is_whole: data.whole },
+            "caught-up" => |data| Self::CaughtUp { is_behind: data.behind },
+            "rights" => |_| Self::NewRights,
+            _ => return Ok(None),
+        };
+        let data = serde_json::from_str(&event.data)?;
+        Ok(Some((mark(&data), data.now)))
     }
 }
 

@@ -9,6 +9,7 @@ use serde::de::{
 use serde::{Deserialize as _, forward_to_deserialize_any};
 
 use super::{DecodeError, Document, Outcome, Reader};
+use crate::document::error::Suspect;
 
 pub(super) struct Items<'de> {
     items: &'de [Document],
@@ -85,7 +86,10 @@ impl<'de> Variant<'de> {
 
     pub(super) fn only(members: &'de BTreeMap<String, Document>) -> Outcome<Self> {
         let only = members.first_key_value().filter(|_| members.len() == 1);
-        let wrong = || DecodeError::invalid_length(members.len(), &"one member with a variant");
+        let wrong = || {
+            DecodeError::invalid_length(members.len(), &"one member with a variant")
+                .suspecting(Suspect::AnyName)
+        };
         only.map(|(name, content)| Self { name, content: Some(content) }).ok_or_else(wrong)
     }
 

@@ -18,7 +18,7 @@ struct Stream {
 
 impl Stream {
     fn new() -> Self {
-        let moment = Moment { now: 1_000, cut_off: None };
+        let moment = Moment { now: 1_000, node_now: 5_000, cut_off: None };
         let mut stream = Self { replica: Replica::new("shop"), moment };
         stream.open(Start::Fresh);
         stream
@@ -134,13 +134,48 @@ fn a_reset_discards_the_buffer_and_replaces_the_content_once_the_node_is_in_cont
 fn a_node_that_is_cut_off_replaces_a_cache_once_it_has_all_of_it() {
     let mut stream = Stream::new();
     let saved = Stream::loaded(&[("a", 5)]).replica.items["a"].as_ref().clone();
-    stream.replica.restore(vec![saved], 0, 0);
+    stream.replica.restore(vec![saved], false, 0, 0);
     stream.moment.cut_off = Some(Duration::from_millis(300));
     stream.put(&[("a", 4)]);
     assert!(!stream.mark(CAUGHT_UP).has_loaded);
     stream.put(&[("a", 6)]);
     assert_eq!(stream.mark(WHOLE).freshness, Some(Freshness::CutOff));
     assert_eq!((stream.versions(), stream.replica.current_at()), (vec![("a", 6)], Some(700)));
+}
+
+#[test]
+fn a_node_that_was_cut_off_with_a_deleted_key_gets_time_to_catch_up() {
+    let mut stream = Stream::new();
+    stream.replica.restore(Vec::new(), false, 5, 0);
+    stream.moment.cut_off = Some(Duration::ZERO);
+    stream.put(&[("deleted", 4)]);
+    assert!(!stream.mark(CAUGHT_UP).has_loaded);
+    stream.moment.cut_off = None;
+    for pause in [CATCH_UP, CATCH_UP - 1] {
+        stream.moment.node_now += pause;
+        assert_eq!(stream.mark(HEARTBEAT).freshness, Some(Freshness::CatchingUp));
+    }
+    stream.moment.node_now += 1;
+    assert_eq!(stream.changed_at(HEARTBEAT), ["deleted"]);
+}
+
+#[test]
+fn only_the_cache_of_a_binding_shows_that_the_own_value_was_deleted() {
+    for saves_own_value in [false, true] {
+        let mut stream = Stream::new();
+        stream.replica.restore(Vec::new(), saves_own_value, 5, 0);
+        stream.moment.cut_off = Some(Duration::ZERO);
+        stream.put(&[("", 4), ("later", 6)]);
+        assert_eq!(stream.mark(CAUGHT_UP).has_loaded, !saves_own_value);
+    }
+}
+
+#[test]
+fn new_rights_lead_to_a_reload_also_during_a_load() {
+    let mut stream = Stream::new();
+    assert_eq!(stream.mark(Mark::NewRights).reload_within, None);
+    assert_eq!(stream.mark(CAUGHT_UP).reload_within, Some(RELOAD_SOON));
+    assert_eq!(stream.mark(Mark::NewRights).reload_within, Some(RELOAD_SOON));
 }
 
 #[test]
@@ -152,6 +187,26 @@ fn a_reload_at_a_node_that_is_behind_takes_nothing_back() {
     let effects = stream.mark(Mark::CaughtUp { is_behind: true });
     assert_eq!(effects.reload_within, Some(RELOAD_WHILE_BEHIND));
     assert_eq!(stream.versions(), [("added", 5), ("changed", 5), ("revealed", 1)]);
+}
+
+#[test]
+fn a_reload_at_an_old_node_keeps_what_another_node_has_delivered() {
+    let mut stream = Stream::loaded(&[("changed", 1), ("secret", 1)]);
+    let open = |start| Input::Opened(Opening { settles: false, start });
+    stream.put(&[("added", 5), ("changed", 5)]);
+    drop(stream.apply(open(Start::Resumed)));
+    stream.put(&[("new secret", 6)]);
+    drop(stream.mark(HEARTBEAT));
+    for (listed, hidden) in [
+        (&[("changed", 1)][..], &["new secret", "secret"][..]),
+        (&[("changed", 1), ("added", 5)], &[]),
+        (&[("changed", 1)], &["added"]),
+    ] {
+        drop(stream.apply(open(Start::Reload)));
+        stream.put(listed);
+        assert_eq!(stream.changed_at(CAUGHT_UP), hidden);
+    }
+    assert_eq!(stream.versions(), [("changed", 5)]);
 }
 
 #[test]
@@ -198,11 +253,11 @@ fn only_new_metadata_leads_to_a_reload() {
 fn a_value_expires_without_the_node() {
     let mut stream = Stream::loaded(&[]);
     let mut full = change(ChangeOp::Put, "a", 1);
-    full.change.expires = Some(stream.moment.now + 1);
+    full.change.expires = Some(stream.moment.node_now + 1);
     drop(stream.apply(Input::Change(full)));
     assert_eq!(stream.changed_at(WHOLE), ["a"]);
     assert!(stream.apply(Input::Tick).changed.is_empty());
-    stream.moment.now += 1;
+    stream.moment.node_now += 1;
     assert_eq!(stream.apply(Input::Tick).changed, [("a".to_owned(), true)].into());
 }
 
