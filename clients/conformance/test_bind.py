@@ -30,9 +30,10 @@ def test_a_key_and_those_below_it_are_one_value(client, cluster, key, values):
 
 
 def test_keys_below_a_value_replace_it(client, cluster, key):
-    cluster.put_together(key, **REQUIRED, **{"db": "old", "db/user": "ann", "unknown": [1], "unknown/note": 1})
+    cluster.put(key, REQUIRED | {"db": {"password": "1"}})
+    cluster.put_together(key, **{"db": "old", "db/user": "ann", "unknown": [1], "unknown/note": 1})
     client.bind(key)
-    assert client.bound()["value"] == SHOP | {"db": {"user": "ann", "password": ""}}
+    assert client.bound()["value"] == SHOP | {"db": {"user": "ann", "password": "1"}}
 
 
 def test_defaults_complete_a_document_in_text(client, cluster, key):
