@@ -44,6 +44,11 @@ impl Signals {
     }
 }
 
+/// Whether this process ignores a signal, as SIGHUP under `nohup`. [`Signals`] ends that. Without `/proc`, it is unknown.
+pub(crate) fn is_ignored(signal: Signal) -> Option<bool> {
+    table::Process::own().map(|own| own.ignores(signal))
+}
+
 fn exit_code(status: WaitStatus) -> u8 {
     let by_signal = || status.terminating_signal().map(|signal| SIGNALLED + signal);
     let code = status.exit_status().or_else(by_signal);

@@ -21,7 +21,7 @@ const INTERRUPTS: [Signal; 2] = [Signal::INT, Signal::QUIT];
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct EndOptions {
-    /// Kill what still runs this long after SIGTERM for a restart, or after the end of a program that was told to stop
+    /// Kill a process that still runs this long after its SIGTERM; a program that was told to stop has no limit
     #[arg(long, value_name = "DURATION", default_value = "10s")]
     kill_timeout: kvs_config::Duration,
 
@@ -145,10 +145,7 @@ impl Program {
     /// The program itself has no time limit: the sender of SIGTERM decides how long its shutdown may take.
     fn stop(&mut self) {
         self.state = State::Stopping;
-        self.tree.send_to_all(Signal::TERM);
-        if self.code.is_some() {
-            self.tree.kill_after(self.kill_timeout());
-        }
+        self.tree.terminate_patiently(self.kill_timeout());
     }
 
     fn interrupt(&mut self, signal: Signal) {
@@ -171,7 +168,7 @@ impl Program {
         let is_cause = |signal: &Signal| code_of(*signal) == code;
         let notification = self.notification.filter(is_cause);
         if self.state != State::Running {
-            self.tree.kill_after(timeout);
+            // They are ending already.
         } else if let Some(signal) = self.interrupt.or(INTERRUPTS.into_iter().find(is_cause)) {
             self.state = State::Stopping;
             self.tree.terminate_after(signal, timeout);

@@ -2,9 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, getpid};
+
+/// Programs that postpone the trap for a signal until their foreground command has ended.
+const SHELLS: [&str; 8] = ["sh", "ash", "bash", "busybox", "dash", "ksh", "mksh", "zsh"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Process {
@@ -39,14 +42,42 @@ impl Process {
         })
     }
 
+    fn read(folder: &Path) -> Option<Self> {
+        Self::parse(&String::from_utf8_lossy(&fs::read(folder.join("stat")).ok()?))
+    }
+
+    pub(super) fn own() -> Option<Self> {
+        Self::read(Path::new("/proc/self"))
+    }
+
+    /// Its present state, unless it is gone.
+    pub(super) fn current(&self) -> Option<Self> {
+        Self::read(&self.folder()).filter(|current| current.started == self.started)
+    }
+
+    fn folder(&self) -> PathBuf {
+        format!("/proc/{}", self.pid.as_raw_pid()).into()
+    }
+
     pub(super) const fn ignores(&self, signal: Signal) -> bool {
         self.ignored & bit(signal) != 0
     }
 
     pub(super) fn handles(&self, signal: Signal) -> bool {
         // During `sigwait`, the awaited signals count neither as blocked nor as caught.
-        let place = || fs::read_to_string(format!("/proc/{}/wchan", self.pid.as_raw_pid()));
+        let place = || fs::read_to_string(self.folder().join("wchan"));
         self.handled & bit(signal) != 0 || place().is_ok_and(|place| place.contains("sigtimedwait"))
+    }
+
+    /// Whether `parent` is a shell that waits for this process. A shell gives its background jobs another standard input and
+    /// makes them ignore SIGINT, or else puts them into process groups of their own.
+    fn is_foreground_of(&self, parent: &Self) -> bool {
+        let link = |process: &Self, name| fs::read_link(process.folder().join(name)).ok();
+        let is_shell = |program: PathBuf| SHELLS.iter().any(|shell| program.ends_with(shell));
+        self.group == parent.group
+            && !self.ignores(Signal::INT)
+            && link(parent, "exe").is_some_and(is_shell)
+            && link(self, "fd/0") == link(parent, "fd/0")
     }
 }
 
@@ -66,7 +97,7 @@ pub(super) fn all() -> Vec<Process> {
     let folder = exists().then(|| fs::read_dir("/proc").ok()).flatten();
     let read = |entry: fs::DirEntry| {
         entry.file_name().to_str()?.parse::<u32>().ok()?;
-        Process::parse(&String::from_utf8_lossy(&fs::read(entry.path().join("stat")).ok()?))
+        Process::read(&entry.path())
     };
     folder.into_iter().flatten().flatten().filter_map(read).collect()
 }
@@ -107,6 +138,20 @@ pub(super) fn first_handlers(processes: &[Process], signal: Signal) -> Vec<Pid> 
         });
     }
     handlers
+}
+
+/// The processes that SIGTERM must reach to end the children of this process that are `is_root`. One that handles the signal
+/// is in charge of its own children, except for a shell with its foreground command.
+pub(super) fn to_terminate(
+    processes: &[Process],
+    is_root: impl Fn(&Process) -> bool,
+) -> Vec<Process> {
+    let by_id: HashMap<_, _> =
+        processes.iter().map(|process| (Some(process.pid), process)).collect();
+    below(processes, getpid(), |process| match by_id.get(&process.parent) {
+        Some(parent) => !parent.handles(Signal::TERM) || process.is_foreground_of(parent),
+        None => is_root(process),
+    })
 }
 
 #[cfg(test)]

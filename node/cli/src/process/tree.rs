@@ -3,6 +3,9 @@
 //! On Linux, this process adopts orphans, so the tree consists of its descendants. That includes those in other process
 //! groups, and needs no group of its own, which could not read from the terminal. Without `/proc`, only the child and its
 //! group are known.
+//!
+//! A tree ends in rounds, so that a supervisor can stop its processes in its own way. Each round sends SIGTERM to the topmost
+//! processes that remain, and lasts until those have ended or were killed.
 
 use std::collections::HashSet;
 use std::io;
@@ -24,6 +27,8 @@ use crate::output;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long to wait for killed processes. Those of other users stay, and so do those that a disk blocks.
 const KILL_WAIT: Duration = Duration::from_secs(5);
+/// Processes that keep replacing themselves are killed after this many rounds.
+const MAX_ROUNDS: u32 = 32;
 
 /// The children of this process, including the orphans that it adopts.
 #[derive(Debug)]
@@ -81,8 +86,33 @@ pub(crate) struct Tree {
     code: Option<u8>,
     /// The exit code of the process that has ended last.
     last_code: u8,
-    /// When all that remain are killed.
+    /// The current round, once the tree is ending.
+    round: Option<Round>,
+}
+
+#[derive(Debug)]
+struct Round {
+    number: u32,
+    /// The processes that were told to end.
+    signalled: Vec<Process>,
+    timeout: Duration,
+    /// When they are killed. If there is none, the timeout begins with the end of the child.
     deadline: Option<Instant>,
+}
+
+impl Round {
+    fn remaining(&self) -> impl Iterator<Item = Process> {
+        self.signalled.iter().filter_map(Process::current)
+    }
+
+    /// Without `/proc`, there is only one round.
+    fn is_over(&self) -> bool {
+        table::exists() && self.number < MAX_ROUNDS && self.remaining().next().is_none()
+    }
+
+    fn start_timeout(&mut self) {
+        self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
+    }
 }
 
 impl Tree {
@@ -96,7 +126,7 @@ impl Tree {
     }
 
     const fn new(child: Pid, has_group: bool, others: Vec<Process>) -> Self {
-        Self { child, has_group, others, code: None, last_code: 0, deadline: None }
+        Self { child, has_group, others, code: None, last_code: 0, round: None }
     }
 
     /// Waits for the end of the child, and returns its exit code as in a shell. The wait can be dropped.
@@ -118,37 +148,84 @@ impl Tree {
     }
 
     pub(crate) const fn is_ending(&self) -> bool {
-        self.deadline.is_some()
+        self.round.is_some()
     }
 
     pub(crate) fn handles(&self, signal: Signal) -> bool {
         self.members().iter().any(|member| member.handles(signal))
     }
 
-    /// Sends SIGTERM to all processes, and kills those that remain after `timeout`.
+    /// Ends all processes. Each has `timeout` from its SIGTERM until it is killed.
     pub(crate) fn terminate(&mut self, timeout: Duration) {
-        self.send_to_all(Signal::TERM);
-        self.kill_after(timeout);
+        if !self.is_ending() {
+            self.begin_round(self.send_term(), timeout).start_timeout();
+        }
+    }
+
+    /// As [`Self::terminate`], but the child may take as long as it needs. If the tree is ending, this repeats the signal.
+    pub(crate) fn terminate_patiently(&mut self, timeout: Duration) {
+        if self.is_ending() {
+            self.send_to_round(Signal::TERM);
+        } else {
+            self.begin_round(self.send_term(), timeout);
+        }
     }
 
     /// As [`Self::terminate`], after the process group of the child has received `signal`. Processes that are reacting to that
     /// get no SIGTERM, which would cut their shutdown short.
     pub(crate) fn terminate_after(&mut self, signal: Signal, timeout: Duration) {
-        let members = self.members();
-        let group = if self.has_group { Some(self.child) } else { own_group(&table::all()) };
-        let unaware =
-            members.iter().filter(|member| member.group != group || member.ignores(signal));
-        unaware.for_each(|member| send(member.pid, Signal::TERM));
-        self.kill_after(timeout);
+        if !self.is_ending() {
+            let group = if self.has_group { Some(self.child) } else { own_group(&table::all()) };
+            let mut aware = self.members();
+            aware.retain(|member| member.group == group && !member.ignores(signal));
+            self.begin_round(aware, timeout).start_timeout();
+        }
     }
 
-    /// An earlier deadline stays.
-    pub(crate) fn kill_after(&mut self, timeout: Duration) {
-        self.deadline.get_or_insert_with(|| Instant::now() + timeout);
+    fn begin_round(&mut self, signalled: Vec<Process>, timeout: Duration) -> &mut Round {
+        let number = self.round.as_ref().map_or(1, |round| round.number + 1);
+        self.round.insert(Round { number, signalled, timeout, deadline: None })
+    }
+
+    /// Sends SIGTERM to the processes whose turn it is, and returns them. Orphans wait for the end of the child.
+    fn send_term(&self) -> Vec<Process> {
+        let members = self.members();
+        let is_root = |member: &Process| self.code.is_some() || self.is_child(member);
+        let mut signalled = table::to_terminate(&members, is_root);
+        let is_for_group = self.has_group && self.code.is_none();
+        let is_reached = |member: &Process| is_for_group && member.group == Some(self.child);
+        if is_for_group || !table::exists() {
+            self.send_to_child(Signal::TERM);
+            signalled.retain(|member| !is_reached(member));
+            signalled.extend(members.into_iter().filter(is_reached));
+        }
+        // A process may have left the group since it was listed.
+        let rest = signalled.iter().filter_map(Process::current).filter(|now| !is_reached(now));
+        rest.for_each(|member| send(member.pid, Signal::TERM));
+        signalled
+    }
+
+    fn send_to_round(&self, signal: Signal) {
+        match self.round.as_ref().filter(|round| table::exists() && round.number < MAX_ROUNDS) {
+            Some(round) => round.remaining().for_each(|member| send(member.pid, signal)),
+            None => self.send_to_all(signal),
+        }
+    }
+
+    /// Begins the next round if it is due, and returns the deadline of the current one.
+    fn advance(&mut self) -> Option<Instant> {
+        let round = self.round.as_mut()?;
+        if round.is_over() {
+            let timeout = round.timeout;
+            self.begin_round(self.send_term(), timeout).start_timeout();
+        } else if self.code.is_some() {
+            round.start_timeout();
+        }
+        self.round.as_ref()?.deadline
     }
 
     /// Sends a signal to each process once.
-    pub(crate) fn send_to_all(&self, signal: Signal) {
+    fn send_to_all(&self, signal: Signal) {
         let members = self.members();
         self.send_to_child(signal);
         let is_reached = |member: &&Process| {
@@ -213,15 +290,17 @@ impl Tree {
             if is_done(self) {
                 return;
             }
-            let overdue = self.deadline.and_then(|at| Instant::now().checked_duration_since(at));
+            let deadline = self.advance();
+            let overdue = deadline.and_then(|at| Instant::now().checked_duration_since(at));
             if let Some(overdue) = overdue {
-                self.send_to_all(Signal::KILL);
+                self.send_to_round(Signal::KILL);
                 if overdue > KILL_WAIT && self.code.is_some() {
+                    self.send_to_all(Signal::TERM);
                     return output::notice("some processes cannot be killed, and keep running");
                 }
             }
             let polls = overdue.is_some() || !children.adopts_orphans && self.code.is_some();
-            let deadline = self.deadline.filter(|_| overdue.is_none());
+            let deadline = deadline.filter(|_| overdue.is_none());
             tokio::select! {
                 _ = children.ended.next() => {}
                 () = sleep(POLL_INTERVAL), if polls => {}

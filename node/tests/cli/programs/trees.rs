@@ -17,6 +17,8 @@ const WRAPPERS: [&str; 4] = [
     "(setsid sh server.sh &); while [ -e server.sh ]; do sleep 0.05; done",
 ];
 
+const IDLE: &str = "while [ -e server.sh ]; do sleep 0.05; done";
+
 fn node() -> OneNode {
     let node = OneNode::new();
     node.machine.file("server.sh", SERVER);
@@ -36,6 +38,16 @@ fn start(node: &OneNode, on_terminal: bool, options: &[&str], script: &str) -> (
     (run, keyboard)
 }
 
+/// Returns the events of a script that is restarted and then stopped. No process is killed.
+fn restart_and_stop(node: &OneNode, on_terminal: bool, script: &str) -> String {
+    let (mut run, _keyboard) = start(node, on_terminal, &["--kill-timeout", "1h"], script);
+    node.run(["put", "app/value", "2"]);
+    events_until(&node.machine, "up2");
+    run.signal(Signal::TERM);
+    run.exit_code();
+    words(&node.machine, "events")
+}
+
 #[test]
 fn the_server_of_a_start_script_shuts_down_before_a_restart_and_before_the_end() {
     let node = node();
@@ -49,6 +61,77 @@ fn the_server_of_a_start_script_shuts_down_before_a_restart_and_before_the_end()
         assert_eq!(run.exit_code(), Some(128 + 15));
         assert_eq!(words(&node.machine, "events"), "up1 term1 saved1 up2 term2 saved2", "{script}");
     }
+}
+
+#[test]
+fn a_program_that_handles_the_end_is_in_charge_of_its_processes() {
+    let node = node();
+    // It needs its server for a while, and leaves it behind.
+    let stop = "trap 'sleep 0.3; echo done$VALUE >> events; exit' TERM";
+    let child = format!("{stop}; setsid sh server.sh & wait");
+    let daemon = format!("{stop}; (setsid sh server.sh &); {IDLE} & wait");
+    for (supervisor, script) in [
+        (&child, "exec sh supervisor.sh"),
+        (&child, "exec bash supervisor.sh"),
+        (&child, "sh supervisor.sh; true"),
+        (&daemon, "exec bash -c 'trap true EXIT; sh supervisor.sh; true'"),
+    ] {
+        node.machine.file("supervisor.sh", supervisor);
+        for on_terminal in [false, true] {
+            let events = restart_and_stop(&node, on_terminal, script);
+            assert_eq!(events, "up1 done1 term1 saved1 up2 done2 term2 saved2", "{script}");
+        }
+    }
+}
+
+#[test]
+fn a_shell_that_catches_the_end_without_passing_it_on_does_not_hold_up_its_server() {
+    let node = node();
+    for script in [
+        "trap exit TERM; sh server.sh; true",
+        "exec bash -c 'trap exit TERM; sh server.sh | cat; true'",
+        "exec bash -c 'trap true EXIT; setsid sh server.sh & wait'",
+    ] {
+        for on_terminal in [false, true] {
+            let events = restart_and_stop(&node, on_terminal, script);
+            assert_eq!(events, "up1 term1 saved1 up2 term2 saved2", "{script}");
+        }
+    }
+}
+
+#[test]
+fn the_server_of_a_program_that_is_killed_gets_its_own_time_to_shut_down() {
+    let node = node();
+    let script = "trap 'sleep 0.3; echo stuck >> events' TERM; setsid sh server.sh & \
+                  while [ -e server.sh ]; do wait; done";
+    let (_run, _keyboard) = start(&node, false, &["--kill-timeout", "3s"], script);
+    node.run(["put", "app/value", "2"]);
+    assert_eq!(events_until(&node.machine, "up2"), "up1 stuck term1 saved1 up2");
+}
+
+#[test]
+fn an_alarm_is_forwarded_and_an_ignored_hangup_stays_ignored() {
+    let node = node();
+    node.machine.file("server.sh", &format!("trap 'say alarm' ALRM; {SERVER}"));
+    let nohup = |options: &[&str]| {
+        node.run(["put", "app/value", "1"]);
+        node.machine.file("events", "");
+        let arguments = [&["env", "app"], options, &["--", "sh", "server.sh"]].concat();
+        let run = Running::through(&["nohup"], Stdio::null(), &node.machine, &node.url, &arguments);
+        events_until(&node.machine, "up1");
+        run.signal(Signal::HUP);
+        run.signal(Signal::ALARM);
+        assert_eq!(events_until(&node.machine, "alarm1"), "up1 alarm1");
+        run
+    };
+    let run = nohup(&[]);
+    kill_process(Running::children_of(run.pid())[0], Signal::HUP).unwrap();
+    run.signal(Signal::TERM);
+    assert_eq!(events_until(&node.machine, "saved1"), "up1 alarm1 term1 saved1");
+    // A shell cannot trap a signal that was ignored at its start.
+    let _run = nohup(&["--signal", "HUP"]);
+    node.run(["put", "app/value", "2"]);
+    assert_eq!(events_until(&node.machine, "hup1"), "up1 alarm1 hup1");
 }
 
 #[test]
