@@ -6,7 +6,9 @@ pub mod output;
 mod runner;
 mod script;
 mod template;
+mod temporary;
 
+use std::collections::HashSet;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,9 +20,10 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 
 use self::delivery::{Delivery, DeliveryOptions};
+use self::output::resolve;
 use self::template::{RenderError, Template};
 use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
-use crate::process::{Signals, ended_by};
+use crate::process::{Signals, ended_by, is_ignored};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure};
 
@@ -57,10 +60,13 @@ type Texts = Vec<Result<String, RenderError>>;
 
 impl Render {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let mut signals = Signals::new(&[Signal::INT, Signal::QUIT, Signal::TERM])?;
+        let mut stops = vec![Signal::INT, Signal::QUIT, Signal::TERM];
+        stops.extend((is_ignored(Signal::HUP) == Some(false)).then_some(Signal::HUP));
+        let mut signals = Signals::new(&stops)?;
         let home = environment.home.as_deref();
         let targets = self.files.iter().map(|argument| read_target(argument, home));
         let (templates, files): (Vec<_>, Vec<_>) = targets.collect::<Result<_, _>>()?;
+        refuse_shared_files(&files)?;
         let mut delivery =
             Delivery::new(&self.delivery, files, self.follow.once, self.remote.json)?;
         // The keys are followed while a command runs.
@@ -69,7 +75,7 @@ impl Render {
             result = self.follow(&templates, &sender, environment) => (result, None),
             result = delivery.run(texts) => (result, None),
             signal = signals.next() => {
-                let is_failure = self.follow.once || signal == Signal::QUIT;
+                let is_failure = self.follow.once || matches!(signal, Signal::HUP | Signal::QUIT);
                 (if is_failure { Err(ended_by(signal)) } else { Ok(()) }, Some(signal))
             }
         };
@@ -136,6 +142,14 @@ fn more_lasting<'a>(left: &'a RenderError, right: &'a RenderError) -> &'a Render
     if matches!(left, RenderError::Missing(_)) { right } else { left }
 }
 
+fn refuse_shared_files(files: &[Option<PathBuf>]) -> CommandResult {
+    let mut seen = HashSet::new();
+    match files.iter().flatten().find(|file| !seen.insert(resolve(file))) {
+        Some(file) => Err(Failure::usage(format!("{} has more than one template", file.display()))),
+        None => Ok(()),
+    }
+}
+
 /// Returns a template, and its file unless the text is printed. Splits at the first colon, unless the whole is the path of a
 /// template.
 fn read_target(
@@ -156,7 +170,11 @@ fn read_target(
         io::stdin().read_to_end(&mut bytes)?;
         text::decode(&bytes)
     } else {
-        text::read(&path(source)?)
+        let template = path(source)?;
+        if file.as_deref().is_some_and(|file| resolve(file) == resolve(&template)) {
+            return Err(Failure::usage(format!("the template {source} cannot be its own output")));
+        }
+        text::read(&template)
     };
     let text =
         text.map_err(|error| Failure::new(format!("cannot read the template {source}: {error}")))?;

@@ -1,6 +1,8 @@
 //! `kvs env` and `kvs render`: configuration for programs that are no clients.
 
 #[cfg(target_os = "linux")]
+mod files;
+#[cfg(target_os = "linux")]
 mod reloads;
 mod running;
 mod scopes;

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kvs_system::draft::{Draft, Survives};
 use rustix::fs::{Access, access};
 
 use super::output::{Change, cannot_write, resolve};
+use super::temporary::{self, Temporary};
 use crate::{CommandResult, Failure};
 
 /// Content that is ready to replace its file. Dropping it leaves nothing behind.
@@ -16,9 +16,7 @@ pub(super) struct Candidate<'a> {
     pub(super) file: &'a Path,
     change: Change<'a>,
     is_in_place: bool,
-    draft: Option<Draft>,
-    /// Where a check finds the content.
-    pub(super) path: Option<PathBuf>,
+    draft: Option<Temporary>,
 }
 
 impl<'a> Candidate<'a> {
@@ -31,35 +29,48 @@ impl<'a> Candidate<'a> {
     ) -> Result<Option<Self>, Failure> {
         let Some(change) = Change::of(file, text, mode)? else { return Ok(None) };
         let is_in_place = is_written_in_place(&change.target);
-        let path = is_checked.then(|| path_for_check(file, &change.target, is_in_place));
-        let draft = match (&path, is_in_place) {
-            (None, true) => None,
-            (None, false) => Some(change.draft()),
-            (Some(path), false) => Some(change.draft_at(path)),
-            (Some(path), true) => Some(change.copy_at(path).map_err(|error| {
+        // Programs choose a format by the extension. Without a check, a pattern such as `*.conf` should not match.
+        let extension = file.extension().filter(|_| is_checked).unwrap_or_default();
+        let copy = || {
+            change.copy_beside(&place_for_copy(&change.target), extension).map_err(|error| {
                 let advice = "--check needs a writable folder, such as one in TMPDIR";
                 io::Error::new(error.kind(), format!("{error}; {advice}"))
-            })),
+            })
         };
+        let draft = if is_in_place { is_checked.then(copy) } else { Some(change.draft(extension)) };
         let draft = draft.transpose().map_err(|error| cannot_write(file, &error))?;
-        Ok(Some(Self { file, change, is_in_place, draft, path }))
+        Ok(Some(Self { file, change, is_in_place, draft }))
+    }
+
+    /// Where a check finds the content.
+    pub(super) fn path(&self) -> Option<PathBuf> {
+        self.draft.as_ref().map(|draft| draft.path.clone())
     }
 
     /// Puts the content into effect. With `needs_reload`, the marker is written first.
     pub(super) fn publish(self, needs_reload: bool) -> CommandResult {
-        let Self { file, change, is_in_place, draft, .. } = self;
+        let Self { file, change, is_in_place, draft } = self;
         let write = || {
             let Some(draft) = draft.filter(|_| !is_in_place) else { return change.overwrite() };
             if needs_reload {
                 create_marker(&change.target)?;
             }
-            match draft.publish(&change.target, Survives::OldOrNew) {
+            match draft.publish(&change.target) {
                 // Linux before 5.8 reveals a bind mount only in this way.
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => change.overwrite(),
                 result => result,
             }
         };
         write().map_err(|error| cannot_write(file, &error))
+    }
+}
+
+/// Removes the candidates for a file that a killed run has left.
+pub(super) fn remove_stale(file: &Path) {
+    let target = resolve(file);
+    temporary::remove_stale(&target);
+    if is_written_in_place(&target) {
+        temporary::remove_stale(&place_for_copy(&target));
     }
 }
 
@@ -83,8 +94,7 @@ pub(super) fn remove_marker(file: &Path) -> Result<(), String> {
 
 /// It is beside its file, which outlasts a container. Its name has a fixed length and matches no pattern such as `*.conf`.
 fn marker(target: &Path) -> PathBuf {
-    let name = blake3::hash(target.file_name().unwrap_or_default().as_encoded_bytes());
-    target.with_file_name(format!(".kvs-pending-{}", &name.to_hex()[..16]))
+    target.with_file_name(format!(".kvs-pending-{}", temporary::name_hash(target)))
 }
 
 fn create_marker(target: &Path) -> io::Result<()> {
@@ -94,14 +104,13 @@ fn create_marker(target: &Path) -> io::Result<()> {
     }
 }
 
-/// Has the extension of the file, and its folder if possible: programs choose a format by one, and resolve includes by the other.
-fn path_for_check(file: &Path, target: &Path, is_in_place: bool) -> PathBuf {
-    let name = PathBuf::from(format!(".kvs-{:016x}", rand::random::<u64>()));
-    let name = name.with_added_extension(file.extension().unwrap_or_default());
-    if is_in_place && !has_writable_folder(target) {
-        return resolve(&std::env::temp_dir()).join(name);
+/// The copy of a file that is written in place is beside this path. Programs resolve includes by the folder, so it is that of
+/// the file if possible.
+fn place_for_copy(target: &Path) -> PathBuf {
+    if has_writable_folder(target) {
+        return target.to_owned();
     }
-    target.with_file_name(name)
+    resolve(&std::env::temp_dir()).join(target.file_name().unwrap_or_default())
 }
 
 /// Whether a file cannot be replaced by another one.

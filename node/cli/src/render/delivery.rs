@@ -88,6 +88,7 @@ impl<'a> Delivery<'a> {
             return Err(Failure::usage("--check needs a file for each template: TEMPLATE:FILE"));
         }
         let script = |option, text: Option<&str>| text.map(|text| Script::new(option, text));
+        files.iter().flatten().for_each(|file| candidate::remove_stale(file));
         let is_pending = files.iter().flatten().any(|file| candidate::may_need_reload(file));
         Ok(Self {
             options,
@@ -225,14 +226,14 @@ impl<'a> Delivery<'a> {
     ) -> CommandResult {
         let mut paths = Paths::new();
         for (index, (file, candidate)) in self.files.iter().flatten().zip(candidates).enumerate() {
-            let path = candidate.as_ref().and_then(|candidate| candidate.path.clone());
+            let path = candidate.as_ref().and_then(Candidate::path);
             paths.insert(
                 format!("{CANDIDATE}_{}", index + 1),
                 path.unwrap_or_else(|| resolve(file)),
             );
         }
-        for Candidate { file, path, .. } in candidates.iter().flatten() {
-            paths.insert(CANDIDATE.to_owned(), path.clone().unwrap_or_default());
+        for candidate @ Candidate { file, .. } in candidates.iter().flatten() {
+            paths.insert(CANDIDATE.to_owned(), candidate.path().unwrap_or_default());
             paths.insert(FILE.to_owned(), std::path::absolute(file)?);
             let mut command = check.command(&paths);
             // Standard output is reserved for the lines of --json.

@@ -1,12 +1,14 @@
 //! Files that are replaced as a whole.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use kvs_system::draft::{Draft, PRIVATE, SHARED, Survives};
+use kvs_system::draft::{PRIVATE, SHARED};
 
+use super::temporary::{self, Temporary};
 use crate::Failure;
 
 /// The bits of a mode without those for the type of a file.
@@ -14,12 +16,12 @@ const MODE_BITS: u32 = 0o7777;
 
 /// Writes a file unless it has this text already. Returns whether it was written.
 ///
-/// Readers see either the old file or the new one. An existing file keeps its owner, and its mode unless there is a new one. A
-/// link stays, and its target is replaced.
+/// Readers see either the old file or the new one. An existing file keeps its owner, its ACL, and its mode unless there is a
+/// new one. A link stays, and its target is replaced.
 pub fn replace(path: &Path, text: &str, mode: Option<u32>) -> Result<bool, Failure> {
     let Some(change) = Change::of(path, text, mode)? else { return Ok(false) };
-    let written =
-        change.draft().and_then(|draft| draft.publish(&change.target, Survives::OldOrNew));
+    temporary::remove_stale(&change.target);
+    let written = change.draft(OsStr::new("")).and_then(|draft| draft.publish(&change.target));
     written.map(|()| true).map_err(|error| cannot_write(path, &error))
 }
 
@@ -55,20 +57,26 @@ impl<'a> Change<'a> {
     }
 
     /// Writes the new file beside the old one.
-    pub(super) fn draft(&self) -> io::Result<Draft> {
-        self.fill(Draft::beside(&self.target, self.initial_mode())?)
-    }
-
-    /// Writes the new file under this name.
-    pub(super) fn draft_at(&self, path: &Path) -> io::Result<Draft> {
-        self.fill(Draft::at(path, self.initial_mode())?)
-    }
-
-    /// Writes only the text under this name, for no other user.
-    pub(super) fn copy_at(&self, path: &Path) -> io::Result<Draft> {
-        let draft = Draft::at(path, PRIVATE)?;
-        draft.file().write_all(self.text.as_bytes())?;
+    pub(super) fn draft(&self, extension: &OsStr) -> io::Result<Temporary> {
+        let initial_mode = if self.mode.is_some() { PRIVATE } else { SHARED };
+        let (draft, mut file) = Temporary::beside(&self.target, extension, initial_mode)?;
+        if let Some(old) = &self.old {
+            keep_owner(&file, old)?;
+            #[cfg(target_os = "linux")]
+            keep_acl(&file, &self.target)?;
+        }
+        if let Some(mode) = self.mode {
+            file.set_permissions(Permissions::from_mode(mode))?;
+        }
+        file.write_all(self.text.as_bytes())?;
         Ok(draft)
+    }
+
+    /// Writes only the text beside this path, for no other user.
+    pub(super) fn copy_beside(&self, path: &Path, extension: &OsStr) -> io::Result<Temporary> {
+        let (copy, mut file) = Temporary::beside(path, extension, PRIVATE)?;
+        file.write_all(self.text.as_bytes())?;
+        Ok(copy)
     }
 
     /// Writes into the existing file, for one that cannot be replaced. It is not truncated first, so that the old text still
@@ -88,28 +96,25 @@ impl<'a> Change<'a> {
         // The first error is the one to report.
         write(self.text.as_bytes()).inspect_err(|_| drop(write(&old)))
     }
-
-    const fn initial_mode(&self) -> u32 {
-        if self.mode.is_some() { PRIVATE } else { SHARED }
-    }
-
-    fn fill(&self, draft: Draft) -> io::Result<Draft> {
-        let mut file = draft.file();
-        if let Some(old) = &self.old {
-            keep_owner(file, old)?;
-        }
-        if let Some(mode) = self.mode {
-            file.set_permissions(Permissions::from_mode(mode))?;
-        }
-        file.write_all(self.text.as_bytes())?;
-        Ok(draft)
-    }
 }
 
-/// The absolute path of a file, without links if it exists.
+/// The absolute path of a file, without links if its folder exists.
 pub(super) fn resolve(path: &Path) -> PathBuf {
-    let resolved = fs::canonicalize(path).or_else(|_missing| std::path::absolute(path));
-    resolved.unwrap_or_else(|_invalid| path.to_owned())
+    let mut path = std::path::absolute(path).unwrap_or_else(|_invalid| path.to_owned());
+    // A loop of links has another error, and so has a link that the system refuses to follow.
+    while fs::metadata(&path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        && let Ok(target) = fs::read_link(&path)
+    {
+        path.pop();
+        path.push(target);
+    }
+    let in_real_folder = || {
+        // A path that ends with a slash must not become that of a file.
+        let whole = path.as_os_str().as_encoded_bytes();
+        let name = path.file_name().filter(|name| whole.ends_with(name.as_encoded_bytes()))?;
+        Some(fs::canonicalize(path.parent()?).ok()?.join(name))
+    };
+    fs::canonicalize(&path).ok().or_else(in_real_folder).unwrap_or(path)
 }
 
 pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Failure {
@@ -127,6 +132,27 @@ fn keep_owner(file: &File, old: &Metadata) -> io::Result<()> {
             format!("cannot keep its owner {}:{}: {error}", old.uid(), old.gid()),
         )
     })
+}
+
+/// With an ACL, the group bits of a mode are its mask, which would otherwise become the permissions of the group. If the old
+/// file has no ACL, the new one must not keep the default ACL of its folder.
+#[cfg(target_os = "linux")]
+fn keep_acl(file: &File, old: &Path) -> io::Result<()> {
+    use rustix::fs::{XattrFlags, fgetxattr, fremovexattr, fsetxattr, getxattr};
+    use rustix::io::Errno;
+
+    const ACL: &str = "system.posix_acl_access";
+    /// The limit of Linux for the value of an extended attribute.
+    const MAX_SIZE: usize = 64 << 10;
+
+    let mut acl = vec![0; MAX_SIZE];
+    let kept = match getxattr(old, ACL, &mut acl[..]) {
+        Ok(size) => fsetxattr(file, ACL, &acl[..size], XattrFlags::empty()),
+        Err(Errno::NODATA) if fgetxattr(file, ACL, &mut acl[..]).is_ok() => fremovexattr(file, ACL),
+        Err(Errno::NODATA | Errno::NOTSUP | Errno::NOSYS) => Ok(()),
+        Err(error) => Err(error),
+    };
+    kept.map_err(|error| io::Error::new(error.kind(), format!("cannot keep its ACL: {error}")))
 }
 
 #[cfg(test)]

@@ -70,9 +70,9 @@ impl Runner {
     pub(super) async fn stop(&mut self, signal: Option<Signal>) -> bool {
         let Some(mut tree) = self.running.take() else { return false };
         // A terminal has sent its signals to the command too.
-        if let Some(signal) =
-            signal.filter(|signal| *signal != Signal::TERM && io::stdin().is_terminal())
-        {
+        if let Some(signal) = signal.filter(|signal| {
+            matches!(*signal, Signal::INT | Signal::QUIT) && io::stdin().is_terminal()
+        }) {
             tree.terminate_after(signal, KILL_TIMEOUT);
         } else if !tree.is_ending() {
             if let Ok(code) = timeout(STOP_WAIT, tree.wait(&mut self.children)).await {

@@ -10,10 +10,10 @@ use crate::support::{OneNode, one_line, stderr, wait};
 
 /// A reload that records the file, and fails while the file `broken` exists.
 const RELOAD: &str = "[ ! -e broken ] && cat etc/a.conf >> events";
-const TARGET: &str = "a.j2:etc/a.conf";
+pub(super) const TARGET: &str = "a.j2:etc/a.conf";
 
 /// The key `a` is 1, and its file has 0.
-fn node() -> OneNode {
+pub(super) fn node() -> OneNode {
     let node = OneNode::new();
     node.run(["put", "a", "1"]);
     node.machine.file("a.j2", "{{ get('a') }}\n");
@@ -22,7 +22,7 @@ fn node() -> OneNode {
     node
 }
 
-fn render(node: &OneNode, options: &[&str]) -> Running {
+pub(super) fn render(node: &OneNode, options: &[&str]) -> Running {
     Running::new(&node.machine, &node.url, &[&["render", TARGET], options].concat())
 }
 
