@@ -66,7 +66,7 @@ impl Render {
         let home = environment.home.as_deref();
         let targets = self.files.iter().map(|argument| read_target(argument, home));
         let (templates, files): (Vec<_>, Vec<_>) = targets.collect::<Result<_, _>>()?;
-        refuse_shared_files(&files)?;
+        report_shared_files(&files);
         let mut delivery =
             Delivery::new(&self.delivery, files, self.follow.once, self.remote.json)?;
         // The keys are followed while a command runs.
@@ -142,11 +142,14 @@ fn more_lasting<'a>(left: &'a RenderError, right: &'a RenderError) -> &'a Render
     if matches!(left, RenderError::Missing(_)) { right } else { left }
 }
 
-fn refuse_shared_files(files: &[Option<PathBuf>]) -> CommandResult {
+/// This is most likely a mistake, but earlier releases accept it.
+fn report_shared_files(files: &[Option<PathBuf>]) {
     let mut seen = HashSet::new();
-    match files.iter().flatten().find(|file| !seen.insert(resolve(file))) {
-        Some(file) => Err(Failure::usage(format!("{} has more than one template", file.display()))),
-        None => Ok(()),
+    for file in files.iter().flatten().filter(|file| !seen.insert(resolve(file))) {
+        let file = file.display();
+        crate::output::notice(format_args!(
+            "{file} has more than one template; the last one counts"
+        ));
     }
 }
 
@@ -170,11 +173,7 @@ fn read_target(
         io::stdin().read_to_end(&mut bytes)?;
         text::decode(&bytes)
     } else {
-        let template = path(source)?;
-        if file.as_deref().is_some_and(|file| resolve(file) == resolve(&template)) {
-            return Err(Failure::usage(format!("the template {source} cannot be its own output")));
-        }
-        text::read(&template)
+        text::read(&path(source)?)
     };
     let text =
         text.map_err(|error| Failure::new(format!("cannot read the template {source}: {error}")))?;

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::reloads::{TARGET, node, render};
 use super::running::{Running, events_until, words};
-use crate::support::one_line;
+use crate::support::{one_line, stderr};
 
 const ACL: &str = "system.posix_acl_access";
 
@@ -113,12 +113,12 @@ fn a_check_can_run_its_candidate() {
 }
 
 #[test]
-fn a_file_cannot_have_two_templates_or_be_its_own() {
+fn two_templates_for_a_file_are_reported_and_a_file_may_be_its_own() {
     let node = node();
     symlink("etc", node.machine.path("link")).unwrap();
     let twice = node.kvs(["render", "a.j2:etc/new", "a.j2:link/new", "--once"]).assert();
-    one_line(&twice.code(2), ["link/new", "more than one template"]);
-    let own = node.kvs(["render", "etc/a.conf:link/a.conf", "--once"]).assert();
-    one_line(&own.code(2), ["etc/a.conf", "its own output"]);
-    assert_eq!(node.machine.files("etc", ""), ["a.conf"]);
+    assert!(stderr(&twice.success()).contains("link/new has more than one template"));
+    let own = node.machine.file("etc/own", "{{ 1 + 1 }}");
+    node.kvs(["render", "etc/own:link/own", "--once"]).assert().success();
+    assert_eq!(std::fs::read_to_string(own).unwrap(), "2");
 }
