@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use self::program::{EndOptions, Program};
 use self::variables::{Naming, Variables};
 use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
-use crate::process::{Children, Signals, ended_by, is_ignored, replace_with};
+use crate::process::{Children, Signals, ended_by, replace_with};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, block_on, format, output, session};
 
@@ -94,7 +94,7 @@ impl Env {
     }
 
     async fn follow(&self, environment: &Environment) -> CommandResult {
-        let mut signals = self.signals()?;
+        let mut signals = Signals::new(&FORWARDED)?;
         let mut follower = Follower::new(&self.remote, environment, self.follow)?;
         let mut selection = Selection::default();
         self.prefixes.iter().for_each(|prefix| selection.add_below(prefix));
@@ -113,20 +113,6 @@ impl Env {
         }
         follower.finish_start();
         self.supervise(follower, variables, signals).await
-    }
-
-    /// An ignored SIGHUP stays ignored. The program inherits that, unless it is to get SIGHUP for changes: a shell cannot trap
-    /// a signal that was ignored at its start.
-    fn signals(&self) -> io::Result<Signals> {
-        let mut forwarded = FORWARDED.to_vec();
-        if is_ignored(Signal::HUP) == Some(true) {
-            forwarded.retain(|signal| *signal != Signal::HUP);
-            if self.signal == Some(Signal::HUP) {
-                // The handler outlasts its listener, and programs do not inherit it.
-                drop(Signals::new(&[Signal::HUP])?);
-            }
-        }
-        Signals::new(&forwarded)
     }
 
     /// Waits until there is a variable.

@@ -110,27 +110,17 @@ fn the_server_of_a_program_that_is_killed_gets_its_own_time_to_shut_down() {
 }
 
 #[test]
-fn an_alarm_is_forwarded_and_an_ignored_hangup_stays_ignored() {
+fn an_alarm_and_a_hangup_are_forwarded_also_under_nohup() {
     let node = node();
     node.machine.file("server.sh", &format!("trap 'say alarm' ALRM; {SERVER}"));
-    let nohup = |options: &[&str]| {
-        node.run(["put", "app/value", "1"]);
-        node.machine.file("events", "");
-        let arguments = [&["env", "app"], options, &["--", "sh", "server.sh"]].concat();
-        let run = Running::through(&["nohup"], Stdio::null(), &node.machine, &node.url, &arguments);
-        events_until(&node.machine, "up1");
-        run.signal(Signal::HUP);
-        run.signal(Signal::ALARM);
-        assert_eq!(events_until(&node.machine, "alarm1"), "up1 alarm1");
-        run
-    };
-    let run = nohup(&[]);
-    kill_process(Running::children_of(run.pid())[0], Signal::HUP).unwrap();
-    run.signal(Signal::TERM);
-    assert_eq!(events_until(&node.machine, "saved1"), "up1 alarm1 term1 saved1");
-    // A shell cannot trap a signal that was ignored at its start.
-    let _run = nohup(&["--signal", "HUP"]);
-    node.run(["put", "app/value", "2"]);
+    node.run(["put", "app/value", "1"]);
+    node.machine.file("events", "");
+    let arguments = ["env", "app", "--", "sh", "server.sh"];
+    let run = Running::through(&["nohup"], Stdio::null(), &node.machine, &node.url, &arguments);
+    events_until(&node.machine, "up1");
+    run.signal(Signal::ALARM);
+    events_until(&node.machine, "alarm1");
+    run.signal(Signal::HUP);
     assert_eq!(events_until(&node.machine, "hup1"), "up1 alarm1 hup1");
 }
 
