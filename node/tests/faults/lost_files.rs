@@ -98,7 +98,9 @@ async fn check_whole(home: &Home) {
 
 /// Moves the files at the end of a message out of the data directory.
 fn follow_advice(home: &Home, message: &str) {
-    for path in message.split_once("elsewhere: ").unwrap().1.trim().split(", ").map(Path::new) {
+    // A line of the log may follow, since the two outputs are read separately.
+    let paths = message.split_once("elsewhere: ").unwrap().1.lines().next().unwrap();
+    for path in paths.trim().split(", ").map(Path::new) {
         fs::rename(path, home.folder().join(path.file_name().unwrap())).unwrap();
     }
 }
