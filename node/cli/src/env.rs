@@ -4,7 +4,6 @@ mod program;
 mod variables;
 
 use std::ffi::OsString;
-use std::io;
 use std::pin::pin;
 
 use clap::Args;
