@@ -10,6 +10,7 @@ mod batch;
 mod change;
 mod cluster;
 mod conflict;
+mod deployment;
 mod error_code;
 mod list;
 mod metadata;
@@ -39,13 +40,18 @@ pub use self::{
     },
     audit::{AuditEntry, AuditHead, AuditPage, AuditPeer},
     backup::{Backup, BackupFailure, BackupProgress, BackupStarted, BackupStatus, Backups},
-    batch::{BatchItem, BatchOutcome, BatchRequest, BatchResponse, BatchResult, ParsedFile},
+    batch::{BatchItem, BatchOutcome, BatchResponse, BatchResult, ParsedFile},
     change::{FullChange, PolledChanges},
     cluster::{
         BUILD_PROFILE_HEADER, CUT_OFF_HEADER, Convergence, Drained, ForgetRequest, KeptStore,
         Member, Members, MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, Repair,
     },
     conflict::{Conflict, ConflictVersion},
+    deployment::{
+        ChangeAction, Delivery, Deployment, DeploymentChange, DeploymentDetails, DeploymentPatch,
+        DeploymentPreview, DeploymentRequest, DeploymentState, EdgeDelivery, MAX_ATOMIC_BYTES,
+        MAX_ATOMIC_KEYS, NodeDelivery, RefusedChange,
+    },
     error_code::ErrorCode,
     list::{
         Change, ChangeOp, HEARTBEAT_HEADER, ItemMetadata, ListItem, More, NestedTree, Page, Reset,
@@ -59,7 +65,7 @@ pub use self::{
         RecentVersion, Retention, RetentionRequest, RollbackAction, RollbackItem, RollbackPage,
     },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
-    released::{ClusterStatus, Duties, DutyOrder, DutyRequest, Health, PeerStatus},
+    released::{BatchRequest, ClusterStatus, Duties, DutyOrder, DutyRequest, Health, PeerStatus},
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
     value::{JSON_CONTENT_TYPE, RestoreRequest, Stored, Value, ValueError, Written},
@@ -69,6 +75,7 @@ pub use self::{
 ///
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
+    pub use super::batch::BatchRequest;
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};

@@ -321,6 +321,21 @@ impl Client {
         self.send_batch(items, true).await
     }
 
+    /// Executes all of these puts and deletes, or none. Returns their results in the same order.
+    ///
+    /// # Errors
+    /// The error of the first operation that is refused, whose key it names. Status 422 if the node is older than release
+    /// 0.3.
+    pub async fn atomic_batch(
+        &self,
+        items: Vec<BatchItem>,
+    ) -> Result<Vec<BatchResult>, ClientError> {
+        let request = self.request(Method::POST, self.route("kv/_batch"));
+        let body = crate::full::BatchRequest { items, atomic: true };
+        let response: BatchResponse = self.call(with_json(request, &body)?).await?;
+        Ok(response.items)
+    }
+
     async fn send_batch(
         &self,
         items: Vec<BatchItem>,

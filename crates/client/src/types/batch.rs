@@ -11,13 +11,16 @@ use super::{
     value::{Stored, Value, ValueError, Written, some},
 };
 
-/// The body of a batch: up to 1,000 operations, each atomic on its own.
+/// The body of a batch: up to 1,000 operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BatchRequest {
     /// The operations, in their order.
     pub items: Vec<BatchItem>,
+    /// Whether all operations are executed or none. Otherwise each is atomic on its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub atomic: bool,
 }
 
 /// The response of `POST /api/import`: the requests that write what a file has.

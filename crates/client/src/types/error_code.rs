@@ -66,6 +66,7 @@ error_codes! {
     AccountUnknown = "account-unknown", 404, "No such account";
     ArchiveAbsent = "archive-absent", 404, "No such archive";
     BackupAbsent = "backup-absent", 404, "No such backup";
+    DeploymentAbsent = "deployment-absent", 404, "No such deployment";
     KeyAbsent = "key-absent", 404, "No such key";
     MemberUnknown = "member-unknown", 404, "No such member";
     NoRoute = "no-route", 404, "No such route";
@@ -80,6 +81,7 @@ error_codes! {
     BackupRunning = "backup-running", 409, "Backup being made";
     Contended = "contended", 409, "Contended key";
     CursorUnknown = "cursor-unknown", 409, "Unknown cursor";
+    DeploymentOvertaken = "deployment-overtaken", 409, "Deployed in between";
     Incomplete = "incomplete", 409, "Done only in part";
     MemberKept = "member-kept", 409, "Not forgotten";
     NotAMember = "not-a-member", 409, "Not a member";
@@ -88,6 +90,7 @@ error_codes! {
     NothingToRejoin = "nothing-to-rejoin", 409, "Nothing to join";
     OnlyMember = "only-member", 409, "Only member";
     PastUnknown = "past-unknown", 409, "Past not known";
+    PrefixManaged = "prefix-managed", 409, "Managed by other deployments";
     ReadOnlyConfigured = "read-only-configured", 409, "Read-only by configuration";
     SiteStays = "site-stays", 409, "Site cannot leave";
     StillInvited = "still-invited", 409, "Still an edge";

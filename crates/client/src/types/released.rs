@@ -8,9 +8,18 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::batch::BatchItem;
 use super::cluster::{Convergence, Repair, display_name};
 #[cfg(doc)]
 use super::full;
+
+/// The fields of [`full::BatchRequest`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BatchRequest {
+    pub items: Vec<BatchItem>,
+}
 
 /// The fields of [`full::Health`] that all releases have.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

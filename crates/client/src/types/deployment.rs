@@ -1,0 +1,220 @@
+//! Deployments: changes to a prefix that are written as a whole, recorded, and confirmed by nodes and edges.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{BatchItem, Problem, Stored};
+
+/// The most keys that an atomic batch or a deployment changes.
+pub const MAX_ATOMIC_KEYS: usize = 1_000;
+/// The most bytes of keys and values that an atomic batch or a deployment writes.
+pub const MAX_ATOMIC_BYTES: usize = 4 << 20;
+
+/// The body of `POST /kv/{prefix}/_deployments`. It has at most one of `items`, `undo` and `restore`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeploymentRequest {
+    /// A new id of up to 64 letters, digits and hyphens. A request that repeats it on the same node writes nothing, and
+    /// returns the deployment of the first request.
+    pub id: String,
+    /// The id of the current deployment of the prefix, if it has one. The request is refused if that is no longer so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
+    /// The reason for the change, in up to 1,000 bytes.
+    #[serde(default)]
+    pub message: String,
+    /// The Git commit of the content. For `undo` and `restore`, the default is that of the restored content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// An id that all stages of one rollout share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
+    /// Whether the deployment starts in the state `checking`.
+    #[serde(default)]
+    pub checking: bool,
+    /// Puts and deletes of keys at and below the prefix, as in an atomic batch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub items: Vec<BatchItem>,
+    /// Reverts the changes of the deployment with this id. Nothing is written if one of its keys has changed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo: Option<String>,
+    /// Makes the whole prefix equal to what it was right after the deployment with this id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
+}
+
+/// The record of a deployment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Deployment {
+    /// The id that its request gave it.
+    pub id: String,
+    /// The prefix that it has changed.
+    pub prefix: String,
+    /// The timestamp of its last write.
+    pub timestamp: u64,
+    /// The node that accepted it.
+    pub node: Uuid,
+    /// The user who made it; `null` without a token.
+    pub author: Option<Uuid>,
+    /// The name that this user had then.
+    pub author_name: Option<String>,
+    /// The reason for the change.
+    pub message: String,
+    /// The Git commit of the content.
+    pub commit: Option<String>,
+    /// An id that all stages of one rollout share.
+    pub rollout: Option<String>,
+    /// What has become of it.
+    pub state: DeploymentState,
+    /// Whether it is the current deployment of its prefix.
+    pub current: bool,
+    /// The deployment that was current before it.
+    pub previous: Option<String>,
+    /// The deployment whose changes it has reverted.
+    pub undoes: Option<String>,
+    /// The deployment whose content it has restored.
+    pub restores: Option<String>,
+    /// A hash of all keys and values that the prefix had afterwards. Keys count without the prefix.
+    pub hash: String,
+    /// The number of keys that it has created.
+    pub created: u64,
+    /// The number of keys whose value it has replaced.
+    pub changed: u64,
+    /// The number of keys that it has deleted.
+    pub deleted: u64,
+}
+
+/// What has become of a deployment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum DeploymentState {
+    /// It was written, and has passed its check if it had one.
+    Applied,
+    /// It was written, and its check has not ended.
+    Checking,
+    /// Its check has failed, and it was not undone.
+    Failed,
+    /// A later deployment has reverted its changes.
+    Undone,
+}
+
+/// The body of `PATCH /kv/{prefix}/_deployment`, which records the result of a check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeploymentPatch {
+    /// `applied` or `failed`.
+    pub state: DeploymentState,
+}
+
+/// A deployment with its changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentDetails {
+    /// The deployment.
+    pub deployment: Deployment,
+    /// Its changes to the keys that the caller may read.
+    pub changes: Vec<DeploymentChange>,
+}
+
+/// What a deployment would do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentPreview {
+    /// The changes. They have values only for `undo` and `restore`.
+    pub changes: Vec<DeploymentChange>,
+    /// The changes that permissions, schemas or conditions forbid. One of them refuses the whole deployment.
+    pub refusals: Vec<RefusedChange>,
+}
+
+/// What a deployment does to a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentChange {
+    /// The key.
+    pub key: String,
+    /// The kind of the change.
+    pub action: ChangeAction,
+    /// The version or tombstone that was written; `null` in a preview.
+    pub uuid: Option<Uuid>,
+    /// The value before the change. It is also `null` if this node no longer has it, or it does not fit into the response.
+    pub before: Option<Stored>,
+    /// The value after the change. It is also `null` for the same reasons.
+    pub after: Option<Stored>,
+}
+
+/// The kind of a [`DeploymentChange`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum ChangeAction {
+    /// The key had no value.
+    Create,
+    /// The key gets another value.
+    Change,
+    /// The key is deleted.
+    Delete,
+}
+
+/// A change that is not allowed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RefusedChange {
+    /// The key.
+    pub key: String,
+    /// The error that a single write would get.
+    pub problem: Problem,
+}
+
+/// Which nodes and edges have confirmed a deployment, as far as the answering node has heard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Delivery {
+    /// The deployment; `null` if the prefix has none.
+    pub deployment: Option<Deployment>,
+    /// The id of the current deployment of the prefix.
+    pub current: Option<String>,
+    /// With `verify`: whether the keys on this node differ from the hash of the current deployment.
+    pub drifted: Option<bool>,
+    /// All members of the cluster, or the lone node.
+    pub nodes: Vec<NodeDelivery>,
+    /// The edges that pull keys of the prefix.
+    pub edges: Vec<EdgeDelivery>,
+}
+
+/// What a node has confirmed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NodeDelivery {
+    /// The id of the node.
+    pub id: Uuid,
+    /// Its name.
+    pub name: String,
+    /// Its site, if the cluster has sites.
+    pub site: Option<String>,
+    /// Whether the answering node reaches it now, directly or over a link.
+    pub reachable: bool,
+    /// Whether it has confirmed the deployment, or one that follows it.
+    pub delivered: bool,
+    /// The last deployment of the prefix that it has confirmed.
+    pub confirmed: Option<String>,
+}
+
+/// What an edge has confirmed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct EdgeDelivery {
+    /// The name of the edge.
+    pub name: String,
+    /// The machine, if several share the invitation.
+    pub machine: Option<String>,
+    /// Whether it has confirmed the deployment, or one that follows it.
+    pub delivered: bool,
+    /// The last deployment of the prefix that it has confirmed.
+    pub confirmed: Option<String>,
+    /// Why it has not confirmed the deployment, if the hub knows that.
+    pub reason: Option<String>,
+}
