@@ -22,8 +22,8 @@ use crate::{CUT_OFF_HEADER, ClientError, JSON_CONTENT_TYPE, PROBLEM_CONTENT_TYPE
 
 mod accounts;
 pub(crate) mod changes;
-pub(crate) mod deployments;
-mod endpoint;
+mod deployments;
+pub(crate) mod endpoint;
 pub(crate) mod follow;
 pub(crate) mod lists;
 pub(crate) mod live;
