@@ -37,7 +37,7 @@ use crate::storage::digest::Digest;
 use crate::storage::local::{self, Identity, LogEpochs};
 use crate::storage::records::MetaKeys;
 use crate::storage::store::{Flush, Store};
-use crate::storage::writer::{RecentWrites, SubmitError, Write, WriteResult, Writer};
+use crate::storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
 
 pub use self::attempts::{Attempts, Contended};
 pub use self::disk_monitor::DiskState;
@@ -226,6 +226,15 @@ impl Database {
         writes: Vec<Write>,
     ) -> Result<Vec<WriteResult>, SubmitError> {
         self.attempts().write(author, writes).await
+    }
+
+    /// As [`Self::write_for`], but applies all of the writes or none.
+    pub async fn write_atomic(
+        &self,
+        author: Subject,
+        writes: Vec<Write>,
+    ) -> Result<AtomicResult, SubmitError> {
+        self.attempts().write_atomic(author, writes).await
     }
 
     /// Begins a write that is repeated if its records change after they were read.

@@ -11,7 +11,7 @@ use kvs_core::RecordId;
 use kvs_core::audit::Subject;
 use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
 
-use crate::storage::writer::{SubmitError, Write, WriteResult, Writer};
+use crate::storage::writer::{AtomicResult, SubmitError, Write, WriteResult, Writer};
 
 /// Replication never waits for a lock, so a request can lose against other nodes for any length of time.
 const MAX_ATTEMPTS: usize = 100;
@@ -40,13 +40,27 @@ impl<'a> Attempts<'a> {
         author: Subject,
         writes: Vec<Write>,
     ) -> Result<Vec<WriteResult>, SubmitError> {
+        self.wait_for_turn(&writes).await;
+        self.writer.submit_for(author, writes).await
+    }
+
+    /// Applies all of the writes or none, see [`Writer::submit_atomic`].
+    pub async fn write_atomic(
+        &self,
+        author: Subject,
+        writes: Vec<Write>,
+    ) -> Result<AtomicResult, SubmitError> {
+        self.wait_for_turn(&writes).await;
+        self.writer.submit_atomic(author, writes).await
+    }
+
+    async fn wait_for_turn(&self, writes: &[Write]) {
         // A request that holds locks waits for no others, which could be a deadlock.
         if self.held.is_empty() {
-            for mutex in self.locks.of(&writes) {
+            for mutex in self.locks.of(writes) {
                 drop(mutex.lock().await);
             }
         }
-        self.writer.submit_for(author, writes).await
     }
 
     /// Prepares another attempt, which must read the records again. The first call locks them.

@@ -114,7 +114,7 @@ impl From<BackupStorageError> for Problem {
     }
 }
 
-const fn operation_code(error: &Error) -> ErrorCode {
+fn operation_code(error: &Error) -> ErrorCode {
     use ErrorCode as C;
     match error {
         Error::Key(KeyError::System) => C::SystemKey,
@@ -124,7 +124,8 @@ const fn operation_code(error: &Error) -> ErrorCode {
         Error::ContentType(_) => C::ContentTypeMalformed,
         Error::Content(_) => C::ContentWrong,
         Error::Patch(_) => C::PatchImpossible,
-        Error::TooLarge { .. } => C::TooLarge,
+        Error::TooLarge { .. } | Error::TooManyKeys { .. } => C::TooLarge,
+        Error::Item { error, .. } => operation_code(error),
         Error::Absent(_) => C::KeyAbsent,
         Error::NoRevision(_) => C::RevisionAbsent,
         Error::PastUnknown(_) => C::PastUnknown,
@@ -298,7 +299,8 @@ impl Problem {
             headers.insert(RETRY_AFTER, too_many.retry_after().into());
             rate_limit::set_headers(too_many.status(), headers);
         }
-        if let Self::Operation(Error::Denied(denial)) = self
+        if let Self::Operation(error) = self
+            && let Error::Denied(denial) = error.cause()
             && self.status() == StatusCode::UNAUTHORIZED
         {
             headers.insert(WWW_AUTHENTICATE, challenge(denial));

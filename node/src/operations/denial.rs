@@ -135,6 +135,10 @@ pub(crate) fn record(node: &Node, denied: DeniedRequest<'_>, error: &Error) -> b
     match error {
         Error::Denied(denial) => record_denial(node, denied, denial),
         Error::Key(KeyError::System) => record_event(node, denied),
+        Error::Item { key, error, .. } => {
+            let key = Key::client(key).ok();
+            return record(node, DeniedRequest { key: key.as_ref(), ..denied }, error);
+        }
         Error::NotLocal => node.database().audit().login_failed(denied.client.ip()),
         _ => return false,
     }

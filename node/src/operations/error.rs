@@ -36,6 +36,11 @@ pub enum Error {
     Patch(#[from] PatchError),
     #[error("the {what} has more than {limit} bytes, the most that is allowed")]
     TooLarge { what: &'static str, limit: usize },
+    #[error("{count} keys would change, and at most {limit} can be written together")]
+    TooManyKeys { count: usize, limit: usize },
+    /// The item at this index is refused, and with it all others of its request.
+    #[error("item {index} ({key}): {error}")]
+    Item { index: usize, key: String, error: Box<Self> },
     #[error("{0}")]
     Absent(Absence),
     #[error("this key has no revision {0}, or not any more")]
@@ -163,6 +168,20 @@ pub enum Error {
 }
 
 impl Error {
+    /// Names the item that has caused the error. The state of the node concerns no item.
+    #[must_use]
+    pub fn of_item(self, index: usize, key: &str) -> Self {
+        if self.is_of_node() {
+            return self;
+        }
+        Self::Item { index, key: key.to_owned(), error: Box::new(self) }
+    }
+
+    /// The error without the item that has caused it.
+    pub fn cause(&self) -> &Self {
+        if let Self::Item { error, .. } = self { error } else { self }
+    }
+
     /// Whether the cause is the state of this node, so that the same request can succeed later or on another node.
     pub const fn is_of_node(&self) -> bool {
         matches!(

@@ -4,8 +4,9 @@
 //! A caller describes what it wants as an [`Intent`]. [`prepare`] checks permissions and schemas, and returns a
 //! [`Checked`] write, which nothing else can construct; a dry run ends there. [`submit`] hands such writes to the writer.
 //! [`commit`] and [`commit_all`] do both, and repeat that if a key has changed in between. [`repeat`] does the same for
-//! writes that depend on more than an intent, such as metadata.
+//! writes that depend on more than an intent, such as metadata. [`Atomic`] commits all of its intents or none.
 
+mod atomic;
 mod commit;
 mod patch;
 mod prepare;
@@ -13,6 +14,7 @@ mod prepare;
 use bytes::Bytes;
 use kvs_core::{Body, Condition, Expiry, Key, Right, UserId, VersionId, consul};
 
+pub(crate) use self::atomic::Atomic;
 pub(crate) use self::commit::{commit, commit_all, submit, submit_after};
 pub(super) use self::commit::{is_written, repeat};
 pub(crate) use self::prepare::{Checked, prepare};

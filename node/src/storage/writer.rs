@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use apply::{
-    AcceptedVersion, Applied, Applier, Outcome, Pruning, Purged, Receipt, RevisionLimits,
+    Aborted, AcceptedVersion, Applied, Applier, MAX_REPLACED_BYTES, Outcome, Pruning, Purged, Receipt, RevisionLimits,
     ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
 };
 pub use recent::{LogPart, RecentWrites};
@@ -52,6 +52,9 @@ pub enum SubmitError {
     #[error(transparent)]
     Store(#[from] StoreError),
 }
+
+/// The results of all atomic writes, or why none was applied.
+pub type AtomicResult = Result<Vec<WriteResult>, Aborted>;
 
 #[derive(Debug, Default)]
 pub struct WriterMetrics {
@@ -166,7 +169,17 @@ impl Writer {
         author: Subject,
         writes: Vec<Write>,
     ) -> Result<Vec<WriteResult>, SubmitError> {
-        let response = self.enqueue_from_client(author, writes)?;
+        let response = self.enqueue_from_client(author, writes, Request::Write)?;
+        Ok(response.await.map_err(|_stopped| SubmitError::Stopping)??)
+    }
+
+    /// As [`Self::submit_for`], but applies all of the writes or none, see [`Applier::apply_atomic`].
+    pub async fn submit_atomic(
+        &self,
+        author: Subject,
+        writes: Vec<Write>,
+    ) -> Result<AtomicResult, SubmitError> {
+        let response = self.enqueue_from_client(author, writes, Request::WriteAtomic)?;
         Ok(response.await.map_err(|_stopped| SubmitError::Stopping)??)
     }
 
@@ -204,7 +217,7 @@ impl Writer {
             Submission { local_rows, ..Submission::new(Subject::Node, versions, flush) };
         // There is no limit, so that clients that fill the queue do not block replication. It has one thread, which
         // sends one message at a time.
-        let response = self.enqueue(submission, usize::MAX)?;
+        let response = self.enqueue(submission, usize::MAX, Request::Write)?;
         Ok(response.blocking_recv().map_err(|_stopped| SubmitError::Stopping)??)
     }
 
@@ -260,7 +273,7 @@ impl Writer {
         flush: Flush,
     ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
         let submission = Submission { events, ..Submission::new(Subject::Node, Vec::new(), flush) };
-        self.enqueue(submission, self.queue_bytes)
+        self.enqueue(submission, self.queue_bytes, Request::Write)
     }
 
     /// Writes rows that do not belong to versions. Blocks.
@@ -268,23 +281,25 @@ impl Writer {
         Ok(self.call(|reply| Request::WriteBatch { batch, flush, reply })??)
     }
 
-    fn enqueue_from_client(
+    fn enqueue_from_client<T>(
         &self,
         author: Subject,
         writes: Vec<Write>,
-    ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
+        request: impl FnOnce(Submission, oneshot::Sender<T>) -> Request,
+    ) -> Result<oneshot::Receiver<T>, SubmitError> {
         let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
         if *closed {
             return Err(SubmitError::Leaving);
         }
-        self.enqueue(Submission::new(author, writes, self.flush), self.queue_bytes)
+        self.enqueue(Submission::new(author, writes, self.flush), self.queue_bytes, request)
     }
 
-    fn enqueue(
+    fn enqueue<T>(
         &self,
         submission: Submission,
         limit: usize,
-    ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
+        request: impl FnOnce(Submission, oneshot::Sender<T>) -> Request,
+    ) -> Result<oneshot::Receiver<T>, SubmitError> {
         let bytes = submission.bytes();
         let waiting = self.metrics.waiting_bytes.fetch_add(bytes, Ordering::AcqRel);
         // An empty queue takes any submission, or a large one could never be written.
@@ -293,7 +308,7 @@ impl Writer {
             return Err(SubmitError::QueueFull);
         }
         let (reply, response) = oneshot::channel();
-        let queued = self.pacer.submit(bytes, || self.send(Request::Write(submission, reply)));
+        let queued = self.pacer.submit(bytes, || self.send(request(submission, reply)));
         queued.inspect_err(|_stopping| {
             self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
         })?;

@@ -146,7 +146,7 @@ async fn send(
 }
 
 /// Whether the record has changed since the write was prepared.
-const fn is_outdated(result: WriteResult, is_condition_derived: bool) -> bool {
+pub(super) const fn is_outdated(result: WriteResult, is_condition_derived: bool) -> bool {
     match result {
         Err(WriteError::Rejected(Rejection::Changed)) => true,
         Err(WriteError::Rejected(Rejection::Condition { .. })) => is_condition_derived,
@@ -155,7 +155,7 @@ const fn is_outdated(result: WriteResult, is_condition_derived: bool) -> bool {
 }
 
 /// A rejection tells the client about the current version as a read does, so that version joins its session.
-async fn outcome(context: &Context, intent: &Intent, result: WriteResult) -> Outcome {
+pub(super) async fn outcome(context: &Context, intent: &Intent, result: WriteResult) -> Outcome {
     if matches!(result, Err(WriteError::Rejected(_)))
         && let Some(version) = context.database().newest(&context.caller, &intent.key).await?
     {

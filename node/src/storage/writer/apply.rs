@@ -1,6 +1,7 @@
 //! Applies a group of writes to the store. Everything that changes versions goes through here: the writer thread, tests
 //! and simulations. Time is an argument, and there are no threads.
 
+mod atomic;
 mod conflicts;
 mod outcome;
 mod parts;
@@ -30,6 +31,7 @@ use kvs_core::{
     Rejection, Timestamp, UnixMillis, Version, decide, format,
 };
 
+pub use atomic::{Aborted, MAX_REPLACED_BYTES};
 pub use outcome::{
     AcceptedVersion, Applied, Outcome, Receipt, RevisionLimits, Write, WriteError, WriteResult,
 };
@@ -235,14 +237,7 @@ impl Applier {
         }
         while let Some((write, author)) = writes.next_if(|(write, _)| group.takes(write)) {
             group.author = author;
-            group.is_rollback = write.command.is_rollback();
-            let result = match self.write(&mut group, write) {
-                Err(error) if error.is_damage() => {
-                    tracing::error!(%error, "a write failed, because the version that it replaces is damaged");
-                    Err(WriteError::Damaged)
-                }
-                result => result?,
-            };
+            let result = self.stage(&mut group, write)?;
             group.outcome.results.push(result);
         }
         if writes.peek().is_none() {
@@ -259,6 +254,18 @@ impl Applier {
         // timestamp again, and cursors that include the first record would skip the second.
         let flush = if self.record_conflicts(&mut group)? { Flush::Synced } else { flush };
         self.commit(store, group, flush)
+    }
+
+    /// Adds a write to the group. Damage to its record fails only this write.
+    fn stage(&mut self, group: &mut Group<'_>, write: Write) -> Result<WriteResult, StoreError> {
+        group.is_rollback = write.command.is_rollback();
+        match self.write(group, write) {
+            Err(error) if error.is_damage() => {
+                tracing::error!(%error, "a write failed, because the version that it replaces is damaged");
+                Ok(Err(WriteError::Damaged))
+            }
+            result => result,
+        }
     }
 
     fn group<'a>(&self, store: &'a dyn Read, now: impl Into<Now>, batch: Batch) -> Group<'a> {

@@ -115,6 +115,9 @@ impl RecentWrites {
     }
 
     /// Versions after `position`, up to about `bytes` of them. `None` if the tail begins later.
+    ///
+    /// They never end within an atomic write, and so neither does the interval. A node whose
+    /// [`Seen`](kvs_core::seen::Seen) has one of those writes therefore has all of them.
     pub fn read(&self, position: u64, bytes: usize) -> Option<LogPart<AcceptedVersion>> {
         let recent = self.lock();
         if position < recent.start {
@@ -125,8 +128,9 @@ impl RecentWrites {
         let mut taken = 0;
         let mut reached = recent.end.max(position);
         for (_, accepted) in recent.versions.range(from..) {
-            if taken >= bytes {
-                reached = versions.last().map_or(position, |last: &AcceptedVersion| last.sequence);
+            let last: Option<&AcceptedVersion> = versions.last();
+            if taken >= bytes && !last.is_some_and(|last| last.is_continued) {
+                reached = last.map_or(position, |last| last.sequence);
                 break;
             }
             taken += size(accepted);
@@ -193,6 +197,7 @@ mod tests {
             record: bytes::Bytes::new(),
             version: version.clone(),
             timestamp: Some(Timestamp::from_bits(10 * sequence)),
+            is_continued: false,
         };
         let up_to = Timestamp::from_bits(10 * sequences.last().unwrap());
         let accepted_interval = Some(Interval { after: Timestamp::from_bits(100), up_to });
@@ -203,6 +208,19 @@ mod tests {
     fn read(tail: &RecentWrites, position: u64, bytes: usize) -> Option<(Vec<u64>, u64)> {
         let part = tail.read(position, bytes)?;
         Some((part.versions.iter().map(|accepted| accepted.sequence).collect(), part.reached))
+    }
+
+    #[test]
+    fn a_part_does_not_end_within_an_atomic_write() {
+        let tail = RecentWrites::after(10, EARLIER);
+        let mut atomic = outcome(&[11, 12, 13], 1_000);
+        atomic.accepted[0].is_continued = true;
+        atomic.accepted[1].is_continued = true;
+        tail.extend(&mut atomic, 13);
+        tail.extend(&mut outcome(&[14, 15], 1_000), 15);
+        assert_eq!(read(&tail, 10, 1), Some((vec![11, 12, 13], 13)));
+        assert_eq!(interval(&tail, 10, 1), Some((100, 130)));
+        assert_eq!(read(&tail, 13, 1), Some((vec![14], 14)));
     }
 
     /// The interval that is complete with the versions after `position`.

@@ -17,7 +17,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::pacing::Pacer;
 use super::{
-    Applier, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
+    Applier, AtomicResult, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
     WriterMetrics, WriterParts,
 };
 use crate::storage::audit_log::AuditEvent;
@@ -36,6 +36,8 @@ const EVENT_BYTES: usize = 256;
 #[derive(Debug)]
 pub(super) enum Request {
     Write(Submission, oneshot::Sender<WriteReply>),
+    /// Takes only the writes of the submission.
+    WriteAtomic(Submission, oneshot::Sender<Result<AtomicResult, StoreError>>),
     /// Purges some records. `from` is where the last step ended.
     Purge {
         horizon: Timestamp,
@@ -213,6 +215,9 @@ impl Worker {
     fn handle(&mut self, request: Request) -> ControlFlow<()> {
         match request {
             Request::Write(submission, reply) => self.write_group(submission, reply),
+            Request::WriteAtomic(submission, reply) => {
+                let _ = reply.send(self.write_atomic(submission));
+            }
             Request::Purge { horizon, from, reply } => {
                 let _ = reply.send(self.purge(horizon, &from));
             }
@@ -259,10 +264,30 @@ impl Worker {
     /// Applies the writes that were queued before the stop.
     fn write_queued(&mut self) {
         while let Ok(request) = self.requests.try_recv() {
-            if let Request::Write(submission, reply) = request {
-                self.write_group(submission, reply);
+            if matches!(request, Request::Write(..) | Request::WriteAtomic(..)) {
+                let _ = self.handle(request);
             }
         }
+    }
+
+    fn write_atomic(&mut self, submission: Submission) -> Result<AtomicResult, StoreError> {
+        let bytes = submission.bytes();
+        let Submission { writes, author, flush, .. } = submission;
+        let WriterParts { store, applier, clock, observers, .. } = &mut self.parts;
+        let announced: Vec<_> = writes.iter().map(|write| (write.clone(), author)).collect();
+        observers.iter().for_each(|observer| observer.begin_group(&announced));
+        let mut applied = store.disk_space().and_then(|space| {
+            applier.apply_atomic(&**store, space, (writes, author), clock.read(), flush)
+        });
+        match &mut applied {
+            Ok(Ok(outcome)) => self.publish(outcome),
+            Ok(Err(_aborted)) => {}
+            Err(error) => log_failure(error, 1),
+        }
+        self.parts.observers.iter().for_each(|observer| observer.end_group());
+        self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        self.pacer.committed(1, bytes);
+        Ok(applied?.map(|outcome| outcome.results))
     }
 
     /// Commits a submission, together with others that wait.

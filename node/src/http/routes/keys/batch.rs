@@ -2,13 +2,14 @@
 //!
 //! Items borrow from the request's body, and values are slices of it, so nothing is copied on the way to the writer.
 
-mod parse;
+pub(crate) mod parse;
 mod results;
 
-use kvs_client::{BatchRequest, BatchResponse};
+use kvs_client::BatchResponse;
+use kvs_client::full::BatchRequest;
 use kvs_core::Key;
 
-use self::parse::Operation;
+use self::parse::{Batch, Operation};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, switch};
 use crate::http::request::rate_limit;
@@ -17,7 +18,7 @@ use crate::operations::Error;
 use crate::operations::absence::Doubt;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::offload_if_large;
-use crate::operations::write::{self, Change, Intent, key_of};
+use crate::operations::write::{self, Atomic, Change, Intent, key_of};
 use crate::storage::writer::Receipt;
 
 /// `POST /kv/_batch`.
@@ -27,19 +28,33 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
     call.query.finish()?;
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
-    let parse = move || parse::operations(&text, node.database().settings());
-    let operations = offload_if_large(call.body.len(), parse).await?;
+    let parse = move || parse::batch(&text, node.database().settings());
+    let batch = offload_if_large(call.body.len(), parse).await?;
     // A malformed batch counts against the rate limit as well.
-    if operations.is_err() {
+    if batch.is_err() {
         call.count_request()?;
     }
-    let (others, intents) = split(&call, operations?);
+    let (others, writes) = match batch? {
+        Batch::Each(operations) => split(&call, operations),
+        Batch::Atomic(atomic) => {
+            (atomic.intents().iter().map(|_| None).collect(), Writes::Atomic(atomic))
+        }
+    };
+    let intents = writes.intents();
     let rate_limit = call.count_items(others.len() - intents.len(), intents.len())?;
-    let written = if is_dry_run { &[] } else { &intents[..] };
+    let written = if is_dry_run { &[] } else { intents };
     let acks = if written.is_empty() { AckParameters::default() } else { acks };
     let acks = Acks::check(&call, acks, written.iter().map(key_of)).await?;
-    let writes =
-        if is_dry_run { check(&call, &intents).await? } else { commit(&call, &intents).await? };
+    let writes = match (&writes, is_dry_run) {
+        (Writes::Each(_), false) => commit(&call, intents).await?,
+        (Writes::Each(_), true) => check(&call, intents).await?,
+        // Boxed: these would otherwise enlarge the future of every batch.
+        (Writes::Atomic(atomic), false) => Box::pin(commit_atomic(&call, atomic)).await?,
+        (Writes::Atomic(atomic), true) => {
+            Box::pin(atomic.check(&call)).await?;
+            intents.iter().map(|_| Finished::NoContent).collect()
+        }
+    };
     let mut writes = writes.into_iter();
     let finished = others.into_iter().filter_map(|item| item.or_else(|| writes.next())).collect();
     let mut response = results::response(&call, finished).await?;
@@ -47,6 +62,21 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
         rate_limit::set_headers(&status, response.headers_mut());
     }
     Ok(acks::wait(&call, acks, response).await)
+}
+
+/// The puts and deletes of a batch.
+enum Writes {
+    Each(Vec<Intent>),
+    Atomic(Atomic),
+}
+
+impl Writes {
+    fn intents(&self) -> &[Intent] {
+        match self {
+            Self::Each(intents) => intents,
+            Self::Atomic(atomic) => atomic.intents(),
+        }
+    }
 }
 
 /// An item after all writes. Reads are executed while the response is written.
@@ -62,7 +92,7 @@ enum Finished {
 fn split(
     call: &Call,
     operations: Vec<Result<Operation, Problem>>,
-) -> (Vec<Option<Finished>>, Vec<Intent>) {
+) -> (Vec<Option<Finished>>, Writes) {
     let mut intents = Vec::new();
     let others = operations.into_iter().map(|operation| match operation {
         Err(Problem::Operation(error)) => {
@@ -78,7 +108,7 @@ fn split(
             None
         }
     });
-    (others.collect(), intents)
+    (others.collect(), Writes::Each(intents))
 }
 
 async fn commit(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {
@@ -87,6 +117,15 @@ async fn commit(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Proble
         (Err(error), _) => Finished::Refused(error.into()),
         (Ok(_), Change::Delete) => Finished::NoContent,
         (Ok(receipt), _) => Finished::Put(receipt),
+    });
+    Ok(finished.collect())
+}
+
+async fn commit_atomic(call: &Call, atomic: &Atomic) -> Result<Vec<Finished>, Problem> {
+    let receipts = atomic.commit(call, &[]).await?.into_iter().zip(atomic.intents());
+    let finished = receipts.map(|(receipt, intent)| match (receipt, &intent.change) {
+        (Some(receipt), Change::Put(..)) => Finished::Put(receipt),
+        _ => Finished::NoContent,
     });
     Ok(finished.collect())
 }
@@ -104,7 +143,10 @@ pub(crate) fn describe(operation: Description) -> Description {
                  its batch, including later items. An item that does not fit into the response \
                  has status 413 and can be read with a single request. A body that is not a list \
                  of items, or exceeds a limit, is refused as a whole. With a status other than \
-                 200, 202 and 500, nothing was written.";
+                 200, 202 and 500, nothing was written. With `atomic`, the batch has only puts \
+                 and deletes of different keys, up to 1,000 and 4 MiB, and all of them are \
+                 written or none: the first item that is refused gives the response its status \
+                 and problem. The delete of an absent key succeeds there.";
     let dry_run = "Write nothing, and return 204 for each put and delete that permissions, limits and \
                    schemas allow. Conditions are not checked.";
     acks::describe(operation)
@@ -113,5 +155,5 @@ pub(crate) fn describe(operation: Description) -> Description {
         .query("dry_run", switch(), dry_run)
         .takes_json::<BatchRequest>()
         .answers::<BatchResponse>(200, "A result for each item, in the same order.")
-        .refuses(&[422])
+        .refuses(&[404, 412, 422])
 }

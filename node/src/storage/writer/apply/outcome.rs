@@ -130,6 +130,8 @@ pub struct AcceptedVersion {
     /// Nothing if the node had lost the version and got it back from a peer: only those that a client wrote now are in
     /// the order of their timestamps.
     pub timestamp: Option<Timestamp>,
+    /// Whether it was written atomically with the next one.
+    pub is_continued: bool,
 }
 
 /// Which older versions of a value are kept in its history.

@@ -93,6 +93,7 @@ impl Applier {
             record: self.copy_to_chunk(&[key]),
             version: self.copy_to_chunk(&version),
             timestamp,
+            is_continued: false,
         });
     }
 

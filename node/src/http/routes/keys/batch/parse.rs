@@ -1,15 +1,18 @@
-//! Parses the body of a batch.
+//! Parses the body of a batch or a deployment.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use kvs_client::DeploymentRequest;
 use kvs_config::Settings;
 use kvs_core::decide::Expiry;
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Body, Key, json};
+use serde::de::value::MapDeserializer;
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
@@ -18,8 +21,11 @@ use serde_json::value::RawValue;
 use crate::http::Problem;
 use crate::http::handler::json_body::Object;
 use crate::http::handler::{condition, ttl};
-use crate::operations::write::{Change, Intent};
+use crate::operations::write::{Atomic, Change, Intent};
 use crate::operations::{Error, values};
+
+/// The most bytes of a key that an error repeats.
+const NAMED_KEY_BYTES: usize = 2_048;
 
 /// A valid item of a batch.
 pub(super) enum Operation {
@@ -27,37 +33,57 @@ pub(super) enum Operation {
     Write(Intent),
 }
 
-/// Deserializes the items of a batch, up to `limits.batch_items`.
+/// A parsed batch.
+pub(super) enum Batch {
+    /// An invalid item is an error of its own, and does not affect the others.
+    Each(Vec<Result<Operation, Problem>>),
+    Atomic(Atomic),
+}
+
+#[derive(Deserialize)]
+struct BatchOptions {
+    #[serde(default)]
+    atomic: bool,
+}
+
+/// Deserializes the items of a request, up to `limits.batch_items`, and sets its other fields aside.
 #[derive(Clone, Copy)]
 struct Request {
     max_items: usize,
+    fields: &'static [&'static str],
 }
 
+type ItemList<'de> = Vec<Object<Item<'de>>>;
+
 impl<'de> Visitor<'de> for Request {
-    type Value = Vec<Object<Item<'de>>>;
+    type Value = (Option<ItemList<'de>>, BTreeMap<String, &'de RawValue>);
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("an object")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let mut items = None;
+        let (mut items, mut others) = (None, BTreeMap::new());
         while let Some(name) = members.next_key::<String>()? {
-            if name != "items" {
-                return Err(A::Error::unknown_field(&name, &["items"]));
-            }
-            if items.replace(members.next_value_seed(Items(self))?).is_some() {
-                return Err(A::Error::duplicate_field("items"));
+            let Some(field) = self.fields.iter().find(|field| **field == name) else {
+                return Err(A::Error::unknown_field(&name, self.fields));
+            };
+            let is_repeated = match *field {
+                "items" => items.replace(members.next_value_seed(Items(self))?).is_some(),
+                _ => others.insert(name, members.next_value()?).is_some(),
+            };
+            if is_repeated {
+                return Err(A::Error::duplicate_field(field));
             }
         }
-        items.ok_or_else(|| A::Error::missing_field("items"))
+        Ok((items, others))
     }
 }
 
 struct Items(Request);
 
 impl<'de> DeserializeSeed<'de> for Items {
-    type Value = Vec<Object<Item<'de>>>;
+    type Value = ItemList<'de>;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
         from.deserialize_seq(self)
@@ -65,7 +91,7 @@ impl<'de> DeserializeSeed<'de> for Items {
 }
 
 impl<'de> Visitor<'de> for Items {
-    type Value = Vec<Object<Item<'de>>>;
+    type Value = ItemList<'de>;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("a list of items")
@@ -122,25 +148,66 @@ fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Cow<'de, str>>, D::
     Ok(Option::<Text<'de>>::deserialize(from)?.map(|text| text.0))
 }
 
-/// Parses a batch. An invalid item is an error of its own, and does not affect the others.
-pub(super) fn operations(
-    body: &Bytes,
-    settings: &Settings,
-) -> Result<Vec<Result<Operation, Problem>>, Problem> {
-    let mut from = serde_json::Deserializer::from_slice(body);
-    let request = Request { max_items: settings.limits.batch_items };
-    let items = from.deserialize_map(request).and_then(|items| from.end().map(|()| items));
-    let items = items.map_err(|error| malformed(&error))?;
-    Ok(items.into_iter().map(|Object(item)| operation(item, body, settings)).collect())
+pub(super) fn batch(body: &Bytes, settings: &Settings) -> Result<Batch, Problem> {
+    let what = "a batch";
+    let (items, BatchOptions { atomic }) = request(body, settings, what, &["items", "atomic"])?;
+    let items = items.ok_or_else(|| malformed(what, &serde_json::Error::missing_field("items")))?;
+    if atomic {
+        return Ok(Batch::Atomic(all_or_none(items, body, settings)?));
+    }
+    Ok(Batch::Each(items.into_iter().map(|Object(item)| operation(item, body, settings)).collect()))
 }
 
-fn malformed(error: &serde_json::Error) -> Error {
+/// Parses a deployment. Its items are returned apart from it.
+pub(crate) fn deployment(
+    body: &Bytes,
+    settings: &Settings,
+) -> Result<(DeploymentRequest, Atomic), Problem> {
+    let fields =
+        &["id", "previous", "message", "commit", "rollout", "checking", "items", "undo", "restore"];
+    let (items, deployment) = request(body, settings, "a deployment", fields)?;
+    Ok((deployment, all_or_none(items.unwrap_or_default(), body, settings)?))
+}
+
+/// Parses an object with these fields into its items, and a `T` of the others.
+fn request<'de, T: Deserialize<'de>>(
+    body: &'de Bytes,
+    settings: &Settings,
+    what: &str,
+    fields: &'static [&'static str],
+) -> Result<(Option<ItemList<'de>>, T), Error> {
+    let mut from = serde_json::Deserializer::from_slice(body);
+    let parsed = from.deserialize_map(Request { max_items: settings.limits.batch_items, fields });
+    let parsed = parsed.and_then(|(items, others)| {
+        from.end()?;
+        Ok((items, T::deserialize(MapDeserializer::new(others.into_iter()))?))
+    });
+    parsed.map_err(|error| malformed(what, &error))
+}
+
+fn malformed(what: &str, error: &serde_json::Error) -> Error {
     match error.classify() {
         Category::Syntax | Category::Eof | Category::Io => {
             Error::Json(json::JsonError::Syntax(error.to_string()))
         }
-        Category::Data => Error::Content(format!("the body is not a batch: {error}")),
+        Category::Data => Error::Content(format!("the body is not {what}: {error}")),
     }
+}
+
+/// One invalid item refuses all.
+fn all_or_none(items: ItemList<'_>, body: &Bytes, settings: &Settings) -> Result<Atomic, Error> {
+    let intents = items.into_iter().enumerate().map(|(index, Object(item))| {
+        let key = item.key.clone();
+        let error = match operation(item, body, settings) {
+            Ok(Operation::Write(intent)) => return Ok(intent),
+            Ok(Operation::Get(_)) => Error::Content("only puts and deletes are atomic".to_owned()),
+            Err(Problem::Operation(error)) => error,
+            Err(problem) => Error::Content(problem.to_string()),
+        };
+        // The key may be refused because it is huge.
+        Err(error.of_item(index, &key[..key.floor_char_boundary(NAMED_KEY_BYTES)]))
+    });
+    Atomic::new(intents.collect::<Result<_, _>>()?)
 }
 
 fn operation(item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Operation, Problem> {

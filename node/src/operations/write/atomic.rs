@@ -1,0 +1,114 @@
+//! Commits all of a list of intents, or none.
+
+use foldhash::{HashSet, HashSetExt as _};
+use kvs_client::{MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS};
+use kvs_core::{Body, Condition, RecordId};
+
+use super::commit::{is_outdated, outcome};
+use super::{Change, Intent, check_writable, prepare, read_ahead};
+use crate::operations::{Context, Error};
+use crate::storage::writer::{Aborted, Applied, MAX_REPLACED_BYTES, Receipt, Write, WriteError};
+
+/// Intents for different keys, within the limits of an atomic write.
+pub(crate) struct Atomic(Vec<Intent>);
+
+impl Atomic {
+    pub(crate) fn new(mut intents: Vec<Intent>) -> Result<Self, Error> {
+        if intents.len() > MAX_ATOMIC_KEYS {
+            return Err(Error::TooManyKeys { count: intents.len(), limit: MAX_ATOMIC_KEYS });
+        }
+        if intents.iter().map(size).sum::<usize>() > MAX_ATOMIC_BYTES {
+            let what = "total of the keys and values that are written together";
+            return Err(Error::TooLarge { what, limit: MAX_ATOMIC_BYTES });
+        }
+        let mut keys = HashSet::with_capacity(intents.len());
+        if let Some(index) = intents.iter().position(|intent| !keys.insert(&intent.key)) {
+            let twice = Error::Content("an earlier item has the same key".to_owned());
+            return Err(twice.of_item(index, intents[index].key.as_str()));
+        }
+        for intent in &mut intents {
+            // A delete would report an absent key as absent, which is no refusal, instead of a failed condition.
+            if matches!(intent.change, Change::Delete) && intent.condition != Condition::Always {
+                intent.change = Change::Tombstone;
+            }
+        }
+        Ok(Self(intents))
+    }
+
+    pub(crate) fn intents(&self) -> &[Intent] {
+        &self.0
+    }
+
+    /// Writes nothing, and leaves conditions unchecked.
+    pub(crate) async fn check(&self, context: &Context) -> Result<(), Error> {
+        context.session.write_nothing();
+        read_ahead(context, &self.0).await;
+        self.prepare(context).await.map(drop)
+    }
+
+    /// Commits the intents, followed by system records that describe them. Returns a receipt for each intent, except for
+    /// deletes of absent keys.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Precondition`] without an item is about the condition of a system record.
+    pub(crate) async fn commit(
+        &self,
+        context: &Context,
+        records: &[Write],
+    ) -> Result<Vec<Option<Receipt>>, Error> {
+        read_ahead(context, &self.0).await;
+        let mut attempts = context.database().attempts();
+        loop {
+            check_writable(&context.node)?;
+            let (mut writes, derived) = self.prepare(context).await?;
+            writes.extend_from_slice(records);
+            let (index, error) = match attempts.write_atomic(context.caller.subject(), writes).await? {
+                Ok(results) => {
+                    let receipts = results.into_iter().map(|result| match result {
+                        Ok(Applied::Committed(receipt)) => Some(receipt),
+                        _ => None,
+                    });
+                    return Ok(receipts.take(self.0.len()).collect());
+                }
+                Err(Aborted::Refused(index, error)) => (index, error),
+                Err(Aborted::TooLarge) => {
+                    let what = "total of the values that are replaced together";
+                    return Err(Error::TooLarge { what, limit: MAX_REPLACED_BYTES });
+                }
+            };
+            if !derived.get(index).is_some_and(|is_derived| is_outdated(Err(error), *is_derived)) {
+                return Err(self.refusal(context, index, error).await);
+            }
+            let locked = self.0.iter().map(|intent| RecordId::value(intent.key.clone()));
+            attempts.retry(locked.collect()).await?;
+        }
+    }
+
+    /// Returns the writes, and for each whether its condition is derived from what was read.
+    async fn prepare(&self, context: &Context) -> Result<(Vec<Write>, Vec<bool>), Error> {
+        let (mut writes, mut derived) = (Vec::new(), Vec::new());
+        for (index, intent) in self.0.iter().enumerate() {
+            let refused = |error: Error| error.of_item(index, intent.key.as_str());
+            let (write, is_derived) = prepare(context, intent).await.map_err(refused)?.into_parts();
+            writes.push(context.session.add_context(&context.node, write));
+            derived.push(is_derived);
+        }
+        Ok((writes, derived))
+    }
+
+    async fn refusal(&self, context: &Context, index: usize, error: WriteError) -> Error {
+        let Some(intent) = self.0.get(index) else { return error.into() };
+        let refusal = outcome(context, intent, Err(error)).await.err();
+        refusal.unwrap_or_else(|| error.into()).of_item(index, intent.key.as_str())
+    }
+}
+
+fn size(intent: &Intent) -> usize {
+    let value = match &intent.change {
+        Change::Put(Body::Value(value), _) => value.len(),
+        Change::Patch(patch) => patch.len(),
+        Change::Put(..) | Change::Delete | Change::Tombstone => 0,
+    };
+    intent.key.as_str().len() + value
+}
