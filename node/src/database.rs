@@ -3,6 +3,7 @@
 
 pub mod admin;
 mod attempts;
+pub mod deployments;
 mod disk_monitor;
 pub mod edges;
 mod lifecycle;
@@ -26,6 +27,7 @@ use kvs_system::time::Clock as _;
 use tokio::sync::watch;
 
 use self::attempts::RecordLocks;
+use self::deployments::Deployments;
 use self::edges::Edges;
 use self::readers::Readers;
 use self::schemas::Schemas;
@@ -67,6 +69,7 @@ pub struct Database {
     metadata: Arc<MetaKeys>,
     schemas: Arc<Schemas>,
     edges: Arc<Edges>,
+    deployments: Arc<Deployments>,
     admin: AdminState,
     /// When this process opened the store, by both clocks.
     started: UnixMillis,
@@ -265,6 +268,10 @@ impl Database {
 
     pub fn edges(&self) -> &Edges {
         &self.edges
+    }
+
+    pub fn deployments(&self) -> &Deployments {
+        &self.deployments
     }
 
     pub fn schemas(&self) -> &Schemas {

@@ -8,6 +8,7 @@ pub mod expiry;
 mod file_checks;
 pub mod loaded;
 pub mod problems;
+mod receipts;
 pub mod running;
 pub mod sessions;
 

@@ -8,6 +8,7 @@
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
 //! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
+//! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
 //! | `cluster` | administers this node and its cluster |
 //! | `hub` | answers the edges of this store |
 
@@ -18,6 +19,7 @@ pub(crate) mod cluster;
 pub(crate) mod cursor_cipher;
 pub(crate) mod delete;
 pub(crate) mod denial;
+pub(crate) mod deployment;
 mod error;
 pub(crate) mod explain;
 pub(crate) mod history;

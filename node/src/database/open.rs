@@ -11,6 +11,7 @@ use kvs_core::{Format, UnixMillis, timekeeper};
 use kvs_system::time::{Clock, monotonic};
 use tokio::sync::watch;
 
+use super::deployments::Deployments;
 use super::edges::Edges;
 use super::schemas::Schemas;
 use super::{Database, Lifecycle, disk_monitor, tasks};
@@ -63,6 +64,7 @@ impl Opened {
         auth::stored(store, UnixMillis(0))?;
         MetaKeys::load(store)?;
         Schemas::load(store)?;
+        Deployments::load(store)?;
         Edges::load(store).map(drop)
     }
 
@@ -87,6 +89,7 @@ impl Opened {
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let schemas = Arc::new(Schemas::load(&*store)?);
         let edges = Arc::new(Edges::load(&*store)?);
+        let deployments = Arc::new(Deployments::load(&*store)?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
@@ -97,6 +100,7 @@ impl Opened {
                 authenticator.clone(),
                 schemas.clone(),
                 edges.clone(),
+                deployments.clone(),
             ],
             applier: applier(&state, &settings, &*store)?,
             clock: clock.clone(),
@@ -127,6 +131,7 @@ impl Opened {
             metadata,
             schemas,
             edges,
+            deployments,
             disk: watch::Sender::default(),
             lifecycle: Lifecycle::new(),
         });

@@ -4,6 +4,7 @@ pub(super) mod accounts;
 pub(super) mod changes;
 pub(super) mod cluster;
 pub(super) mod consul;
+pub(super) mod deployments;
 pub(super) mod edges;
 pub(super) mod history;
 pub(super) mod keys;
@@ -99,6 +100,38 @@ pub static ROUTES: &[Route] = &[
     Route::post("rollback", "/kv/{prefix}/_rollback", Endpoint::Prefix(&rollback::execute))
         .access(READ_WRITE)
         .describe(rollback::describe_execute),
+    Route::post("deploy", "/kv/{prefix}/_deployments", Endpoint::Prefix(&deployments::deploy))
+        .access(READ_WRITE)
+        .body(BodyRule::Batch)
+        .describe(deployments::describe_deploy),
+    Route::get(
+        "list_deployments",
+        "/kv/{prefix}/_deployments",
+        Endpoint::Prefix(&deployments::list),
+    )
+    .access(READ)
+    .describe(deployments::describe_list),
+    Route::get("read_deployment", "/kv/{prefix}/_deployment", Endpoint::Prefix(&deployments::read))
+        .access(READ)
+        .describe(deployments::describe_read),
+    Route::patch(
+        "patch_deployment",
+        "/kv/{prefix}/_deployment",
+        Endpoint::Prefix(&deployments::patch),
+    )
+    .access(READ_WRITE)
+    .body(BodyRule::Value)
+    .describe(deployments::describe_patch),
+    Route::delete(
+        "release_prefix",
+        "/kv/{prefix}/_deployment",
+        Endpoint::Prefix(&deployments::release),
+    )
+    .access(READ_WRITE)
+    .describe(deployments::describe_release),
+    Route::get("read_delivery", "/kv/{prefix}/_delivery", Endpoint::Prefix(&deployments::delivery))
+        .access(READ)
+        .describe(deployments::describe_delivery),
     Route::get("list_retentions", "/kv/{prefix}/_retention", Endpoint::Prefix(&retention::list))
         .access(READ)
         .describe(retention::describe_list),

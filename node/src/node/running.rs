@@ -26,7 +26,7 @@ use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::loaded::LoadedFiles;
 use crate::node::{DenialCounts, Node};
-use crate::node::{accounts, edge, file_checks, problems};
+use crate::node::{accounts, edge, file_checks, problems, receipts};
 use crate::storage::local;
 use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
 use crate::storage::writer::WriterThread;
@@ -165,6 +165,7 @@ impl Running {
         database.lifecycle().spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
+            database.lifecycle().spawn_until_stop(receipts::maintain(node.clone()));
         } else if is_only_node {
             // With other members, clustering is only switched off: they still have to receive deletes.
             database.lifecycle().spawn_until_stop(purge_without_cluster(database.clone()));

@@ -49,6 +49,8 @@ pub enum Denial {
     /// The caller may not write the key, nor know whether it exists.
     #[error("the caller may not write here")]
     HiddenKey,
+    #[error("modes hide keys of {0} from the caller, who must see all of them to deploy there")]
+    HiddenKeysOf(Key),
 }
 
 impl Denial {
@@ -62,7 +64,7 @@ impl Denial {
             Self::ForeignToken => C::Mirrored,
             Self::Scope(_) | Self::ScopeOn(..) => C::ScopeMissing,
             Self::ScopeNotHeld(_) => C::ScopeNotHeld,
-            Self::HiddenKey => C::ModeDenies,
+            Self::HiddenKey | Self::HiddenKeysOf(_) => C::ModeDenies,
             Self::Rule(reason) => match reason {
                 Reason::Expired(_) => C::TokenExpired,
                 Reason::NeverAnonymous(_) | Reason::AnonymousOff(_) => C::CredentialsMissing,
@@ -77,6 +79,7 @@ impl Denial {
         match self {
             Self::Scope(right) | Self::ScopeOn(right, _) => Some(*right),
             Self::HiddenKey => Some(Right::Write),
+            Self::HiddenKeysOf(_) => Some(Right::Read),
             Self::Rule(Reason::Bit { permission, .. }) => Some(match permission {
                 Permission::Read => Right::Read,
                 Permission::Delete => Right::Delete,

@@ -36,8 +36,8 @@ pub enum Error {
     Patch(#[from] PatchError),
     #[error("the {what} has more than {limit} bytes, the most that is allowed")]
     TooLarge { what: &'static str, limit: usize },
-    #[error("{count} keys would change, and at most {limit} can be written together")]
-    TooManyKeys { count: usize, limit: usize },
+    #[error("more than {0} keys would change, the most that can be written together")]
+    TooManyKeys(usize),
     /// The item at this index is refused, and with it all others of its request.
     #[error("item {index} ({key}): {error}")]
     Item { index: usize, key: String, error: Box<Self> },
@@ -51,6 +51,19 @@ pub enum Error {
     SchemaViolated(Box<kvs_client::Violation>),
     #[error("there is no {0} for exactly this path")]
     NoRule(&'static str),
+    #[error("{}", describe_no_deployment(.0.as_deref()))]
+    NoDeployment(Option<String>),
+    /// Has the current deployment, which is not the one that the request expects.
+    #[error(
+        "the current deployment of this prefix is {}, which the request does not name as `previous`; plan again",
+        .0.as_deref().unwrap_or("none")
+    )]
+    Overtaken(Option<String>),
+    #[error(
+        "deployments manage {0}, and their prefixes cannot lie within each other; deploy there, or first run \
+         `kvs deployment release` for it"
+    )]
+    PrefixManaged(String),
     #[error("{0} need data format 4; run `kvs cluster upgrade` first")]
     NeedsUpgrade(&'static str),
     #[error(transparent)]
@@ -212,6 +225,13 @@ fn describe_departure(departure: Departure) -> &'static str {
     match departure {
         Departure::Left => "this node serves no data: it has left its cluster",
         _ => "this node refuses writes of clients: it is leaving its cluster",
+    }
+}
+
+fn describe_no_deployment(id: Option<&str>) -> String {
+    match id {
+        Some(id) => format!("this node knows no deployment {id} of exactly this prefix"),
+        None => "exactly this prefix has no current deployment".to_owned(),
     }
 }
 

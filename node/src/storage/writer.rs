@@ -18,8 +18,8 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use apply::{
-    Aborted, AcceptedVersion, Applied, Applier, MAX_REPLACED_BYTES, Outcome, Pruning, Purged, Receipt, RevisionLimits,
-    ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
+    Aborted, AcceptedVersion, Applied, Applier, MAX_REPLACED_BYTES, Outcome, Pruning, Purged,
+    Receipt, RevisionLimits, ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
 };
 pub use recent::{LogPart, RecentWrites};
 

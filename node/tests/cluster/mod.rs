@@ -24,6 +24,7 @@ mod outsiders;
 mod partitions;
 mod problems;
 mod reachability;
+mod receipts;
 mod releases;
 mod replication;
 mod restarts;

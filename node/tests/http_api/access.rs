@@ -4,6 +4,7 @@ mod accounts;
 mod audit;
 mod consul;
 mod contention;
+mod deployments;
 mod escalation;
 mod harness;
 mod identities;

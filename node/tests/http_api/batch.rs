@@ -170,7 +170,8 @@ async fn a_body_that_is_not_a_batch_is_refused() {
         (json!({"items": [good, {"op": "move", "key": "a"}]}).to_string(), 422),
         (json!({"items": [good, {"op": "put"}]}).to_string(), 422),
         (json!({"items": [good, {"op": "get", "key": "a", "colour": 1}]}).to_string(), 422),
-        (json!({"items": [good], "atomic": true}).to_string(), 422),
+        (json!({"items": [good], "atomic": "yes"}).to_string(), 422),
+        (json!({"items": [good], "transaction": true}).to_string(), 422),
     ] {
         assert_eq!(send(&node, body.clone()).await.status, status, "{body}");
     }

@@ -2,12 +2,14 @@
 
 mod access;
 mod admin;
+mod atomic;
 mod audit;
 mod backups;
 mod batch;
 mod conditions;
 mod console;
 mod consul;
+mod deployments;
 mod document;
 mod events;
 mod harness;

@@ -14,13 +14,7 @@ pub(crate) struct Atomic(Vec<Intent>);
 
 impl Atomic {
     pub(crate) fn new(mut intents: Vec<Intent>) -> Result<Self, Error> {
-        if intents.len() > MAX_ATOMIC_KEYS {
-            return Err(Error::TooManyKeys { count: intents.len(), limit: MAX_ATOMIC_KEYS });
-        }
-        if intents.iter().map(size).sum::<usize>() > MAX_ATOMIC_BYTES {
-            let what = "total of the keys and values that are written together";
-            return Err(Error::TooLarge { what, limit: MAX_ATOMIC_BYTES });
-        }
+        Self::check_size(intents.len(), intents.iter().map(size).sum())?;
         let mut keys = HashSet::with_capacity(intents.len());
         if let Some(index) = intents.iter().position(|intent| !keys.insert(&intent.key)) {
             let twice = Error::Content("an earlier item has the same key".to_owned());
@@ -35,8 +29,23 @@ impl Atomic {
         Ok(Self(intents))
     }
 
+    pub(crate) const fn check_size(keys: usize, bytes: usize) -> Result<(), Error> {
+        if keys > MAX_ATOMIC_KEYS {
+            return Err(Error::TooManyKeys(MAX_ATOMIC_KEYS));
+        }
+        if bytes > MAX_ATOMIC_BYTES {
+            let what = "total of the keys and values that are written together";
+            return Err(Error::TooLarge { what, limit: MAX_ATOMIC_BYTES });
+        }
+        Ok(())
+    }
+
     pub(crate) fn intents(&self) -> &[Intent] {
         &self.0
+    }
+
+    pub(crate) fn into_intents(self) -> Vec<Intent> {
+        self.0
     }
 
     /// Writes nothing, and leaves conditions unchecked.
@@ -63,20 +72,21 @@ impl Atomic {
             check_writable(&context.node)?;
             let (mut writes, derived) = self.prepare(context).await?;
             writes.extend_from_slice(records);
-            let (index, error) = match attempts.write_atomic(context.caller.subject(), writes).await? {
-                Ok(results) => {
-                    let receipts = results.into_iter().map(|result| match result {
-                        Ok(Applied::Committed(receipt)) => Some(receipt),
-                        _ => None,
-                    });
-                    return Ok(receipts.take(self.0.len()).collect());
-                }
-                Err(Aborted::Refused(index, error)) => (index, error),
-                Err(Aborted::TooLarge) => {
-                    let what = "total of the values that are replaced together";
-                    return Err(Error::TooLarge { what, limit: MAX_REPLACED_BYTES });
-                }
-            };
+            let (index, error) =
+                match attempts.write_atomic(context.caller.subject(), writes).await? {
+                    Ok(results) => {
+                        let receipts = results.into_iter().map(|result| match result {
+                            Ok(Applied::Committed(receipt)) => Some(receipt),
+                            _ => None,
+                        });
+                        return Ok(receipts.take(self.0.len()).collect());
+                    }
+                    Err(Aborted::Refused(index, error)) => (index, error),
+                    Err(Aborted::TooLarge) => {
+                        let what = "total of the values that are replaced together";
+                        return Err(Error::TooLarge { what, limit: MAX_REPLACED_BYTES });
+                    }
+                };
             if !derived.get(index).is_some_and(|is_derived| is_outdated(Err(error), *is_derived)) {
                 return Err(self.refusal(context, index, error).await);
             }

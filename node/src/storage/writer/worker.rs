@@ -17,8 +17,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::pacing::Pacer;
 use super::{
-    Applier, AtomicResult, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write, WriteError, WriteResult,
-    WriterMetrics, WriterParts,
+    Applier, AtomicResult, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write,
+    WriteError, WriteResult, WriterMetrics, WriterParts,
 };
 use crate::storage::audit_log::AuditEvent;
 use crate::storage::local::InitialState;

@@ -51,6 +51,11 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
             (("", code.to_string()), 401)
         }
         "preview_rollback" | "rollback" => (("?to=1", String::new()), 200),
+        "deploy" => (("?dry_run", r#"{"id":"d-2","previous":"d-1"}"#.to_owned()), 200),
+        "patch_deployment" => (("", r#"{"state":"applied"}"#.to_owned()), 200),
+        "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery" => {
+            (nothing(), 200)
+        }
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
         "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
         "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
@@ -178,6 +183,7 @@ async fn prepare(node: &SecuredNode) -> String {
     node.as_root("PUT /kv/home/x", "1").await;
     node.as_root("PUT /kv/home/x/_metadata", "{}").await.expect(200);
     node.as_root("PUT /kv/home/_schema", "{}").await.expect(200);
+    node.as_root("POST /kv/home/_deployments", r#"{"id":"d-1"}"#).await;
     for (list, name) in [("users", "bob"), ("groups", "team")] {
         node.as_root(&format!("POST /api/{list}"), json!({ "name": name }).to_string()).await;
         node.as_root(&format!("DELETE /api/{list}/new"), "").await;
@@ -309,7 +315,13 @@ const FILTERED: [&str; 9] = [
 ];
 
 /// Operations that need a scope for their path, and whose status does not depend on modes.
-const SCOPED: [&str; 10] = [
+const SCOPED: &[&str] = &[
+    "deploy",
+    "list_deployments",
+    "read_deployment",
+    "patch_deployment",
+    "release_prefix",
+    "read_delivery",
     "list_recent",
     "list_violations",
     "preview_rollback",

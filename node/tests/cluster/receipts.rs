@@ -1,0 +1,75 @@
+//! Which nodes confirm a deployment.
+
+use kvs_client::{BatchItem, Delivery, DeploymentRequest};
+
+use crate::support::{Process, TwoSites, all_linked, json, wait};
+
+async fn deploy(node: &Process, id: &str, values: &[(&str, &str)]) {
+    let client = node.client();
+    let previous = client.delivery("shop", None, false).await.unwrap().current;
+    let items = values.iter().map(|(key, text)| BatchItem::put(format!("shop/{key}"), json(text)));
+    let request = DeploymentRequest {
+        id: id.to_owned(),
+        previous,
+        items: items.collect(),
+        ..Default::default()
+    };
+    client.deploy("shop", &request).await.unwrap();
+}
+
+/// Waits until exactly these nodes lack a deployment.
+async fn until_lacking(node: &Process, id: &str, names: &[&str]) -> Delivery {
+    let reported = async || {
+        let delivery = node
+            .client()
+            .delivery("shop", Some(id), true)
+            .await
+            .map_err(|error| error.to_string())?;
+        let lacking = delivery.nodes.iter().filter(|node| !node.delivered).map(|node| &node.name);
+        if lacking.eq(names) { Ok(delivery) } else { Err(format!("{delivery:?}")) }
+    };
+    wait::until(&format!("{names:?} lack {id}"), reported).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_or_site_that_is_away_lacks_a_deployment_until_it_confirms_it() {
+    let sites = TwoSites::<2, 1>::new("");
+    let ([fra1, fra2], [iad1]) = sites.start().await;
+    deploy(&fra1, "d-1", &[("a", "1")]).await;
+    until_lacking(&iad1, "d-1", &[]).await;
+    until_lacking(&fra1, "d-1", &[]).await;
+
+    sites.proxy.cut();
+    fra2.kill();
+    deploy(&fra1, "d-2", &[("a", "2")]).await;
+    let delivery = until_lacking(&fra1, "d-2", &["fra2", "iad1"]).await;
+    let away = &delivery.nodes[2];
+    assert_eq!((away.site.as_deref(), away.confirmed.as_deref()), (Some("iad"), Some("d-1")));
+
+    // Proofs stall while a member is away, and receipts must not.
+    sites.proxy.repair();
+    until_lacking(&fra1, "d-2", &["fra2"]).await;
+    let _fra2 = sites.fra[1].start_ready().await;
+    assert_eq!(until_lacking(&iad1, "d-2", &[]).await.drifted, Some(false));
+    until_lacking(&iad1, "d-1", &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deployments_of_separated_sites_merge_by_key_and_the_status_reports_that() {
+    let sites = TwoSites::<1, 1>::new("");
+    let (fra, iad) = sites.start().await;
+    deploy(&fra[0], "both", &[("a", "1"), ("b", "1")]).await;
+    until_lacking(&fra[0], "both", &[]).await;
+    sites.proxy.cut();
+    deploy(&fra[0], "of-fra", &[("a", "2")]).await;
+    deploy(&iad[0], "of-iad", &[("b", "2")]).await;
+    sites.proxy.repair();
+    all_linked(&fra, &iad).await;
+    for node in [&fra[0], &iad[0]] {
+        node.wait_for_value("shop/a", "2").await;
+        node.wait_for_value("shop/b", "2").await;
+        let delivery = until_lacking(node, "of-iad", &[]).await;
+        assert_eq!((delivery.current.as_deref(), delivery.drifted), (Some("of-iad"), Some(true)));
+        until_lacking(node, "of-fra", &["fra1", "iad1"]).await;
+    }
+}
