@@ -1,26 +1,30 @@
 //! `kvs import`.
 
 mod batches;
+mod files;
+pub mod folder;
 mod journal;
+mod reading;
 mod sender;
 mod source;
+mod walk;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use kvs_client::Client;
-use kvs_formats::import::{Format, Keys, Options, Rename};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::is_rescue_file;
 use serde::Serialize;
 
 use self::batches::{Batches, Skipped};
 use self::journal::Journal;
+use self::reading::{ReadOptions, Reading};
 use self::sender::{Mode, Sender};
-use self::source::{Reading, Source};
+use self::source::Source;
+use crate::difference::Reveal;
 use crate::failure::FAILED;
 use crate::format::counted;
 use crate::remote::Remote;
@@ -31,6 +35,9 @@ use crate::{CommandResult, Failure, output};
 /// Recognises exports of kvs, Consul, etcd, Redis and CouchDB; JSON, YAML and TOML; ConfigMaps and Secrets; .env and
 /// .properties files; CSV; and folders, in which each file is a value. Files are UTF-8 or UTF-16, plain or compressed
 /// with gzip.
+///
+/// A file in a folder keeps its name and its bytes, unless you pass --parse. Its syntax is checked if it is JSON, YAML or
+/// TOML, unless the folder lists it in the file .kvs-verbatim.
 ///
 /// Text that is JSON, such as 5432 or 1.10, is stored as JSON with the same digits; other text stays text. Slashes
 /// separate segments of keys, and empty segments are left out: /app//db is app/db.
@@ -54,6 +61,7 @@ Examples:
   kvs import all.ndjson
   consul kv export | kvs import - --under consul
   kvs import values.yaml --under app/config --split --dry-run
+  kvs import config/ --under app --parse
   kvs import products.csv --under products --key sku")]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct Import {
@@ -64,26 +72,16 @@ pub struct Import {
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     under: String,
 
-    /// Format of the file, if it is not recognised
-    #[arg(long, value_name = "FORMAT", value_parser = format_parser())]
-    from: Option<Format>,
-
-    /// Write each member of a JSON, YAML or TOML document to a key of its own. Lists stay whole
-    #[arg(long)]
-    split: bool,
-
-    /// Column of a CSV file with the keys [default: key, id or name]
-    #[arg(long, value_name = "COLUMN")]
-    key: Option<String>,
-
-    /// Replace a segment in all keys, or with slashes the first segments, such as _internal=internal or /old/app=app. An
-    /// empty NEW removes it
-    #[arg(long, value_name = "OLD=NEW")]
-    rename: Vec<Rename>,
+    #[command(flatten)]
+    options: ReadOptions,
 
     /// Print what would change or be refused, and write nothing
     #[arg(long, short = 'n')]
     dry_run: bool,
+
+    /// Print only which keys and fields would change, without their values
+    #[arg(long, requires = "dry_run")]
+    no_values: bool,
 
     /// Also overwrite what others have changed since an interrupted import began, or after the writes of a rescue file
     #[arg(long)]
@@ -99,11 +97,6 @@ pub struct Import {
 
     #[command(flatten)]
     remote: Remote,
-}
-
-fn format_parser() -> impl TypedValueParser<Value = Format> {
-    let names = PossibleValuesParser::new(Format::ALL.map(Format::name));
-    names.try_map(|name| Format::named(&name).ok_or("unknown format"))
 }
 
 /// The numbers of records by result.
@@ -194,11 +187,9 @@ impl Import {
         let Self {
             file,
             under,
-            from,
-            split,
-            key,
-            rename,
+            options,
             dry_run,
+            no_values,
             overwrite,
             if_absent,
             all_errors,
@@ -210,15 +201,8 @@ impl Import {
         let is_rescue_file =
             path.file_name().and_then(|name| name.to_str()).is_some_and(is_rescue_file);
 
-        let keys = Keys { under, renames: rename };
-        keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
-        let reading = Reading {
-            format: from,
-            options: Options { split, key_column: key, max_expansion: None },
-            keys,
-            all_errors,
-        };
-        let open = move || Source::open(file.as_deref(), reading);
+        let reading = Reading::new(options, under, None)?;
+        let open = move || Source::open(file.as_deref(), reading, all_errors);
         let (mut batches, progress) = Batches::start(open).await?;
         let mode = Mode {
             dry_run,
@@ -226,6 +210,7 @@ impl Import {
             if_absent,
             is_rescue_file,
             prints_changes: dry_run && !remote.json,
+            reveal: if no_values { Reveal::Nothing } else { Reveal::All },
         };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
         let mut sender = Sender::new(client, journal, mode, progress.clone());

@@ -3,6 +3,7 @@
 //! `node/src/commands.rs` lists all commands, and has those that run a node or open its files.
 
 mod acks;
+pub mod difference;
 pub mod failure;
 pub mod format;
 mod hidden;

@@ -26,6 +26,15 @@ use crate::import::quoted;
 /// The file with the value of a key that has keys below it, and so is a folder. No key has this name.
 pub const OWN_VALUE: &str = "_";
 
+/// The file in a folder that lists, one path a line, the files that an import stores without checking them. An export
+/// writes it for values that do not fit their names, such as text in the key `notes.json`.
+pub const VERBATIM_LIST: &str = ".kvs-verbatim";
+
+/// Whether an import would refuse or change the file of a key, unless the key is in [`VERBATIM_LIST`].
+pub fn needs_verbatim(name: &str, bytes: &[u8]) -> bool {
+    !crate::import::Content::of_file(name, bytes).is_ok_and(|content| content.as_bytes() == bytes)
+}
+
 /// Formats in which all keys are one text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {

@@ -11,9 +11,10 @@ mod steps;
 #[cfg(test)]
 pub use self::formats::read_document;
 pub use self::formats::{
-    Content, Entries, Entry, Format, Found, Interrupted, Options, members, quoted,
+    Content, Decimal, Entries, Entry, Format, Found, Interrupted, Options, Syntax, check_checkout,
+    members, quoted, repeated_name,
 };
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};
 pub use self::repeats::Repeats;
-pub use self::steps::{Step, place, read, steps};
+pub use self::steps::{Step, place, read, read_below, steps};

@@ -31,7 +31,7 @@ fuzz_target!(|data: &[u8]| {
     let Some((first, data)) = data.split_first() else { return };
     let Ok(text) = TextReader::new(data) else { return };
     let format = Format::ALL[usize::from(*first) % Format::ALL.len()];
-    let options = Options { split: first & 0x80 != 0, key_column: None, max_expansion: None };
+    let options = Options { split: first & 0x80 != 0, ..Options::default() };
     let most = 2 * data.len() + 2;
     let mut count = 0;
     for found in read(format, text, &options).take(most + 1) {

@@ -79,6 +79,8 @@ pub(crate) fn read(
                 }
             }
             Ok(Step::LeftOut { kind, .. }) => leave_out(kind),
+            // The caller sees all items before it writes them.
+            Ok(Step::Note(_)) => {}
             Ok(Step::Invalid(reason)) => refuse(reason),
             Err(interrupted) => refuse(interrupted.error.to_string()),
         }

@@ -110,6 +110,90 @@ fn a_dry_run_prints_the_changes_and_writes_nothing() {
 }
 
 #[test]
+fn a_dry_run_shows_the_fields_that_change() {
+    let node = OneNode::new();
+    let cart = |replicas| json!({"image": "a".repeat(100), "replicas": replicas}).to_string();
+    node.run(["put", "cart", &cart(3)]);
+    node.machine.file("cart.json", &cart(7777));
+    let shown = node.run(["import", "cart.json", "--under", "cart", "--dry-run"]);
+    assert_eq!(shown, "cart: .replicas: 3 -> 7777\n1 key: 1 to write\n");
+    let hidden = node.run(["import", "cart.json", "--under", "cart", "--dry-run", "--no-values"]);
+    assert_eq!(hidden, "cart: .replicas: (hidden) -> (hidden)\n1 key: 1 to write\n");
+}
+
+#[test]
+fn a_broken_file_in_a_folder_does_not_replace_a_value() {
+    let node = OneNode::new();
+    let files =
+        [("a.json", "[1]", "[1,\n]"), ("b.yaml", "a: 1", "a: 1\n]"), ("c.toml", "a = 1", "\na =")];
+    for (name, good, _) in files {
+        node.machine.file(&format!("config/{name}"), good);
+    }
+    node.run(["import", "config"]);
+    let before = node.run(["export"]);
+    for (name, _, broken) in files {
+        node.machine.file(&format!("config/{name}"), broken);
+    }
+    let messages = stderr(&node.kvs(["import", "config"]).assert().code(1));
+    for (name, ..) in files {
+        assert!(
+            messages.lines().any(|line| line.contains(name) && line.contains("line 2")),
+            "{messages}"
+        );
+    }
+    assert_eq!(node.run(["export"]), before);
+}
+
+#[test]
+fn options_apply_to_the_files_of_a_folder() {
+    let node = OneNode::new();
+    node.machine.file("config/db.yaml", "port: 5432\n");
+    node.run(["import", "config", "--split"]);
+    assert_eq!(node.run(["get", "db/port"]), "5432\n");
+    node.kvs(["import", "config", "--from", "json"]).assert().code(1);
+    node.machine.file("config/db.json", "{}");
+    let twice = node.kvs(["import", "config", "--parse"]).assert().code(1);
+    one_line(&twice, ["db.yaml", "db.json gives the same key"]);
+}
+
+#[test]
+fn values_that_do_not_fit_their_names_return_from_a_folder() {
+    let node = OneNode::new();
+    let values =
+        [("a.json", "not JSON"), ("a.json/b", "c"), ("d.yaml", "{{ if }}: ["), ("e~", "\u{feff}f")];
+    for (key, value) in values {
+        node.run(["put", &format!("old/{key}"), value, "--text"]);
+    }
+    node.run(["export", "old", "--as", "dir", "-o", "out"]);
+    node.run(["import", "out", "--under", "new"]);
+    for (key, _) in values {
+        assert_eq!(
+            node.run(["get", &format!("new/{key}")]),
+            node.run(["get", &format!("old/{key}")])
+        );
+    }
+}
+
+#[test]
+fn an_ambiguous_number_in_a_table_is_not_guessed() {
+    let node = OneNode::new();
+    node.machine.file("a.csv", "key;value\nlimit;1.200\n");
+    let refused = node.kvs(["import", "a.csv"]).assert().code(1);
+    assert!(stderr(&refused).contains("line 2, column 2: 1.200 is ambiguous"), "{refused}");
+    node.run(["import", "a.csv", "--decimal", "comma"]);
+    assert_eq!(node.run(["get", "limit"]), "1200\n");
+}
+
+#[test]
+fn a_merge_conflict_in_a_single_file_is_refused() {
+    let node = OneNode::new();
+    node.machine.file("a.properties", "<<<<<<< HEAD\na=1\n=======\na=2\n>>>>>>> main\n");
+    let refused = node.kvs(["import", "a.properties"]).assert().code(1);
+    assert!(stderr(&refused).contains("line 1: a merge conflict"), "{refused}");
+    assert_eq!(node.run(["export"]), "");
+}
+
+#[test]
 fn a_document_needs_a_key_or_is_split() {
     let node = OneNode::new();
     let file = node.machine.file("values.toml", "[image]\ntag = \"1.10\"\nsize = 0.10\n");

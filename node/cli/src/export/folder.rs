@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use kvs_client::{TreeItem, Value};
-use kvs_formats::export::OWN_VALUE;
+use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST, needs_verbatim};
 use kvs_system::text::escaped;
 
 use crate::Failure;
@@ -28,7 +28,12 @@ impl Folder {
     /// Writes a key, relative to the exported one, whose own name is empty. The inner error says which key the file system
     /// has no name for, and why.
     pub(super) fn add(&self, name: &str, item: &TreeItem) -> io::Result<Result<(), String>> {
-        let Err(error) = self.write(name, &item.value) else { return Ok(Ok(())) };
+        if name.split('/').next() == Some(VERBATIM_LIST) {
+            return Ok(Err(format!("{}: its name is reserved in folders", escaped(&item.key))));
+        }
+        let Err(error) = self.write(name, &item.value) else {
+            return self.exempt(name, &item.value).map(Ok);
+        };
         let reason = match error.kind() {
             ErrorKind::InvalidFilename => "its name is too long for a file",
             ErrorKind::InvalidInput => "the file system does not allow its name",
@@ -37,6 +42,16 @@ impl Folder {
             _ => return Err(error),
         };
         Ok(Err(format!("{}: {reason}", escaped(&item.key))))
+    }
+
+    /// Lists a file that an import would otherwise refuse or change.
+    fn exempt(&self, name: &str, value: &Value) -> io::Result<()> {
+        if !needs_verbatim(name, value.as_bytes()) {
+            return Ok(());
+        }
+        let mut list =
+            File::options().create(true).append(true).open(self.0.join(VERBATIM_LIST))?;
+        writeln!(list, "{}", if name.is_empty() { OWN_VALUE } else { name })
     }
 
     /// The segments of a name are never `.` or `..`.

@@ -114,6 +114,7 @@ fn read(mut source: Source, mut grouper: Grouper) -> Option<Skipped> {
                     source.progress.report(&format!("left out: {} ({kind})", escaped(&name)));
                 }
             }
+            Ok(Some(Step::Note(message))) => source.progress.report_entry(&message),
             Ok(Some(Step::Invalid(message))) => {
                 source.progress.report_entry(&message);
                 skipped.invalid += 1;

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use futures_util::future::try_join;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kvs_client::{
-    Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition,
-    JSON_CONTENT_TYPE, PutOptions, Value,
+    Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition, PutOptions,
+    Value,
 };
 use kvs_formats::import::{Effect, Expiry, Record, place};
 use kvs_system::text::escaped;
@@ -21,7 +21,8 @@ use super::Counts;
 use super::batches::{Batch, Batches, QueuedRecord};
 use super::journal::Journal;
 use super::source::Progress;
-use crate::format::{MIN_TTL, excerpt};
+use crate::difference::{self, Reveal, is_same};
+use crate::format::MIN_TTL;
 use crate::{CommandResult, Failure};
 
 /// Values with flags that are written at the same time.
@@ -57,6 +58,7 @@ pub(super) struct Mode {
     /// Rescue files of earlier releases are only recognised by their name.
     pub(super) is_rescue_file: bool,
     pub(super) prints_changes: bool,
+    pub(super) reveal: Reveal,
 }
 
 impl Sender {
@@ -186,8 +188,9 @@ impl Sender {
                 }
                 _ => {
                     self.counts.written += 1;
-                    self.changes
-                        .extend(self.mode.prints_changes.then(|| describe(queued, current)));
+                    if self.mode.prints_changes {
+                        self.changes.extend(describe(&queued.record, current, self.mode.reveal));
+                    }
                 }
             }
         }
@@ -309,21 +312,22 @@ enum Author {
     Other,
 }
 
-/// A line about what an import would change.
-fn describe(queued: &QueuedRecord, current: &BatchResult) -> String {
-    let (key, new) = (escaped(&queued.record.key), excerpt(&queued.record.value));
-    match &current.outcome {
-        _ if queued.record.effect == Effect::DeleteIfNewer => format!("{key}: deleted"),
-        BatchOutcome::Read(stored)
-            if has_content_of(&stored.value, &queued.record.value)
-                && !is_stored(&queued.record, current) =>
-        {
-            let (old, new) = (flags(stored.uuid), queued.record.flags.unwrap_or_default());
-            format!("{key}: flags {old} -> {new}")
+/// The lines about what an import would change in a key.
+fn describe(record: &Record, current: &BatchResult, reveal: Reveal) -> Vec<String> {
+    let Record { key, value, .. } = record;
+    let lines = match &current.outcome {
+        _ if record.effect == Effect::DeleteIfNewer => vec!["deleted".to_owned()],
+        _ if is_stored(record, current) => vec!["the same value, with a new expiry".to_owned()],
+        BatchOutcome::Read(stored) => {
+            let old = flags(stored.uuid);
+            let new = record.flags.filter(|new| *new != old);
+            let mut lines = difference::between(key, &stored.value, value, reveal).lines();
+            lines.extend(new.map(|new| format!("flags {old} -> {new}")));
+            lines
         }
-        BatchOutcome::Read(stored) => format!("{key}: {} -> {new}", excerpt(&stored.value)),
-        _ => format!("{key}: new, {new}"),
-    }
+        _ => vec![format!("new, {}", difference::summary(key, value, reveal))],
+    };
+    lines.iter().map(|line| format!("{}: {line}", escaped(key))).collect()
 }
 
 /// Whether the node refused a whole batch because of its size or number of items.
@@ -381,12 +385,6 @@ impl Write {
     }
 }
 
-/// Compares a value that was read. JSON comes without the white space around it.
-fn has_content_of(stored: &Value, value: &Value) -> bool {
-    let is_json = matches!(stored, Value::Json(_)) && value.content_type() == JSON_CONTENT_TYPE;
-    stored == value || is_json && stored.as_bytes() == value.as_bytes().trim_ascii()
-}
-
 /// The flags of a version for clients of Consul.
 fn flags(version: Uuid) -> u64 {
     flags::flags(VersionId::new(version))
@@ -401,7 +399,7 @@ enum Change {
 /// Whether the key has this value already, with the same flags if the file has them.
 fn is_stored(record: &Record, current: &BatchResult) -> bool {
     let BatchOutcome::Read(stored) = &current.outcome else { return false };
-    has_content_of(&stored.value, &record.value)
+    is_same(&stored.value, &record.value)
         && record.flags.is_none_or(|wanted| wanted == flags(stored.uuid))
 }
 

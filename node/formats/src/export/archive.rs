@@ -9,7 +9,7 @@ use kvs_system::text::escaped;
 use zip::write::SimpleFileOptions;
 use zip::{DateTime, ZipWriter};
 
-use super::OWN_VALUE;
+use super::{OWN_VALUE, VERBATIM_LIST, needs_verbatim};
 
 /// The most bytes in the name of a file, on common file systems.
 const MAX_NAME: usize = 255;
@@ -19,11 +19,13 @@ pub struct Archive {
     zip: ZipWriter<Cursor<Vec<u8>>>,
     /// The last key, until it is known whether keys are below it.
     last: Option<(String, TreeItem)>,
+    /// The lines of [`VERBATIM_LIST`].
+    verbatim: Vec<String>,
 }
 
 impl Default for Archive {
     fn default() -> Self {
-        Self { zip: ZipWriter::new(Cursor::default()), last: None }
+        Self { zip: ZipWriter::new(Cursor::default()), last: None, verbatim: Vec::new() }
     }
 }
 
@@ -41,6 +43,10 @@ impl Archive {
 
     pub fn finish(mut self) -> io::Result<Vec<u8>> {
         self.write_last("")?;
+        if !self.verbatim.is_empty() {
+            self.zip.start_file(VERBATIM_LIST, SimpleFileOptions::default())?;
+            self.zip.write_all(self.verbatim.concat().as_bytes())?;
+        }
         Ok(self.zip.finish()?.into_inner())
     }
 
@@ -52,6 +58,9 @@ impl Archive {
             name if is_folder => format!("{name}/{OWN_VALUE}"),
             _ => name,
         };
+        if needs_verbatim(&path, item.value.as_bytes()) {
+            self.verbatim.push(format!("{path}\n"));
+        }
         let options = SimpleFileOptions::default().last_modified_time(time(item.timestamp));
         self.zip.start_file(path, options)?;
         self.zip.write_all(item.value.as_bytes())
@@ -75,6 +84,8 @@ fn unsafe_name(segment: &str) -> Option<&'static str> {
     let is_dots = !segment.is_empty() && segment.trim_end_matches(['.', ' ']).is_empty();
     if segment.contains('\\') || is_drive || is_dots || is_device {
         Some("on Windows, its name leads to another folder or to a device")
+    } else if segment == VERBATIM_LIST {
+        Some("its name is reserved in folders")
     } else {
         (segment.len() > MAX_NAME).then_some("its name is too long for a file")
     }

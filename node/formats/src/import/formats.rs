@@ -10,6 +10,7 @@ mod document;
 mod exports;
 mod lines;
 mod manifest;
+mod stored;
 mod table;
 mod variables;
 mod yaml;
@@ -22,6 +23,8 @@ use std::{io, iter};
 use serde_json::value::RawValue;
 
 pub use self::content::{Content, members, quoted};
+pub use self::stored::{Syntax, check_checkout, repeated_name};
+pub use self::table::Decimal;
 use kvs_system::text::TextReader;
 
 /// The size of the entries that [`checked`] keeps in memory.
@@ -58,6 +61,20 @@ impl Format {
     pub fn detect(name: &str, start: &str, takes_document: bool) -> Result<Self, &'static str> {
         detect::detect(name, start, takes_document)
     }
+
+    /// The format that an extension such as `yml` stands for, whatever the file contains.
+    pub fn of_extension(extension: &str) -> Option<Self> {
+        match extension.to_ascii_lowercase().as_str() {
+            "json" => Some(Self::Json),
+            "yaml" | "yml" => Some(Self::Yaml),
+            "toml" => Some(Self::Toml),
+            "env" => Some(Self::Env),
+            "properties" => Some(Self::Properties),
+            "csv" | "tsv" => Some(Self::Csv),
+            "ndjson" | "jsonl" => Some(Self::Kvs),
+            _ => None,
+        }
+    }
 }
 
 /// How a file is read.
@@ -67,6 +84,8 @@ pub struct Options {
     pub split: bool,
     /// The column of a table that has the keys.
     pub key_column: Option<String>,
+    /// How the numbers of a table are written.
+    pub decimal: Option<Decimal>,
     /// The most bytes that the aliases of YAML may add, however long the file is.
     pub max_expansion: Option<usize>,
 }
@@ -83,6 +102,8 @@ pub enum Found {
     },
     /// What is wrong, with its position.
     Invalid(String),
+    /// What the user may not expect, with its position.
+    Note(String),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -101,7 +122,7 @@ impl Found {
     fn size(&self) -> usize {
         let texts = match self {
             Self::Entry(entry) => entry.name.len() + entry.content.as_bytes().len(),
-            Self::LeftOut { name: text, .. } | Self::Invalid(text) => text.len(),
+            Self::LeftOut { name: text, .. } | Self::Invalid(text) | Self::Note(text) => text.len(),
         };
         size_of::<Self>() + texts
     }

@@ -58,6 +58,11 @@ impl Keys {
         }
     }
 
+    /// The key above all others, without empty segments.
+    pub fn key_above(&self) -> String {
+        segments(&self.under).collect::<Vec<_>>().join("/")
+    }
+
     pub fn key(&self, name: &str) -> Result<String, KeyError> {
         let mut found: Vec<&str> = segments(name).collect();
         for Rename { old, new, is_anchored } in &self.renames {

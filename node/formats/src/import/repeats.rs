@@ -5,7 +5,7 @@ const MAX_CAUSES: usize = 20;
 /// The most entries that are named for a cause, after the first one.
 const MAX_PLACES: usize = 5;
 
-/// The messages so far. Most begin with their place: `line 3: key a/b: …`.
+/// The messages so far. Most begin with their place: `file a.csv: line 3: key a/b: …`.
 #[derive(Debug, Default)]
 pub struct Repeats {
     causes: Vec<Cause>,
@@ -26,7 +26,8 @@ struct Cause {
 impl Repeats {
     /// Returns whether the message is the first of its cause, and so is to be shown.
     pub fn add(&mut self, message: &str) -> bool {
-        let (line, rest) = split_off(message, "line ");
+        let (file, rest) = split_off(message, "file ");
+        let (line, rest) = split_off(rest, "line ");
         let (key, reason) = split_off(rest, "key ");
         let name = key.strip_prefix("key ");
         let is_general = |word: &&str| {
@@ -34,7 +35,8 @@ impl Repeats {
                 && !word.contains(|c: char| c.is_ascii_digit())
         };
         let words: String = reason.split(' ').filter(is_general).collect();
-        let place = if key.is_empty() { line } else { key }.to_owned();
+        let place = [file, key, line].into_iter().find(|place| !place.is_empty());
+        let place = place.unwrap_or_default().to_owned();
         if let Some(cause) = self.causes.iter_mut().find(|cause| cause.words == words) {
             cause.repeats += 1;
             cause.places.extend((cause.repeats <= MAX_PLACES).then_some(place));
@@ -47,6 +49,13 @@ impl Repeats {
             self.others += 1;
         }
         has_room
+    }
+
+    /// One line with the number of messages that were not shown, if there are any.
+    pub fn count_line(&self) -> Option<String> {
+        let repeats = self.causes.iter().map(|cause| cause.repeats).sum::<usize>();
+        let count = self.others.saturating_add(u64::try_from(repeats).unwrap_or(u64::MAX));
+        (count > 0).then(|| format!("and {count} more in that file"))
     }
 
     /// Lines about the messages that were not shown.

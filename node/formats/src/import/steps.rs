@@ -30,6 +30,8 @@ pub enum Step {
     },
     /// What is wrong, with its position.
     Invalid(String),
+    /// What the user may not expect, with its position.
+    Note(String),
 }
 
 /// Errors and steps of a file, in its order.
@@ -62,15 +64,39 @@ impl Format {
 
 /// Reads a file of this format. Its names become keys by the rules of `keys`.
 pub fn read(format: Format, text: TextReader<'static>, options: &Options, keys: Keys) -> Steps {
-    match format {
-        Format::Kvs => Box::new(records(text, keys)),
-        _ => Box::new(steps(formats::read(format, text, options), keys)),
+    read_below(String::new(), format, text, options, keys)
+}
+
+/// As [`read`], for a file of a folder: the segments of `above` precede each of its names.
+pub fn read_below(
+    above: String,
+    format: Format,
+    text: TextReader<'static>,
+    options: &Options,
+    keys: Keys,
+) -> Steps {
+    if format == Format::Kvs {
+        return Box::new(records(text, above, keys));
+    }
+    let entries = formats::read(format, text, options).map(move |mut found| {
+        if let Ok(Found::Entry(entry)) = &mut found {
+            move_below(&above, &mut entry.name);
+        }
+        found
+    });
+    Box::new(steps(Box::new(entries), keys))
+}
+
+fn move_below(above: &str, name: &mut String) {
+    if !above.is_empty() {
+        *name = if name.is_empty() { above.to_owned() } else { format!("{above}/{name}") };
     }
 }
 
 /// The records of `kvs export`.
 fn records(
     text: TextReader<'static>,
+    above: String,
     keys: Keys,
 ) -> impl Iterator<Item = Result<Step, Interrupted>> {
     let mut records = Records::new(text);
@@ -79,17 +105,18 @@ fn records(
             Ok(raw) => raw?,
             Err(error) => return Some(Err(Interrupted { line: records.line(), error })),
         };
-        Some(Ok(parse(raw, &keys).unwrap_or_else(Step::Invalid)))
+        Some(Ok(parse(raw, &above, &keys).unwrap_or_else(Step::Invalid)))
     })
 }
 
 /// Parses a record, or returns a message with the position of the error.
-fn parse(raw: RawRecord, keys: &Keys) -> Result<Step, String> {
+fn parse(raw: RawRecord, above: &str, keys: &Keys) -> Result<Step, String> {
     let text = raw.text.map_err(|error| error.to_string())?;
     let mut record = Record::parse(&text).map_err(|error| match error.position() {
         (below, Some(column)) => format!("line {}, column {column}: {error}", raw.line + below),
         (below, None) => format!("line {}: {error}", raw.line + below),
     })?;
+    move_below(above, &mut record.key);
     // The node checks keys too, so those that are not moved stay as they are.
     if !keys.is_identity() {
         record.key = key(keys, &record.key, raw.line)?;
@@ -107,6 +134,7 @@ pub fn steps(
             Found::Entry(entry) => write(entry, &keys).unwrap_or_else(Step::Invalid),
             Found::LeftOut { name, kind } => Step::LeftOut { name, kind },
             Found::Invalid(message) => Step::Invalid(message),
+            Found::Note(message) => Step::Note(message),
         })
     })
 }
@@ -126,6 +154,7 @@ fn write(entry: Entry, keys: &Keys) -> Result<Step, String> {
     let value = match content {
         Content::Json(json) => Value::Json(json),
         Content::SpacedJson(text) => Value::bytes(JSON_CONTENT_TYPE, text),
+        Content::Document(syntax, text) => Value::bytes(syntax.content_type(), text),
         Content::Text(text) => Value::bytes("text/plain; charset=utf-8", text),
         Content::Bytes(bytes) => Value::bytes("application/octet-stream", bytes),
     };

@@ -4,12 +4,16 @@ use std::fmt::Display;
 
 use serde_json::value::RawValue;
 
+use super::Syntax;
+
 #[derive(Clone, Debug)]
 pub enum Content {
     /// Numbers have the digits of the file.
     Json(Box<RawValue>),
     /// JSON with white space around it, which stays there.
     SpacedJson(String),
+    /// YAML or TOML that is stored as it was written.
+    Document(Syntax, String),
     Text(String),
     Bytes(Vec<u8>),
 }
@@ -47,7 +51,7 @@ impl Content {
     pub fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Json(json) => json.get().as_bytes(),
-            Self::SpacedJson(text) | Self::Text(text) => text.as_bytes(),
+            Self::SpacedJson(text) | Self::Document(_, text) | Self::Text(text) => text.as_bytes(),
             Self::Bytes(bytes) => bytes,
         }
     }

@@ -17,17 +17,15 @@ const SEVERAL: &str = "it may be env, properties or toml, which read it differen
 pub(super) fn detect(name: &str, start: &str, takes_document: bool) -> Guess {
     let name = name.rsplit('/').next().unwrap_or(name).to_ascii_lowercase();
     let name = name.strip_suffix(".gz").unwrap_or(&name);
-    match name.rsplit_once('.').map_or("", |(_, extension)| extension) {
-        "toml" => Ok(Format::Toml),
-        "properties" => Ok(Format::Properties),
-        "csv" | "tsv" => Ok(Format::Csv),
-        "env" => Ok(Format::Env),
+    match name.rsplit_once('.').and_then(|(_, extension)| Format::of_extension(extension)) {
+        Some(format @ (Format::Toml | Format::Properties | Format::Csv | Format::Env)) => {
+            Ok(format)
+        }
         _ if manifest::is_in(start) => Ok(Format::Kubernetes),
-        "ndjson" | "jsonl" => Ok(Format::Kvs),
-        "json" => json::detect(name, start, takes_document),
-        "yaml" | "yml" => Ok(Format::Yaml),
-        _ if name.starts_with(".env") => Ok(Format::Env),
-        _ => by_text(name, start, takes_document),
+        Some(Format::Json) => json::detect(name, start, takes_document),
+        Some(format) => Ok(format),
+        None if name.starts_with(".env") => Ok(Format::Env),
+        None => by_text(name, start, takes_document),
     }
 }
 

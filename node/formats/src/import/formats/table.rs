@@ -1,5 +1,8 @@
 //! CSV, as programs and spreadsheets write it.
 
+mod numbers;
+
+use std::cell::OnceCell;
 use std::collections::{HashSet, VecDeque};
 use std::io::{self, Read};
 
@@ -7,6 +10,8 @@ use csv::{ByteRecord, Reader, ReaderBuilder};
 use kvs_system::text::{TextReader, escaped};
 use serde_json::value::RawValue;
 
+pub use self::numbers::Decimal;
+use self::numbers::{Cell, classify};
 use super::super::records::MAX_LENGTH;
 use super::content::{object, quoted};
 use super::{Content, Entries, Entry, Found, Interrupted, Options};
@@ -50,6 +55,8 @@ struct Layout {
     columns: Vec<String>,
     /// Whether there is a space after each delimiter, as people write lists.
     is_spaced: bool,
+    /// The notation of numbers that the first rows show, for each column.
+    decimals: Vec<Option<Decimal>>,
 }
 
 impl Layout {
@@ -76,7 +83,23 @@ impl Layout {
         let is_spaced = rows[skipped].iter().skip(1).all(|cell| cell.starts_with(b" "));
         let title = |row: &ByteRecord| row.iter().find(|cell| !is_blank(cell)).map(name);
         let titles = rows[..skipped].iter().filter_map(title).collect();
-        Ok(Self { delimiter, skipped, titles, columns, is_spaced })
+        let decimal = |at| {
+            let cells = rows.iter().skip(skipped + 1).filter_map(|row| row.get(at));
+            Decimal::of_column(cells.filter_map(|cell| str::from_utf8(cell.trim_ascii()).ok()))
+        };
+        let decimals = (0..columns.len()).map(decimal).collect();
+        Ok(Self { delimiter, skipped, titles, columns, is_spaced, decimals })
+    }
+
+    /// The notation of each column, as far as it is known. Settings in a column of values are unrelated to each other.
+    fn decimals(&self, has_values: bool) -> Vec<Option<Decimal>> {
+        let known = |shown: &Option<Decimal>| match shown {
+            // Spreadsheets with a decimal comma use another delimiter by default.
+            _ if self.delimiter == b',' && (has_values || shown.is_none()) => Some(Decimal::Point),
+            _ if has_values => None,
+            _ => *shown,
+        };
+        self.decimals.iter().map(known).collect()
     }
 
     fn key_column(&self, given: Option<&str>) -> Result<usize, String> {
@@ -113,6 +136,12 @@ struct Table<'a> {
     /// The column with the values, if there is no other.
     value: Option<usize>,
     is_spaced: bool,
+    /// The notation of numbers that the user has named.
+    decimal: Option<Decimal>,
+    /// The notation that the file shows, for each column.
+    decimals: Vec<Option<Decimal>>,
+    /// About the first number that stays text. It is taken once it is due.
+    note: OnceCell<Option<String>>,
 }
 
 impl<'a> Table<'a> {
@@ -128,7 +157,10 @@ impl<'a> Table<'a> {
             rows.read_byte_record(&mut ByteRecord::new()).map_err(|error| error.to_string())?;
         }
         let Layout { delimiter, is_spaced, .. } = *layout;
-        let mut table = Self { rows, delimiter, columns, key, value, is_spaced };
+        let decimals = layout.decimals(value.is_some());
+        let (decimal, note) = (options.decimal, OnceCell::new());
+        let mut table =
+            Self { rows, delimiter, columns, key, value, is_spaced, decimal, decimals, note };
         table.take_row().for_each(drop);
         Ok(table)
     }
@@ -176,29 +208,48 @@ impl<'a> Table<'a> {
             ));
         }
         let content = match self.value {
-            Some(value) => Content::text(cell(value)),
-            None => self.object(cell),
+            Some(value) => self.content(line, value, &name, cell(value))?,
+            None => self.object(line, cell)?,
         };
         Ok(Some(Entry::new(line, name, content)))
     }
 
+    /// The content of a cell in the column `at`. `name` is that of the column, or the key of a single value.
+    fn content(&self, line: u64, at: usize, name: &str, text: &str) -> Result<Content, String> {
+        let shown = self.decimals.get(at).copied().flatten();
+        let place = || format!("line {line}, column {}", at + 1);
+        let cell = classify(name, text, self.decimal, shown);
+        Ok(match cell.map_err(|reason| format!("{}: {reason}", place()))? {
+            Cell::Plain => Content::text(text),
+            Cell::Number(json) => Content::text(json),
+            Cell::Text => Content::Text(text.to_owned()),
+            Cell::NumberAsText => {
+                let advice =
+                    "to store such cells as numbers, pass --decimal comma or --decimal point";
+                self.note.get_or_init(|| Some(format!("{}: {text} stays text; {advice}", place())));
+                Content::Text(text.to_owned())
+            }
+        })
+    }
+
     /// All cells but the key. Numbers, `true` and `false` stay as they are, and all else is text.
-    fn object<'b>(&self, cell: impl Fn(usize) -> &'b str) -> Content {
+    fn object<'b>(&self, line: u64, cell: impl Fn(usize) -> &'b str) -> Result<Content, String> {
         let named = self
             .columns
             .iter()
             .enumerate()
             .filter(|(at, name)| *at != self.key && !name.is_empty());
-        let json = object(named.map(|(at, name)| {
+        let members = named.map(|(at, name)| {
             let text = cell(at);
             let is_typed =
                 text.starts_with(['-', 't', 'f']) || text.starts_with(|c: char| c.is_ascii_digit());
-            match Content::untyped(text) {
+            Ok(match self.content(line, at, name, text)? {
                 Content::Json(json) if is_typed => (name, json.get().to_owned()),
                 _ => (name, quoted(text)),
-            }
-        }));
-        RawValue::from_string(json.clone()).map_or(Content::Text(json), Content::Json)
+            })
+        });
+        let json = object(members.collect::<Result<Vec<_>, String>>()?);
+        Ok(RawValue::from_string(json.clone()).map_or(Content::Text(json), Content::Json))
     }
 }
 
@@ -206,6 +257,9 @@ impl Iterator for Table<'_> {
     type Item = Result<Found, Interrupted>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        if let Some(note) = self.note.get_mut().and_then(Option::take) {
+            return Some(Ok(Found::Note(note)));
+        }
         let mut row = ByteRecord::new();
         loop {
             let line = self.rows.position().line();

@@ -5,7 +5,8 @@ use proptest::test_runner::RngSeed;
 use super::*;
 use crate::import::keys::Keys;
 
-const SPLIT: Options = Options { split: true, key_column: None, max_expansion: None };
+const SPLIT: Options =
+    Options { split: true, key_column: None, decimal: None, max_expansion: None };
 
 /// Reads a text in its format, recognised by the name of its file. Returns each key with its value, and each message.
 fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {
@@ -18,7 +19,7 @@ fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {
         Ok(Found::Entry(Entry { name, content, flags, .. })) => {
             let kind = match content {
                 Content::Json(_) | Content::SpacedJson(_) => "",
-                Content::Text(_) => "text ",
+                Content::Document(..) | Content::Text(_) => "text ",
                 Content::Bytes(_) => "bytes ",
             };
             let flags = flags.filter(|flags| *flags != 0).map(|flags| format!(", flags {flags}"));
@@ -27,6 +28,7 @@ fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {
         }
         Ok(Found::LeftOut { name, kind }) => (name, format!("left out {kind}")),
         Ok(Found::Invalid(message)) => ("error".to_owned(), message),
+        Ok(Found::Note(message)) => ("note".to_owned(), message),
     });
     described.collect()
 }
@@ -364,6 +366,65 @@ fn tables_have_a_key_column_and_values() {
     refused("a.csv", "nothing here\n", &["no columns"]);
 }
 
+#[test]
+fn a_number_that_has_two_meanings_needs_its_decimal_mark() {
+    for delimiter in [";", "\t", "|"] {
+        for table in ["key;value\na;0.5\nb;1.200\n", "id;price\na;999\nb;-1.200\n"] {
+            refused(
+                "a.csv",
+                &table.replace(';', delimiter),
+                &["line 3, column 2", "1200", "--decimal"],
+            );
+        }
+    }
+    check("a.csv", "key,value\na,1.200\n", [("a", "1.200")]);
+    check(
+        "a.tsv",
+        "id\tkg\na\t0.125\nb\t1.200\n",
+        [("a", r#"{"kg":0.125}"#), ("b", r#"{"kg":1.200}"#)],
+    );
+    refused("a.csv", "id,kg\na,\"0,5\"\nb,1.200\n", &["line 3", "--decimal"]);
+    let note = "line 2, column 2: 1,200 stays text; to store such cells as numbers, pass --decimal comma or --decimal point";
+    check(
+        "a.csv",
+        "key;value\na;1,200\nb;3,50\n",
+        [("a", "text 1,200"), ("note", note), ("b", "text 3,50")],
+    );
+}
+
+#[test]
+fn numbers_are_read_with_the_given_decimal_mark() {
+    for (cell, point, comma) in [
+        ("1.200", "1.200", "1200"),
+        ("1,200", "1200", "1.200"),
+        ("-1.234,50", "text -1.234,50", "-1234.50"),
+        ("1,234,567.8", "1234567.8", "text 1,234,567.8"),
+        ("1.10", "1.10", "text 1.10"),
+        ("01,5", "text 01,5", "text 01,5"),
+        ("192.168.100.200", "text 192.168.100.200", "text 192.168.100.200"),
+    ] {
+        for (decimal, expected) in [(Decimal::Point, point), (Decimal::Comma, comma)] {
+            let options = Options { decimal: Some(decimal), ..SPLIT };
+            let found = read_as("a.csv", &format!("key;value\na;{cell}\n"), &options);
+            assert_eq!(found, [("a".to_owned(), expected.to_owned())]);
+        }
+    }
+}
+
+#[test]
+fn a_version_in_a_table_is_not_a_number() {
+    check(
+        "a.csv",
+        "id,appVersion,price\na,1.10,1.10\n",
+        [("a", r#"{"appVersion":"1.10","price":1.10}"#)],
+    );
+    check(
+        "a.csv",
+        "key,value\na/version,1.10\nconversion,1.10\n",
+        [("a/version", "text 1.10"), ("conversion", "1.10")],
+    );
+}
+
 /// With a search from the beginning for each line of a value, this would not end.
 #[test]
 fn a_variable_can_have_many_lines() {
@@ -472,7 +533,7 @@ fn a_binary_value_of_redis_does_not_affect_the_others() {
     let found: Vec<_> = entries
         .map(|found| match found.unwrap() {
             Found::Entry(entry) => entry.name,
-            Found::Invalid(message) => message,
+            Found::Invalid(message) | Found::Note(message) => message,
             Found::LeftOut { name, .. } => panic!("{name}"),
         })
         .collect();

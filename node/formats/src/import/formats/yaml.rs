@@ -29,6 +29,8 @@ pub(super) enum Rules {
     /// As kubectl, which ignores unknown tags and lets names repeat. Every scalar but `null` is text: all values of ConfigMaps
     /// are, and kubectl prints some that look like numbers without quotes, such as `123e4567`.
     Manifest,
+    /// For a text that is only checked. Tags are left to the program that reads it.
+    Stored,
 }
 
 /// Returns each document with the line where it begins. Aliases add at most `max_expansion` bytes.
@@ -197,7 +199,7 @@ impl Builder {
             (Rules::Manifest, None) if style == ScalarStyle::Plain && plain(text) == "null" => {
                 Ok("null".to_owned())
             }
-            (Rules::Manifest, _) => Ok(quoted(text)),
+            (Rules::Manifest | Rules::Stored, _) => Ok(quoted(text)),
         }
     }
 
@@ -219,7 +221,7 @@ impl Builder {
             Some(Items::Map { members, names, merged, name }) => match name.take() {
                 Some(Name::Member(name)) => {
                     let is_repeated = names.insert(name.clone(), members.len()).is_some();
-                    if is_repeated && self.rules == Rules::Document {
+                    if is_repeated && self.rules != Rules::Manifest {
                         return Err(format!("the name {} occurs twice in its map", escaped(&name)));
                     }
                     members.push((name, json));

@@ -1,7 +1,7 @@
 //! `/api/import`: what a file would write, for the import of the web console.
 
 use kvs_client::ParsedFile;
-use kvs_formats::import::{Format, Keys, Options, Rename};
+use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Description, bytes, one_of, switch, text};
@@ -14,9 +14,13 @@ pub(crate) async fn parse(mut call: Call) -> HandlerResult {
     let name = call.query.take("name").unwrap_or_default();
     let under = call.query.take("under").unwrap_or_default();
     let limit = call.database().settings().limits.answer_size.as_len();
+    let decimal = call.query.take("decimal").map(|name| {
+        Decimal::named(&name).ok_or_else(|| Problem::query("decimal", "must be point or comma"))
+    });
     let options = Options {
         split: call.query.take_switch("split")?,
         key_column: call.query.take("key"),
+        decimal: decimal.transpose()?,
         max_expansion: Some(limit),
     };
     let format = call.query.take("from").map(|name| {
@@ -50,6 +54,11 @@ pub(crate) fn describe(operation: Description) -> Description {
         .query("under", text(), "The key to write to, or below.")
         .query("split", switch(), "Write each member of a document to a key of its own.")
         .query("key", text(), "The column of a CSV file with the keys.")
+        .query(
+            "decimal",
+            one_of(&Decimal::ALL.map(Decimal::name)),
+            "The decimal mark of the numbers in a CSV file.",
+        )
         .query(
             "rename",
             text(),

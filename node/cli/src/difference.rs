@@ -1,0 +1,223 @@
+//! What differs between two values: JSON, YAML and TOML by field, other text by line, and other bytes by size.
+//!
+//! All texts in the results are short and have their control characters escaped, so they can be printed as they are.
+
+mod excerpts;
+mod fields;
+mod secrets;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::hash::Hash;
+use std::time::{Duration, Instant};
+
+use kvs_client::{JSON_CONTENT_TYPE, Value};
+use kvs_formats::import::Syntax;
+use kvs_system::text::escaped;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use similar::Algorithm;
+use similar::algorithms::{Capture, Replace, diff_slices_deadline};
+
+use self::fields::Node;
+pub use self::secrets::{Reveal, looks_secret};
+use crate::format::{excerpt, readable};
+
+/// The most changes that are listed for one value.
+const MAX_CHANGES: usize = 50;
+/// After this time, lines and elements are paired by position. The result is then still true, but longer.
+const MAX_ALIGNMENT: Duration = Duration::from_millis(200);
+/// The bytes that the aliases of YAML may add. A document that needs more is compared by line.
+const MAX_EXPANSION: usize = 4 << 20;
+const HIDDEN: &str = "(hidden)";
+
+/// The differences between two values. It has no changes only if [`is_same`] holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Difference {
+    pub changes: Vec<Change>,
+    /// The number of further changes, which are not listed.
+    pub omitted: usize,
+}
+
+/// One difference. `old` is absent for what is added, and `new` for what is removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Change {
+    /// The path is written as in jq, such as `.hosts[2].name`. It is empty for the whole value.
+    Field {
+        path: String,
+        old: Option<String>,
+        new: Option<String>,
+    },
+    /// Lines are counted from 1, in the new text unless the line is removed.
+    Line {
+        number: usize,
+        old: Option<String>,
+        new: Option<String>,
+    },
+    /// One of the values is not text.
+    Bytes {
+        old_size: usize,
+        new_size: usize,
+    },
+    ContentType {
+        old: String,
+        new: String,
+    },
+    /// The fields are equal.
+    Formatting,
+    /// The lines are equal.
+    LineEndings,
+}
+
+impl Difference {
+    /// A line for each change, such as `.limit: 20 -> 50`.
+    pub fn lines(&self) -> Vec<String> {
+        let more = (self.omitted > 0).then(|| format!("and {} more", self.omitted));
+        self.changes.iter().map(Change::to_string).chain(more).collect()
+    }
+
+    fn add(&mut self, change: impl FnOnce() -> Change) {
+        if self.changes.len() < MAX_CHANGES {
+            self.changes.push(change());
+        } else {
+            self.omitted += 1;
+        }
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (place, old, new) = match self {
+            Self::Field { path, old, new } if path.is_empty() => (String::new(), old, new),
+            Self::Field { path, old, new } => (format!("{path}: "), old, new),
+            Self::Line { number, old, new } => (format!("line {number}: "), old, new),
+            Self::Bytes { old_size, new_size } => {
+                return write!(f, "{old_size} bytes -> {new_size} other bytes");
+            }
+            Self::ContentType { old, new } => return write!(f, "content type: {old} -> {new}"),
+            Self::Formatting => {
+                return f.write_str("the same data; formatting, order or comments differ");
+            }
+            Self::LineEndings => return f.write_str("the same lines; line endings differ"),
+        };
+        match (old, new) {
+            (Some(old), Some(new)) => write!(f, "{place}{old} -> {new}"),
+            (Some(old), None) => write!(f, "{place}removed {old}"),
+            (None, new) => write!(f, "{place}added {}", new.as_deref().unwrap_or_default()),
+        }
+    }
+}
+
+/// Whether writing `new` would leave a value that was read as it is. A read omits the white space around JSON.
+pub fn is_same(stored: &Value, new: &Value) -> bool {
+    stored.content_type() == new.content_type() && content(stored) == content(new)
+}
+
+fn content(value: &Value) -> &[u8] {
+    let is_json = value.content_type() == JSON_CONTENT_TYPE;
+    if is_json { value.as_bytes().trim_ascii() } else { value.as_bytes() }
+}
+
+/// Compares two values of `key`, whose name only matters to [`Reveal::ExceptSecrets`].
+pub fn between(key: &str, old: &Value, new: &Value, reveal: Reveal) -> Difference {
+    let deadline = (tokio::time::Instant::now() + MAX_ALIGNMENT).into_std();
+    let mut comparison = Comparison { difference: Difference::default(), deadline };
+    if old.content_type() != new.content_type() {
+        let [old, new] = [old, new].map(|value| escaped(value.content_type()).to_string());
+        comparison.difference.add(|| Change::ContentType { old, new });
+    }
+    if content(old) != content(new) && old.as_bytes() != new.as_bytes() {
+        comparison.values(old, new, reveal.within(key));
+    }
+    comparison.difference
+}
+
+/// The beginning of a value that is added or deleted as a whole.
+pub fn summary(key: &str, value: &Value, reveal: Reveal) -> String {
+    let reveal = reveal.within(key);
+    if reveal != Reveal::ExceptSecrets {
+        return if reveal == Reveal::All { excerpt(value) } else { HIDDEN.to_owned() };
+    }
+    if let Some(json) = to_json(value, syntax(value)) {
+        return excerpts::start(&Node::parse(&json).show(reveal));
+    }
+    let text = text(value).unwrap_or_default();
+    let has_secret = text.lines().any(|line| reveal.in_line(line) == Reveal::Nothing);
+    if has_secret { HIDDEN.to_owned() } else { excerpt(value) }
+}
+
+fn syntax(value: &Value) -> Option<Syntax> {
+    Syntax::of_content_type(value.content_type())
+}
+
+fn text(value: &Value) -> Option<&str> {
+    if value.as_bytes().is_empty() { Some("") } else { readable(value.as_bytes()) }
+}
+
+fn to_json(value: &Value, syntax: Option<Syntax>) -> Option<Box<RawValue>> {
+    syntax?.to_json(str::from_utf8(value.as_bytes()).ok()?, MAX_EXPANSION).ok()
+}
+
+struct Comparison {
+    difference: Difference,
+    deadline: Instant,
+}
+
+/// An item of each of two sequences, or of only one, with its position.
+type Pair<'a, T> = [Option<(usize, &'a T)>; 2];
+
+impl Comparison {
+    fn values(&mut self, old: &Value, new: &Value, reveal: Reveal) {
+        let before = self.difference.changes.len();
+        // Earlier releases stored YAML and TOML as plain text.
+        let json = |value, other| to_json(value, syntax(value).or_else(|| syntax(other)));
+        let otherwise = if let (Some(old), Some(new)) = (json(old, new), json(new, old)) {
+            self.nodes("", Some(&Node::parse(&old)), Some(&Node::parse(&new)), reveal);
+            Change::Formatting
+        } else if let (Some(old), Some(new)) = (text(old), text(new)) {
+            self.lines(old, new, reveal);
+            Change::LineEndings
+        } else {
+            Change::Bytes { old_size: old.as_bytes().len(), new_size: new.as_bytes().len() }
+        };
+        if self.difference.changes.len() == before {
+            self.difference.add(|| otherwise);
+        }
+    }
+
+    fn lines(&mut self, old: &str, new: &str, reveal: Reveal) {
+        // A secret can span lines, and the name that shows it can be on a line that has not changed.
+        let has_secret =
+            old.lines().chain(new.lines()).any(|line| reveal.in_line(line) == Reveal::Nothing);
+        let [old, new] = [old, new].map(|text| text.lines().collect::<Vec<_>>());
+        for [old, new] in self.unequal_pairs(&old, &new) {
+            self.difference.add(|| {
+                let number = new.or(old).map_or(0, |(at, _)| at + 1);
+                let sides = [old, new].map(|side| side.map(|(_, line)| format!("\"{line}\"")));
+                let [old, new] = excerpts::of_sides(sides, has_secret);
+                Change::Line { number, old, new }
+            });
+        }
+    }
+
+    /// Aligns two sequences, so that an insertion does not make all later items differ.
+    fn unequal_pairs<'a, T: Ord + Hash>(&self, old: &'a [T], new: &'a [T]) -> Vec<Pair<'a, T>> {
+        let mut capture = Replace::new(Capture::new());
+        let Ok(()) =
+            diff_slices_deadline(Algorithm::Myers, &mut capture, old, new, Some(self.deadline));
+        let mut pairs = Vec::new();
+        for operation in capture.into_inner().into_ops() {
+            let (mut olds, mut news) = (operation.old_range(), operation.new_range());
+            for _ in 0..olds.len().max(news.len()) {
+                let sides = [(olds.next(), old), (news.next(), new)];
+                let [old, new] = sides.map(|(at, items)| Some((at?, items.get(at?)?)));
+                if old.map(|(_, item)| item) != new.map(|(_, item)| item) {
+                    pairs.push([old, new]);
+                }
+            }
+        }
+        pairs
+    }
+}

@@ -1,0 +1,64 @@
+//! Decides which values are shown. Names are only a hint: use [`Reveal::Nothing`] for output that strangers can read.
+
+/// These count anywhere in a name, as in `PGPASSWORD`. The console has the same lists in `secrets.ts`.
+const PARTS: &str =
+    "password passwd passphrase secret credential apikey privatekey accesskey connectionstring";
+/// These count only as whole words, so that `bypass` and `tokenizer` do not.
+const WORDS: &str = "pass pwd pw dsn bearer authorization tokens";
+/// Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`.
+const OPEN_KEYS: &str = "public pub primary foreign sort partition cache routing";
+
+/// Which values a difference shows. Paths, line numbers, sizes and content types are always shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reveal {
+    All,
+    /// Hides keys and fields whose names look like secrets, and texts that assign to such a name.
+    ExceptSecrets,
+    Nothing,
+}
+
+impl Reveal {
+    /// What is shown of a key or field with this name, and of all below it.
+    pub(super) fn within(self, name: &str) -> Self {
+        if self == Self::ExceptSecrets && looks_secret(name) { Self::Nothing } else { self }
+    }
+
+    /// What is shown of a text with a line such as `PASSWORD=…`, `postgres://ann:…@host` or the start of a private key.
+    pub(super) fn in_line(self, line: &str) -> Self {
+        if self != Self::ExceptSecrets {
+            return self;
+        }
+        let mut names = line.split_inclusive(['=', ':']).filter(|part| part.ends_with(['=', ':']));
+        let mut hosts = line.split("://").skip(1).filter_map(|url| url.split(['/', ' ']).next());
+        // Kubernetes writes variables as `name: DB_PASSWORD`, with the value on another line.
+        let has_secret = names.any(looks_secret)
+            || line.split_once("name: ").is_some_and(|(_, name)| looks_secret(name))
+            || hosts.any(|host| host.split_once('@').is_some_and(|(user, _)| user.contains(':')))
+            || line.contains("PRIVATE KEY-----");
+        if has_secret { Self::Nothing } else { self }
+    }
+}
+
+/// Whether a key, field or variable is named like a secret, such as `db/password`, `apiKey` or `GITHUB_TOKEN`.
+pub fn looks_secret(name: &str) -> bool {
+    let is_in = |list: &str, word: &str| list.split(' ').any(|listed| listed == word);
+    name.split('/').map(words).any(|words| {
+        let letters = words.concat().replace("secretar", "");
+        PARTS.split(' ').any(|part| letters.contains(part))
+            || words.iter().any(|word| is_in(WORDS, word) || word.ends_with("token"))
+            || matches!(&words[..], [.., kind, last] if last == "key" && !is_in(OPEN_KEYS, kind))
+    })
+}
+
+/// The words of a name in any common style, in lower case.
+fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut previous) = (String::new(), ' ');
+    for c in name.chars() {
+        if c.is_ascii_uppercase() && previous.is_ascii_lowercase() {
+            spaced.push(' ');
+        }
+        spaced.push(if c.is_ascii_alphabetic() { c.to_ascii_lowercase() } else { ' ' });
+        previous = c;
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}

@@ -1,0 +1,204 @@
+//! Reads a single file, or each file of a folder, into steps.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::iter;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST};
+use kvs_formats::import::{
+    self, Content, Entry, Format, Found, Interrupted, Step, Syntax, check_checkout, repeated_name,
+};
+use kvs_system::text::{self, TextReader, escaped};
+
+use super::reading::Reading;
+use super::walk::{self, Listed};
+use crate::Failure;
+
+/// The largest value that a node can be configured to accept, in bytes.
+const MAX_VALUE: usize = 64 << 20;
+/// The bytes at the start of a file in which an import looks for mistakes that no parser reports.
+const INSPECTED: usize = 1 << 20;
+
+pub(super) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
+
+/// Recognises the format of a single file.
+pub(super) fn recognise(
+    name: &str,
+    text: &mut TextReader<'_>,
+    reading: &Reading,
+) -> Result<Format, Failure> {
+    Format::recognise(name, text, &reading.options, &reading.keys).map_err(|reason| {
+        let formats = Format::ALL.map(Format::name).join(", ");
+        Failure::usage(format!(
+            "the format of {name} is not recognised: {reason}; name it with --from, which takes {formats}"
+        ))
+    })
+}
+
+/// Reads a file in its format. The segments of `above` precede its names. This first reads ahead, so it does not suit a
+/// pipe whose records are written as they arrive.
+pub(super) fn parse(
+    above: &str,
+    format: Format,
+    mut text: TextReader<'static>,
+    reading: &Reading,
+) -> Result<Steps, String> {
+    let most = reading.limits.map_or(INSPECTED, |limits| limits.bytes);
+    let start = text.peek(most.saturating_add(1));
+    if reading.is_strict() && start.len() > most {
+        return Err(too_large(most));
+    }
+    let start = String::from_utf8_lossy(&start);
+    check_checkout(&start)?;
+    let doubt = (format == Format::Json).then(|| repeated_name(&start)).flatten();
+    let doubt = doubt.map(|message| Ok(reading.doubt(message)));
+    let keys = reading.keys.clone();
+    let steps = import::read_below(above.to_owned(), format, text, &reading.options, keys);
+    Ok(Box::new(doubt.into_iter().chain(steps)))
+}
+
+/// The steps of a folder, each with the path of its file. A file is read when it is needed. Messages do not name the
+/// file yet: see [`in_file`].
+pub(super) fn of_folder(
+    root: &Path,
+    reading: Reading,
+    excluded: &[PathBuf],
+) -> io::Result<impl Iterator<Item = (Rc<str>, Step)> + use<>> {
+    let listed = walk::list(root, &reading, excluded)?;
+    let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
+    let steps = listed.into_iter().flat_map(move |Listed { name, step }| {
+        let file: Rc<str> = folder.root.join(&name).to_string_lossy().into();
+        let steps = step.map_or_else(|| folder.read(&name), |step| Ok(one(step)));
+        until_interrupted(steps).map(move |step| (Rc::clone(&file), step))
+    });
+    let mut files = HashMap::new();
+    Ok(steps.map(move |(file, step)| {
+        let step = claim(&mut files, &file, step);
+        (file, step)
+    }))
+}
+
+/// Makes an invalid step of the error that ends a file.
+pub(super) fn until_interrupted(steps: Result<Steps, String>) -> impl Iterator<Item = Step> {
+    let mut steps = Some(steps.unwrap_or_else(|message| one(Step::Invalid(message))));
+    iter::from_fn(move || {
+        Some(steps.as_mut()?.next()?.unwrap_or_else(|Interrupted { error, .. }| {
+            steps = None;
+            Step::Invalid(error.to_string())
+        }))
+    })
+}
+
+/// Puts the name of the file before a message.
+pub(super) fn in_file(file: &str, step: Step) -> Step {
+    let placed = |message| format!("file {}: {message}", escaped(file));
+    match step {
+        Step::Invalid(message) => Step::Invalid(placed(message)),
+        Step::Note(message) => Step::Note(placed(message)),
+        other => other,
+    }
+}
+
+/// Refuses a key that another file has given already.
+fn claim(files: &mut HashMap<String, Rc<str>>, file: &Rc<str>, step: Step) -> Step {
+    let Step::Write { line, record, .. } = &step else { return step };
+    let first = files.entry(record.key.clone()).or_insert_with(|| Rc::clone(file));
+    if first == file {
+        return step;
+    }
+    let place = import::place(*line, &record.key);
+    Step::Invalid(format!("{place}: {} gives the same key", escaped(first)))
+}
+
+fn one(step: Step) -> Steps {
+    Box::new(iter::once(Ok(step)))
+}
+
+fn too_large(most: usize) -> String {
+    format!("it is larger than the limit of {most} bytes")
+}
+
+fn verbatim_names(root: &Path) -> io::Result<HashSet<String>> {
+    let path = root.join(VERBATIM_LIST);
+    if !path.is_file() {
+        return Ok(HashSet::new());
+    }
+    let list =
+        text::read(&path).map_err(|error| io::Error::other(format!("{VERBATIM_LIST}: {error}")))?;
+    Ok(list.lines().map(str::to_owned).collect())
+}
+
+struct Folder {
+    root: PathBuf,
+    /// The files, and with a final slash the folders, that are stored without a check.
+    verbatim: HashSet<String>,
+    reading: Reading,
+}
+
+impl Folder {
+    fn read(&self, name: &str) -> Result<Steps, String> {
+        let file = File::open(self.root.join(name)).map_err(|error| error.to_string())?;
+        if self.is_verbatim(name) {
+            return Ok(self.value(name, Content::untyped(self.bytes(file)?)));
+        }
+        let (stem, format) = split_extension(name);
+        let Some(format) = self.reading.format.or(format).filter(|_| self.reading.parses) else {
+            return self.store(name, &self.bytes(file)?);
+        };
+        let text = TextReader::new(file).map_err(|error| error.to_string())?;
+        parse(without_own_value(stem), format, text, &self.reading)
+    }
+
+    fn is_verbatim(&self, name: &str) -> bool {
+        let folders = name.match_indices('/').filter_map(|(at, _)| name.get(..=at));
+        // An export lists a key before it knows whether the key becomes a folder.
+        folders.chain([name, without_own_value(name)]).any(|listed| self.verbatim.contains(listed))
+    }
+
+    fn bytes(&self, file: File) -> Result<Vec<u8>, String> {
+        let most = self.reading.limits.map_or(MAX_VALUE, |limits| limits.bytes);
+        let mut bytes = Vec::new();
+        let mut start = file.take(u64::try_from(most).unwrap_or(u64::MAX).saturating_add(1));
+        start.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        if bytes.len() > most { Err(too_large(most)) } else { Ok(bytes) }
+    }
+
+    /// A file that is one value, as it was written.
+    fn store(&self, name: &str, bytes: &[u8]) -> Result<Steps, String> {
+        let content = Content::of_file(name, bytes).map_err(|reason| {
+            format!("{reason} (a file that is meant like this belongs in {VERBATIM_LIST})")
+        })?;
+        let remark = match &content {
+            Content::Json(_) | Content::SpacedJson(_) if Syntax::of_name(name).is_some() => {
+                let json = String::from_utf8_lossy(content.as_bytes());
+                repeated_name(&json).map(|message| self.reading.doubt(message))
+            }
+            Content::Bytes(bytes) if matches!(**bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) => {
+                let message = "it is UTF-16, which programs get as bytes; save it as UTF-8";
+                Some(self.reading.doubt(message.to_owned()))
+            }
+            _ => None,
+        };
+        Ok(Box::new(remark.map(Ok).into_iter().chain(self.value(name, content))))
+    }
+
+    fn value(&self, name: &str, content: Content) -> Steps {
+        let entry = Found::Entry(Entry::new(0, without_own_value(name), content));
+        Box::new(import::steps(Box::new(iter::once(Ok(entry))), self.reading.keys.clone()))
+    }
+}
+
+/// Splits off an extension that stands for a format, also before `.gz`.
+fn split_extension(name: &str) -> (&str, Option<Format>) {
+    let split = name.strip_suffix(".gz").unwrap_or(name).rsplit_once('.');
+    let known = split.and_then(|(stem, extension)| Some((stem, Format::of_extension(extension)?)));
+    known.map_or((name, None), |(stem, format)| (stem, Some(format)))
+}
+
+fn without_own_value(name: &str) -> &str {
+    let own = name.strip_suffix(OWN_VALUE).filter(|above| above.is_empty() || above.ends_with('/'));
+    own.map_or(name, |above| above.trim_end_matches('/'))
+}

@@ -1,0 +1,193 @@
+//! Reads a whole folder, or a single file, for a command that makes a prefix equal to it.
+//!
+//! The rules and options are those of `kvs import`, but strict: a file that is skipped would become a delete, so each one
+//! is either read, named in a note, or an error.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use kvs_client::Value;
+use kvs_formats::import::{Effect, Expiry, Record, Repeats, Step, place};
+use kvs_system::text::{TextReader, escaped};
+
+use super::files::{self, in_file, until_interrupted};
+use super::reading::Reading;
+pub use super::reading::{Limits, ReadOptions};
+use super::source::unreadable;
+use crate::Failure;
+
+/// The link that Kubernetes replaces to change all files of a mounted ConfigMap at once.
+const MOUNTED_DATA: &str = "..data";
+
+#[derive(Clone, Copy, Debug)]
+pub struct Request<'a> {
+    /// A folder, or a single file, which is parsed as `kvs import FILE` does.
+    pub path: &'a Path,
+    /// The key that all keys are at or below. It counts toward the length of keys.
+    pub prefix: &'a str,
+    pub options: &'a ReadOptions,
+    pub limits: Limits,
+    /// Files and folders that are no values, such as a manifest and its schemas. They need not exist.
+    pub excluded: &'a [PathBuf],
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Files {
+    /// By their keys below the prefix, without a leading slash. The empty key is the prefix itself.
+    pub values: BTreeMap<String, FileValue>,
+    /// What was left out or may surprise, for [`crate::output::notice`]. Always show these.
+    pub notes: Vec<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct FileValue {
+    /// JSON may have white space around it, which a read omits: compare with [`crate::difference::is_same`].
+    pub value: Value,
+    /// The path of the file, beginning with the path of the request. It is not escaped.
+    pub file: String,
+}
+
+/// Reads all values. The failure has a line for each invalid file, with its name and line number.
+///
+/// A folder without values is no error here, since one of several layers may be empty. See [`Files::require_values`].
+pub fn read(request: Request<'_>) -> Result<Files, Failure> {
+    let Request { path, prefix, options, limits, excluded } = request;
+    let reading = Reading::new(options.clone(), prefix.to_owned(), Some(limits))?;
+    let name = path.display().to_string();
+    let prefix = reading.keys.key_above();
+    let mut collector = Collector::new(prefix, limits);
+    if path.is_dir() {
+        let excluded: Vec<_> =
+            excluded.iter().filter_map(|path| path.canonicalize().ok()).collect();
+        let mounted = || fs::read_link(path.join(MOUNTED_DATA)).ok();
+        let before = mounted();
+        let steps = files::of_folder(path, reading, &excluded);
+        for (file, step) in steps.map_err(|error| unreadable(&name, &error))? {
+            collector.add(&file, step)?;
+        }
+        if mounted() != before {
+            return Err(Failure::new(format!("{name} changed while it was read; try again")));
+        }
+    } else {
+        let text = File::open(path).and_then(TextReader::new);
+        let mut text = text.map_err(|error| unreadable(&name, &error))?;
+        let format =
+            reading.format.map_or_else(|| files::recognise(&name, &mut text, &reading), Ok)?;
+        for step in until_interrupted(files::parse("", format, text, &reading)) {
+            collector.add(&name, step)?;
+        }
+    }
+    collector.finish()
+}
+
+impl Files {
+    /// Refuses a result without values, which usually means that `path` is the wrong folder.
+    pub fn require_values(self, path: &Path) -> Result<Self, Failure> {
+        if !self.values.is_empty() {
+            return Ok(self);
+        }
+        let reason = format!("{} has no values; check the path", path.display());
+        Err(Failure::new([vec![reason], self.notes].concat().join("\n")))
+    }
+}
+
+struct Collector {
+    prefix: String,
+    limits: Limits,
+    files: Files,
+    bytes: usize,
+    errors: Vec<String>,
+    /// Folds the errors that repeat within one file. Each invalid file is named.
+    repeats: (String, Repeats),
+}
+
+impl Collector {
+    fn new(prefix: String, limits: Limits) -> Self {
+        let (files, errors, repeats) = Default::default();
+        Self { prefix, limits, files, bytes: 0, errors, repeats }
+    }
+
+    /// Fails at once if a limit is exceeded.
+    fn add(&mut self, file: &str, step: Step) -> Result<(), Failure> {
+        let step = match step {
+            Step::Write { line, record, .. } => {
+                let place = place(line, &record.key);
+                let Err(reason) = self.insert(file, record) else { return self.check_limits(file) };
+                Step::Invalid(format!("{place}: {reason}"))
+            }
+            Step::LeftOut { name, .. } if is_bookkeeping(&name) => return Ok(()),
+            Step::LeftOut { name, kind } if file.ends_with(&name) => {
+                Step::Note(format!("left out ({kind})"))
+            }
+            Step::LeftOut { name, kind } => {
+                Step::Note(format!("left out {} ({kind})", escaped(&name)))
+            }
+            other => other,
+        };
+        match in_file(file, step) {
+            Step::Note(message) => self.files.notes.push(message),
+            Step::Invalid(message) => self.refuse(file, message),
+            Step::Write { .. } | Step::LeftOut { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, file: &str, record: Record) -> Result<(), &'static str> {
+        let has_flags = record.flags.is_some_and(|flags| flags != 0);
+        if record.expiry != Expiry::Never || record.effect != Effect::Write || has_flags {
+            return Err("only `kvs import` writes expiry times, flags and rescued values");
+        }
+        let below = record.key.strip_prefix(&self.prefix).unwrap_or(&record.key);
+        let key = below.trim_start_matches('/');
+        if self.files.values.contains_key(key) {
+            return Err("an earlier entry has the same key");
+        }
+        self.bytes += record.value.as_bytes().len();
+        let value = FileValue { value: record.value, file: file.to_owned() };
+        self.files.values.insert(key.to_owned(), value);
+        Ok(())
+    }
+
+    fn check_limits(&self, file: &str) -> Result<(), Failure> {
+        let Limits { keys, bytes } = self.limits;
+        let limit = if self.files.values.len() > keys {
+            format!("{keys} keys")
+        } else if self.bytes > bytes {
+            format!("{bytes} bytes")
+        } else {
+            return Ok(());
+        };
+        Err(Failure::new(format!("with {}, the files exceed the limit of {limit}", escaped(file))))
+    }
+
+    fn refuse(&mut self, file: &str, message: String) {
+        if self.repeats.0 != file {
+            let (_, earlier) =
+                std::mem::replace(&mut self.repeats, (file.to_owned(), Repeats::default()));
+            self.errors.extend(earlier.count_line());
+        }
+        if self.repeats.1.add(&message) {
+            self.errors.push(message);
+        }
+    }
+
+    fn finish(mut self) -> Result<Files, Failure> {
+        self.errors.extend(self.repeats.1.count_line());
+        if self.errors.is_empty() {
+            Ok(self.files)
+        } else {
+            Err(Failure::new(self.errors.join("\n")))
+        }
+    }
+}
+
+/// Whether a hidden name belongs to Git, macOS or a mounted ConfigMap, and so cannot be content.
+fn is_bookkeeping(name: &str) -> bool {
+    let name = name.rsplit('/').next().unwrap_or(name);
+    let is_mount = name == MOUNTED_DATA || name.starts_with("..20");
+    is_mount || [".git", ".gitattributes", ".gitignore", ".gitkeep", ".DS_Store"].contains(&name)
+}

@@ -1,0 +1,103 @@
+//! The options and rules by which `kvs import` and `kvs apply` read files.
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use kvs_formats::import::{Decimal, Format, Keys, Options, Rename, Step};
+
+use crate::Failure;
+
+/// Options that say how files become keys and values.
+///
+/// By default, each file of a folder is one key, named by its path *with* its extension, and has the bytes of the file:
+/// `cart.yaml` is the key `cart.yaml` with the type `application/yaml`. With `parse`, it is the key `cart` with a JSON
+/// value, which is what `bind` of the libraries reads.
+#[derive(Clone, Debug, Default, Args)]
+#[command(about = None, long_about = None)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
+pub struct ReadOptions {
+    /// Format of the file, if it is not recognised, or of all files in the folder
+    #[arg(long, value_name = "FORMAT", value_parser = format_parser())]
+    pub from: Option<Format>,
+
+    /// Convert the files of a folder, and drop their extensions: cart.yaml becomes JSON in the key cart. Implied by --from,
+    /// --split, --key and --decimal
+    #[arg(long)]
+    pub parse: bool,
+
+    /// Write each member of a JSON, YAML or TOML document to a key of its own. Lists stay whole
+    #[arg(long)]
+    pub split: bool,
+
+    /// Column of a CSV file with the keys [default: key, id or name]
+    #[arg(long, value_name = "COLUMN")]
+    pub key: Option<String>,
+
+    /// Decimal mark of the numbers in a CSV file: point for 1,200.5 or comma for 1.200,5
+    #[arg(long, value_name = "MARK", value_parser = decimal_parser())]
+    pub decimal: Option<Decimal>,
+
+    /// Replace a segment in all keys, or with slashes the first segments, such as _internal=internal or /old/app=app. An
+    /// empty NEW removes it
+    #[arg(long, value_name = "OLD=NEW")]
+    pub rename: Vec<Rename>,
+
+    /// Follow symbolic links that lead out of the folder and its Git repository
+    #[arg(long)]
+    pub follow_links: bool,
+}
+
+fn format_parser() -> impl TypedValueParser<Value = Format> {
+    let names = PossibleValuesParser::new(Format::ALL.map(Format::name));
+    names.try_map(|name| Format::named(&name).ok_or("unknown format"))
+}
+
+fn decimal_parser() -> impl TypedValueParser<Value = Decimal> {
+    let names = PossibleValuesParser::new(Decimal::ALL.map(Decimal::name));
+    names.try_map(|name| Decimal::named(&name).ok_or("unknown mark"))
+}
+
+/// The most that a strict reading accepts, of all files together.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub keys: usize,
+    /// Of the values, and also of each file.
+    pub bytes: usize,
+}
+
+/// How a source is read.
+#[derive(Clone, Debug)]
+pub(super) struct Reading {
+    pub(super) format: Option<Format>,
+    pub(super) options: Options,
+    pub(super) keys: Keys,
+    /// Whether the files of a folder are converted, instead of being stored as they are.
+    pub(super) parses: bool,
+    pub(super) follows_links: bool,
+    /// Only a strict reading has limits. It refuses what an import only warns about, since its result replaces a prefix.
+    pub(super) limits: Option<Limits>,
+}
+
+impl Reading {
+    pub(super) fn new(
+        options: ReadOptions,
+        under: String,
+        limits: Option<Limits>,
+    ) -> Result<Self, Failure> {
+        let ReadOptions { from, parse, split, key, decimal, rename, follow_links } = options;
+        let keys = Keys { under, renames: rename };
+        keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
+        let parses = parse || split || from.is_some() || key.is_some() || decimal.is_some();
+        let max_expansion = limits.map(|limits| limits.bytes);
+        let options = Options { split, key_column: key, decimal, max_expansion };
+        Ok(Self { format: from, options, keys, parses, follows_links: follow_links, limits })
+    }
+
+    pub(super) const fn is_strict(&self) -> bool {
+        self.limits.is_some()
+    }
+
+    /// A warning for an import, and an error for a strict reading.
+    pub(super) const fn doubt(&self, message: String) -> Step {
+        if self.is_strict() { Step::Invalid(message) } else { Step::Note(message) }
+    }
+}
