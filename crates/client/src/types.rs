@@ -46,7 +46,6 @@ pub use self::{
         BUILD_PROFILE_HEADER, CUT_OFF_HEADER, Convergence, Drained, ForgetRequest, KeptStore,
         Member, Members, MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, Repair,
     },
-    conflict::{Conflict, ConflictVersion},
     deployment::{
         ChangeAction, Delivery, Deployment, DeploymentChange, DeploymentDetails, DeploymentPatch,
         DeploymentPreview, DeploymentRequest, DeploymentState, EdgeDelivery, MAX_ATOMIC_BYTES,
@@ -55,7 +54,7 @@ pub use self::{
     error_code::ErrorCode,
     list::{
         Change, ChangeOp, HEARTBEAT_HEADER, ItemMetadata, ListItem, More, NestedTree, Page, Reset,
-        Revision, RevisionOp, Superseded, TreeItem,
+        RevisionOp, Superseded, TreeItem,
     },
     metadata::{
         Field, FullMetadata, FullMetadataPatch, Metadata, MetadataPatch, ModeSetting, ModeView,
@@ -65,7 +64,10 @@ pub use self::{
         RecentVersion, Retention, RetentionRequest, RollbackAction, RollbackItem, RollbackPage,
     },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
-    released::{BatchRequest, ClusterStatus, Duties, DutyOrder, DutyRequest, Health, PeerStatus},
+    released::{
+        BatchRequest, ClusterStatus, Conflict, ConflictVersion, Duties, DutyOrder, DutyRequest,
+        Health, PeerStatus, Revision,
+    },
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
     value::{JSON_CONTENT_TYPE, RestoreRequest, Stored, Value, ValueError, Written},
@@ -77,6 +79,8 @@ pub use self::{
 pub mod full {
     pub use super::batch::BatchRequest;
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
+    pub use super::conflict::{Conflict, ConflictVersion};
+    pub use super::list::Revision;
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
     pub use super::problem_code::{ProblemCode, Severity, Stops};

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use futures_util::TryStreamExt as _;
-use kvs_client::{Conflict, ConflictVersion, PageOptions};
+use kvs_client::PageOptions;
+use kvs_client::full::{Conflict, ConflictVersion};
 use kvs_system::config::Environment;
 
 use crate::output::Table;
@@ -32,7 +33,7 @@ impl Conflicts {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment).await?;
         let prefix = self.prefix.trim_end_matches('/');
-        let mut conflicts = client.conflicts_all(prefix, PageOptions::default());
+        let mut conflicts = client.full().conflicts_all(prefix, PageOptions::default());
         if self.remote.json {
             while let Some(conflict) = conflicts.try_next().await? {
                 output::json(&conflict)?;
@@ -44,7 +45,8 @@ impl Conflicts {
             output::notice(format_args!("no write below {} has lost", format::prefix(prefix)));
             return Ok(());
         }
-        let mut table = Table::new(["LOST", "VERSION", "KEY", "VALUE", "AGAINST"]);
+        let mut table =
+            Table::new(["LOST", "VERSION", "KEY", "VALUE", "AGAINST", "LOSER", "WINNER"]);
         for Conflict { key, lost, winner, .. } in conflicts {
             table.row([
                 format::utc(lost.timestamp),
@@ -52,6 +54,8 @@ impl Conflicts {
                 format::key(&key).to_string(),
                 excerpt(&lost),
                 excerpt(&winner),
+                format::author(lost.author_name.as_deref(), lost.author),
+                format::author(winner.author_name.as_deref(), winner.author),
             ]);
         }
         table.print()

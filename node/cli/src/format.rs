@@ -27,6 +27,11 @@ pub fn id(uuid: Uuid) -> String {
     if output::is_terminal() { short_id(uuid) } else { uuid.to_string() }
 }
 
+/// The user who wrote a version: by name if the node has sent it, else by id.
+pub(crate) fn author(name: Option<&str>, user: Option<Uuid>) -> String {
+    or_dash(name.map(|name| key(name).into_owned()).or(user.map(id)))
+}
+
 /// A time in Unix milliseconds: `2 hours ago` on a terminal, otherwise in UTC.
 pub fn time(millis: u64) -> String {
     if output::is_terminal() { relative_time(millis) } else { utc(millis) }

@@ -2,8 +2,9 @@
 
 use clap::Args;
 use futures_util::stream::{self, TryStreamExt as _};
+use kvs_client::full::Revision;
 use kvs_client::{
-    Client, ClientError, Condition, Page, PageOptions, Revision, RevisionOp, Superseded, Value,
+    Client, ClientError, Condition, Page, PageOptions, RevisionOp, Superseded, Value,
 };
 use kvs_system::config::Environment;
 use serde::Serialize;
@@ -45,7 +46,7 @@ pub struct History {
 
 /// Restore an older version of a key.
 ///
-/// Writes the old value as a new version. By default, restores the previous version, or the last value of a
+/// Writes the old value as a new version, with the expiry that it had. By default, restores the previous version, or the last value of a
 /// deleted key; running the command again undoes that.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -102,10 +103,10 @@ impl History {
         let page = PageOptions { limit: Some(self.limit), after: None };
         let versions = client.recent(self.key.trim_end_matches('/'), &page).await?.items;
         output::list(&versions, self.remote.json, ["WRITTEN", "BY", "WHAT", "KEY"], |version| {
-            let author = version.author_name.clone().or(version.author.map(format::id));
+            let author = format::author(version.author_name.as_deref(), version.author);
             let what = if version.metadata { "metadata" } else { operation(version.op) };
             let key = format::key(&version.key).into_owned();
-            [format::utc(version.timestamp), format::or_dash(author), what.to_owned(), key]
+            [format::utc(version.timestamp), author, what.to_owned(), key]
         })
     }
 }
@@ -118,7 +119,7 @@ const fn operation(op: RevisionOp) -> &'static str {
 }
 
 fn print_on_terminal(entries: Vec<Entry>) -> CommandResult {
-    let mut table = Table::new(["VERSION", "WRITTEN", "", "VALUE"]);
+    let mut table = Table::new(["VERSION", "WRITTEN", "", "BY", "VALUE"]);
     for Entry { revision, value } in entries {
         let value = value.as_ref().map_or_else(|| "(deleted)".to_owned(), format::excerpt);
         let note = match revision.superseded {
@@ -129,6 +130,7 @@ fn print_on_terminal(entries: Vec<Entry>) -> CommandResult {
             format::short_id(revision.uuid),
             format::utc(revision.timestamp),
             format::relative_time(revision.timestamp),
+            format::author(revision.author_name.as_deref(), revision.author),
             format!("{value}{note}"),
         ]);
     }
@@ -137,7 +139,8 @@ fn print_on_terminal(entries: Vec<Entry>) -> CommandResult {
 
 fn print_all_columns(entries: Vec<Entry>, with_values: bool) -> CommandResult {
     let last = if with_values { "VALUE" } else { "" };
-    let mut table = Table::new(["WRITTEN", "VERSION", "WHAT", "SIZE", "TYPE", "SUPERSEDED", last]);
+    let mut table =
+        Table::new(["WRITTEN", "VERSION", "WHAT", "SIZE", "TYPE", "SUPERSEDED", "BY", last]);
     for Entry { revision, value } in entries {
         table.row([
             format::utc(revision.timestamp),
@@ -146,6 +149,7 @@ fn print_all_columns(entries: Vec<Entry>, with_values: bool) -> CommandResult {
             format::or_dash(revision.size),
             format::or_dash(revision.content_type),
             revision.superseded.map_or("current", superseded_by).to_owned(),
+            format::author(revision.author_name.as_deref(), revision.author),
             value.as_ref().map(format::excerpt).unwrap_or_default(),
         ]);
     }
@@ -185,7 +189,7 @@ impl Restore {
 pub async fn revisions(client: &Client, key: &str) -> Result<Vec<Revision>, ClientError> {
     let pages = stream::try_unfold(Some(PageOptions::default()), async |page| {
         let Some(page) = page else { return Ok(None) };
-        let Page { items, next } = client.history(key, &page).await?;
+        let Page { items, next } = client.full().history(key, &page).await?;
         let next_page = next.map(|next| PageOptions { after: Some(next), ..page });
         Ok(Some((items, next_page)))
     });

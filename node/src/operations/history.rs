@@ -3,7 +3,8 @@
 use kvs_core::decide::Expiry;
 use kvs_core::timekeeper::Now;
 use kvs_core::{
-    Absence, Condition, Format, Key, RecordId, Right, UnixMillis, Version, VersionId, consul,
+    Absence, Condition, Format, Key, RecordId, Right, UnixMillis, UserId, Version, VersionId,
+    consul,
 };
 
 use super::write::{Change, Intent, Purpose, commit};
@@ -45,7 +46,18 @@ pub(crate) fn check_enabled(context: &Context) -> Result<(), Error> {
     is_enabled.then_some(()).ok_or(Error::SwitchedOff { switch: "revision_history_enabled" })
 }
 
-/// Writes the value of an older version as a new version.
+/// The name of an author, for a caller who may read what that user wrote. Names may be e-mail addresses, so callers
+/// without credentials do not get them.
+pub(crate) fn author_name(
+    database: &Database,
+    caller: &Caller,
+    author: Option<UserId>,
+) -> Option<String> {
+    let author = author.filter(|_| caller.user().is_some() || caller.is_local_admin())?;
+    Some(database.authenticator().directory().user_by_id(author, database.now())?.name.to_string())
+}
+
+/// Writes the value of an older version as a new version, with the expiry that it had.
 pub(crate) async fn restore(
     context: &Context,
     key: Key,
@@ -57,9 +69,8 @@ pub(crate) async fn restore(
         let reason = format!("revision {uuid} has no value to restore: it is {absence}");
         return Err(Error::Content(reason));
     }
-    // A deleted value comes back with the lifetime that it has left.
-    let left = version.expires_at.map(|at| at.since(context.database().now()));
-    let intent = Intent::new(key, Change::Put(version.body, Some(Expiry::Keep(left))), condition)
+    let expiry = version.expires_at.map_or(Expiry::Never, Expiry::At);
+    let intent = Intent::new(key, Change::Put(version.body, Some(expiry)), condition)
         .with_flags(consul::flags(version.uuid))
         .with_purpose(Purpose::Restore(version.owner));
     commit(context, &intent).await

@@ -133,7 +133,7 @@ async fn unknown_versions_and_tombstones_cannot_be_restored() {
 }
 
 #[tokio::test]
-async fn restoring_checks_preconditions_and_keeps_the_ttl() {
+async fn restoring_checks_preconditions_and_drops_the_expiry_of_the_replaced_value() {
     let node = TestNode::start();
     let first = node.put("/kv/a", "1").await.uuid();
     node.put("/kv/a?ttl=1h", "2").await;
@@ -144,7 +144,18 @@ async fn restoring_checks_preconditions_and_keeps_the_ttl() {
     refused.assert_problem(412, "condition-failed", "current version");
     restore(&node, "/kv/a", &first).await.expect(200);
     node.advance(Duration::from_hours(1));
-    node.get("/kv/a").await.assert_problem(404, "key-absent", "expired at");
+    assert_eq!(node.get("/kv/a?raw").await.expect(200).text(), "1");
+}
+
+#[tokio::test]
+async fn a_restored_value_has_its_own_expiry() {
+    for replaced in ["/kv/a", "/kv/a?ttl=1m", "/kv/a?ttl=2h"] {
+        let node = TestNode::start();
+        let first = node.put("/kv/a?ttl=1h", "1").await.uuid();
+        node.put(replaced, "2").await.expect(200);
+        restore(&node, "/kv/a", &first).await.expect(200);
+        assert_eq!(node.get("/kv/a/_metadata").await.json()["expires"], START + 3_600_000);
+    }
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ pub struct AuditOptions {
 
 /// The requests of [`Client`] with the same names, whose responses have [all fields of this release](full).
 #[derive(Clone, Copy, Debug)]
-pub struct FullClient<'a>(&'a Client);
+pub struct FullClient<'a>(pub(super) &'a Client);
 
 impl FullClient<'_> {
     /// See [`Client::health`].
@@ -66,7 +66,7 @@ impl FullClient<'_> {
 }
 
 impl Client {
-    /// Requests the health and the status of the cluster with the fields that later releases added.
+    /// Makes requests whose responses have the fields that later releases added.
     pub const fn full(&self) -> FullClient<'_> {
         FullClient(self)
     }

@@ -46,16 +46,18 @@ pub struct ConflictVersion {
     /// The bytes of other values, in base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_base64: Option<String>,
+    /// The user who wrote it. Missing for writes without a token, and before data format 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<Uuid>,
+    /// The name of that user. Missing if the user was deleted, and for callers without credentials. Streams never have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author_name: Option<String>,
 }
 
 impl ConflictVersion {
     /// The value; `None` for a delete, and if the node no longer has it.
     pub fn value(&self) -> Option<Value> {
-        if let Some(json) = &self.data {
-            return Some(Value::Json(json.clone()));
-        }
-        let data = STANDARD.decode(self.data_base64.as_ref()?).ok()?;
-        Some(Value::bytes(self.content_type.clone()?, data))
+        join_value(self.data.as_deref(), self.content_type.as_deref(), self.data_base64.as_deref())
     }
 
     /// Sets the value.
@@ -69,4 +71,16 @@ impl ConflictVersion {
             }
         }
     }
+}
+
+/// The value that the fields of a [`ConflictVersion`] stand for.
+pub(super) fn join_value(
+    json: Option<&RawValue>,
+    content_type: Option<&str>,
+    base64: Option<&str>,
+) -> Option<Value> {
+    if let Some(json) = json {
+        return Some(Value::Json(json.to_owned()));
+    }
+    Some(Value::bytes(content_type?.to_owned(), STANDARD.decode(base64?).ok()?))
 }

@@ -229,4 +229,10 @@ pub struct Revision {
     pub size: Option<u64>,
     /// The content type of the value. `null` for a delete.
     pub content_type: Option<String>,
+    /// The user who wrote it. Missing for writes without a token, and before data format 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<Uuid>,
+    /// The name of that user. Missing if the user was deleted, and for callers without credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author_name: Option<String>,
 }

@@ -23,7 +23,7 @@ pub struct RecentVersion {
     pub origin: Uuid,
     /// The user who wrote it; `null` for writes without a token, and before data format 4.
     pub author: Option<Uuid>,
-    /// The name of that user, if that is the caller or the caller may read users.
+    /// The name of that user; `null` if the user was deleted, and for callers without credentials.
     pub author_name: Option<String>,
 }
 

@@ -5,13 +5,17 @@
 
 use std::net::SocketAddr;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::batch::BatchItem;
 use super::cluster::{Convergence, Repair, display_name};
+use super::conflict::join_value;
 #[cfg(doc)]
 use super::full;
+use super::{RevisionOp, Superseded, Value, value::some};
 
 /// The fields of [`full::BatchRequest`] that all releases have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,4 +153,65 @@ pub struct Duties {
     pub secrets: Vec<String>,
     #[serde(default)]
     pub rescue: bool,
+}
+
+/// The fields of [`full::Revision`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Revision {
+    pub uuid: Uuid,
+    pub timestamp: u64,
+    pub origin: Uuid,
+    pub current: bool,
+    pub superseded: Option<Superseded>,
+    pub op: RevisionOp,
+    pub size: Option<u64>,
+    pub content_type: Option<String>,
+}
+
+/// The fields of [`full::Conflict`] that all releases have.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Conflict {
+    pub key: String,
+    pub reason: Superseded,
+    pub lost: ConflictVersion,
+    pub winner: ConflictVersion,
+}
+
+/// The fields of [`full::ConflictVersion`] that all releases have.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ConflictVersion {
+    pub uuid: Uuid,
+    pub timestamp: u64,
+    pub origin: Uuid,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub op: Option<RevisionOp>,
+    #[serde(default, deserialize_with = "some", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<serde_json::Value>))]
+    pub data: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_base64: Option<String>,
+}
+
+impl ConflictVersion {
+    /// See [`full::ConflictVersion::value`].
+    pub fn value(&self) -> Option<Value> {
+        join_value(self.data.as_deref(), self.content_type.as_deref(), self.data_base64.as_deref())
+    }
+
+    /// See [`full::ConflictVersion::with_value`].
+    #[must_use]
+    pub fn with_value(self, value: Value) -> Self {
+        match value {
+            Value::Json(json) => Self { data: Some(json), ..self },
+            Value::Bytes { content_type, data } => {
+                let data_base64 = Some(STANDARD.encode(data));
+                Self { content_type: Some(content_type), data_base64, ..self }
+            }
+        }
+    }
 }

@@ -7,8 +7,9 @@ pub(crate) mod retention;
 pub(crate) mod rollback;
 
 use http::StatusCode;
-use kvs_client::{self as api, Page, RestoreRequest, RevisionOp};
-use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, Version, VersionId};
+use kvs_client::{self as api, Page, RestoreRequest, RevisionOp, full};
+use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, UserId, Version, VersionId};
+use uuid::Uuid;
 
 use super::keys::kv;
 use crate::http::handler::query::MAX_ITEMS;
@@ -43,10 +44,14 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
         })?;
         Ok(page)
     });
-    let Some(page) = reading.await? else {
+    let Some(mut page) = reading.await? else {
         denial::record_if_hidden(&call, &key).await;
         return Err(Error::Absent(Absence::NeverWritten).into());
     };
+    for item in &mut page.items {
+        let author = item.author.map(UserId::new);
+        item.author_name = history::author_name(call.database(), &call.caller, author);
+    }
     json(&page)
 }
 
@@ -55,7 +60,7 @@ pub(crate) fn describe_list(operation: Description) -> Description {
         .summary("Lists the retained versions of a key, newest first")
         .query("limit", count(1, MAX_ITEMS), "The maximum number of versions (default: 100).")
         .query("after", text(), AFTER)
-        .answers::<Page<api::Revision>>(
+        .answers::<Page<full::Revision>>(
             200,
             "The versions, newest first, including the current one.",
         )
@@ -80,13 +85,13 @@ pub(crate) fn describe_restore(operation: Description) -> Description {
         .refuses(&[404, 412, 422])
 }
 
-fn item(revision: &Revision, now: UnixMillis) -> api::Revision {
+fn item(revision: &Revision, now: UnixMillis) -> full::Revision {
     let Revision { version, superseded } = revision;
     let value = match &version.body {
         Body::Value(value) => Some(value),
         _ => None,
     };
-    api::Revision {
+    full::Revision {
         uuid: version.uuid.uuid(),
         timestamp: version.timestamp.millis().0,
         origin: version.origin.node.uuid(),
@@ -95,7 +100,13 @@ fn item(revision: &Revision, now: UnixMillis) -> api::Revision {
         op: if value.is_some() { RevisionOp::Put } else { RevisionOp::Delete },
         size: value.map(|value| value.len() as u64),
         content_type: value.map(|value| value.content_type.as_str().to_owned()),
+        author: author(version),
+        author_name: None,
     }
+}
+
+pub(crate) fn author(version: &Version) -> Option<Uuid> {
+    version.lineage?.author.map(UserId::uuid)
 }
 
 pub(crate) fn reason(reason: Superseded) -> api::Superseded {

@@ -27,7 +27,7 @@ async fn the_permissions_of_today_apply_to_each_key() {
     for path in ["_ls?at", "_tree?at", "_export?at", "_recent?until", "_rollback?metadata&to"] {
         let answer =
             node.call(&alice, &format!("GET /kv/a/{path}={BEFORE}"), "").await.expect(200).text();
-        assert!(!answer.contains("secret") && !answer.contains("bob"), "{answer}");
+        assert!(!answer.contains("secret"), "{answer}");
     }
     let done = node.call(&alice, &format!("POST /kv/a/_rollback?to={BEFORE}"), "").await;
     assert_eq!(actions(&done.json()), ["change a/hers", "refused a/his"]);
@@ -56,6 +56,23 @@ async fn a_deleted_key_returns_to_its_owner_and_each_version_names_its_author() 
         .map(|item| item["author_name"].as_str())
         .collect();
     assert_eq!(authors, [Some("alice"), Some("root"), None, Some("alice")]);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn users_who_read_a_key_see_the_names_of_its_authors_and_anonymous_readers_do_not() {
+    let node = SecuredNode::with(|settings| settings.allow_anonymous_read = true).await;
+    let (alice, bob) = (node.user("alice", &ALL).await, node.user("bob", &["read:a"]).await);
+    node.set("a", json!({ "mode": "cdwr---rc--r" })).await;
+    node.call(&alice, "PUT /kv/a/x", "1").await.expect(201);
+    let id = node.user_id("alice").await;
+    for route in ["GET /kv/a/x/_history", "GET /kv/a/_recent"] {
+        for (token, name) in [(bob.as_str(), Some("alice")), ("", None)] {
+            let listed = node.call(token, route, "").await.expect(200).json();
+            assert_eq!(listed["items"][0]["author"], id, "{route}");
+            assert_eq!(listed["items"][0]["author_name"].as_str(), name, "{route}");
+        }
+    }
     node.stop().await;
 }
 

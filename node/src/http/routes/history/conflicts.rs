@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use kvs_client::{self as api, ConflictVersion, JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
+use kvs_client::full::{self as api, ConflictVersion};
+use kvs_client::{JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
 use kvs_core::account::{AccountPath, Directory};
 use kvs_core::conflict::{Conflict, FieldValues, Winner};
 use kvs_core::fields::Field;
-use kvs_core::{Key, Prefix, UnixMillis, Version};
+use kvs_core::{Key, Prefix, UnixMillis, UserId, Version};
 use serde_json::value::to_raw_value;
 use serde_json::{Value as Json, json};
 
@@ -16,6 +17,7 @@ use crate::http::openapi::describe::Description;
 use crate::http::routes::history;
 use crate::http::routes::keys::listing::rendered::api_value;
 use crate::http::{Call, HandlerResult};
+use crate::operations::history::author_name;
 use crate::storage::records::{ConflictPosition, Cursor as _, View};
 use crate::storage::store::StoreError;
 
@@ -40,6 +42,10 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
                     view.now,
                 ) {
                     item.key = route;
+                }
+                for version in [&mut item.lost, &mut item.winner] {
+                    let author = version.author.map(UserId::new);
+                    version.author_name = author_name(node.database(), view.caller, author);
                 }
                 if !body.add_json(&item) {
                     return Ok(body.finish(at.map(|at| at.to_text()).as_deref()));
@@ -75,11 +81,14 @@ pub(crate) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict
         data: None,
         content_type: None,
         data_base64: None,
+        author: None,
+        author_name: None,
     };
     let lost = ConflictVersion {
         uuid: conflict.lost.uuid.uuid(),
         timestamp: conflict.lost.timestamp.millis().0,
         origin: conflict.lost.origin.node.uuid(),
+        author: history::author(&conflict.lost),
         ..winner.clone()
     };
     let key = conflict.key.as_str();
@@ -126,8 +135,9 @@ fn with_field(shown: ConflictVersion, field: Field, value: &Json) -> ConflictVer
     ConflictVersion { op: Some(RevisionOp::Put), data, ..shown }
 }
 
-/// Adds the value of a version, or that it is a delete.
+/// Adds the author of a version, and its value or that it is a delete.
 fn with_content(shown: ConflictVersion, version: &Version) -> Result<ConflictVersion, StoreError> {
+    let shown = ConflictVersion { author: history::author(version), ..shown };
     Ok(match api_value(version)? {
         Some(value) => ConflictVersion { op: Some(RevisionOp::Put), ..shown }.with_value(value),
         None => ConflictVersion { op: Some(RevisionOp::Delete), ..shown },

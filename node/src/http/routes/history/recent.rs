@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use kvs_client::{Page, RecentVersion, RevisionOp};
-use kvs_core::{BodyKind, Head, Kind, Prefix, RecordId, Right, Timestamp, UserId, VersionId};
+use kvs_core::{BodyKind, Head, Kind, Prefix, RecordId, Timestamp, UserId, VersionId};
 
 use super::{RevisionCursor, past};
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Description, text_like};
 use crate::http::{Call, HandlerResult};
-use crate::operations::scopes;
+use crate::operations::{history, scopes};
 use crate::storage::records::{Cursor as _, Recent, RecordPosition};
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
@@ -39,12 +39,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
 }
 
 fn item(call: &Call, record: &RecordId, head: &Head) -> RecentVersion {
-    let database = call.database();
     let author = head.lineage.and_then(|lineage| lineage.author);
-    let may_name = author == call.caller.user() || call.caller.permits(Right::ReadUsers);
-    let name = |id| {
-        Some(database.authenticator().directory().user_by_id(id, database.now())?.name.to_string())
-    };
     RecentVersion {
         key: record.key.to_string(),
         metadata: record.kind == Kind::Meta,
@@ -53,7 +48,7 @@ fn item(call: &Call, record: &RecordId, head: &Head) -> RecentVersion {
         op: if head.body == BodyKind::Tombstone { RevisionOp::Delete } else { RevisionOp::Put },
         origin: head.origin.node.uuid(),
         author: author.map(UserId::uuid),
-        author_name: author.filter(|_| may_name).and_then(name),
+        author_name: history::author_name(call.database(), &call.caller, author),
     }
 }
 
