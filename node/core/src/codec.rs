@@ -67,7 +67,7 @@ pub enum DecodeError {
 pub struct LocalFields {
     /// The position in this node's commit order.
     pub sequence: u64,
-    /// The older versions kept in `revisions`, newest first.
+    /// The older versions kept in `revisions`, newest first. One whose value the next version repeated is listed twice.
     pub revisions: Vec<RevisionId>,
 }
 
@@ -185,6 +185,20 @@ impl<'a> RowHead<'a> {
     pub fn decompressed_len(&self) -> Option<usize> {
         let mut data = self.data().ok()?.filter(|_| self.flags & flag::ZSTD != 0)?;
         Some(data.u32().ok()? as usize)
+    }
+
+    /// Whether the version has this value, stored in the same way. Nothing is copied or decompressed.
+    pub fn has_value(&self, value: &Value) -> bool {
+        let Ok(Some(data)) = self.data() else { return false };
+        let (stored, bytes) = match &value.data {
+            Data::Plain(bytes) => (data.bytes.get(data.at..), bytes),
+            Data::Zstd { frame, .. } => (data.bytes.get(data.at + size_of::<u32>()..), frame),
+        };
+        let content_type = data.bytes.get(self.body.at + 1..data.at);
+        let own_type = (!value.content_type.is_json()).then(|| value.content_type.as_str());
+        (self.flags & flag::ZSTD != 0) == matches!(value.data, Data::Zstd { .. })
+            && content_type == own_type.map(str::as_bytes)
+            && stored == Some(bytes)
     }
 
     /// What follows the content type of a value.
@@ -356,8 +370,8 @@ fn whole_millis(duration: Duration) -> u64 {
 fn decode_local(reader: &mut Reader<'_>) -> Result<LocalFields, DecodeError> {
     let sequence = reader.u64()?;
     let kept = reader.u8()?;
-    // With room for the version that the next write replaces.
-    let mut revisions = Vec::with_capacity(if kept > 0 { usize::from(kept) + 1 } else { 0 });
+    // With room for the version that the next write replaces, which may be listed twice.
+    let mut revisions = Vec::with_capacity(if kept > 0 { usize::from(kept) + 2 } else { 0 });
     for _ in 0..kept {
         let timestamp = Timestamp::from_bits(reader.u64()?);
         revisions.push(RevisionId { timestamp, uuid: VersionId::from_bytes(reader.array()?) });

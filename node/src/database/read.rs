@@ -188,7 +188,7 @@ impl Database {
         Ok(acl.own.or(acl.above).map(|found| found.meta.clone()))
     }
 
-    /// Older revisions are hidden.
+    /// Revisions that were replaced before this are hidden.
     pub fn oldest_revision(&self) -> UnixMillis {
         let age = self.settings.revision_max_age;
         age.map_or(UnixMillis(0), |age| {

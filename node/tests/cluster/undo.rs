@@ -1,9 +1,11 @@
 //! The past, rollbacks and schemas in a cluster.
 
-use kvs_client::{RollbackAction, RollbackOptions, RollbackTarget};
+use kvs_client::{PageOptions, RollbackAction, RollbackOptions, RollbackTarget, Value};
 use serde_json::value::RawValue;
 
-use crate::support::{Home, Process, Site, all_connected, all_converged, json, problem, wait};
+use crate::support::{
+    Home, Process, Site, TestClock, all_connected, all_converged, json, problem, wait,
+};
 
 /// A time after all writes of the node so far, and before all further ones.
 async fn now(node: &Process) -> u64 {
@@ -40,6 +42,49 @@ async fn a_node_that_was_away_names_what_it_missed_and_a_new_one_copies_the_hist
     homes[1].wipe();
     let new = homes[1].start_ready().await;
     assert_eq!(new.client().at(time).get("A/x").await.unwrap().value.as_bytes(), b"1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_value_before_repeated_writes_is_kept_on_every_node_and_on_a_new_one() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    first.put("a", "0").await;
+    let time = now(&first).await;
+    for value in ["1", "1", "1", "1", "1", "1", "2", "2"] {
+        first.put("a", value).await;
+        all_converged(&[&first, &second]).await;
+    }
+    for node in [&first, &second] {
+        assert_eq!(node.client().at(time).get("a").await.unwrap().value.as_bytes(), b"0");
+    }
+    second.stop().await;
+    homes[1].wipe();
+    let new = homes[1].start_ready().await;
+    assert_eq!(new.client().at(time).get("a").await.unwrap().value.as_bytes(), b"0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_copies_an_old_value_that_was_replaced_lately() {
+    let site = Site::new();
+    site.cluster_file("cluster.kvs");
+    let settings = "bootstrap_max_age: 1h\n";
+    let clock = TestClock::new(site.home(1, "cluster_file: ../cluster.kvs\n"));
+    clock.set(-2 * 3_600_000);
+    let first = clock.home.start_ready().await;
+    first.put("a", "0").await;
+    first.put("a", "1").await;
+    first.stop().await;
+    clock.set(0);
+    let first = clock.home.start_ready().await;
+    first.put("a", "2").await;
+    let new = site.member(2, 1, settings).start_ready().await;
+    let mut values = Vec::new();
+    for version in new.client().history("a", &PageOptions::default()).await.unwrap().items {
+        values.push(new.client().get_revision("a", version.uuid).await.unwrap().value);
+    }
+    assert_eq!(values.iter().map(Value::as_bytes).collect::<Vec<_>>(), [b"2", b"1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

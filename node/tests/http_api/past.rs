@@ -80,3 +80,35 @@ async fn recent_versions_of_all_keys_come_newest_first_in_pages() {
     }
     assert_eq!(listed, written);
 }
+
+#[tokio::test]
+async fn repeated_writes_of_one_value_do_not_push_out_the_values_before_it() {
+    for (path, writes) in [("/kv/a", 4), ("/kv/a", 400), ("/kv/a?ttl=1h", 10)] {
+        let node = TestNode::start();
+        node.put("/kv/a", "\"good\"").await.expect(201);
+        for value in std::iter::repeat_n("\"bad\"", writes).chain(["\"worse\""; 9]) {
+            node.advance(SECOND);
+            node.put(path, value).await.expect(200);
+        }
+        let history = node.get("/kv/a/_history").await.json();
+        assert_eq!(history["items"].as_array().unwrap().len(), 1 + 3 + 1 + 2 + 1, "{history}");
+        node.call(&format!("POST /kv/a/_rollback?to={START}"), &[], "").await.expect(200);
+        assert_eq!(node.get("/kv/a?raw").await.text(), "\"good\"");
+    }
+}
+
+#[tokio::test]
+async fn the_age_of_a_version_counts_from_when_it_was_replaced() {
+    let node = TestNode::with(|settings| settings.revision_max_age = "1m".parse().ok());
+    let good = node.put("/kv/a", "1").await.uuid();
+    node.advance(SECOND * 3_600);
+    node.put("/kv/a", "2").await.expect(200);
+    for (wait, is_shown) in [(59, true), (2, false)] {
+        node.advance(SECOND * wait);
+        for list in ["/kv/a/_history", "/kv/_recent"] {
+            assert_eq!(node.get(list).await.text().contains(&good), is_shown, "{list}");
+        }
+        node.get(&format!("/kv/a?revision={good}")).await.expect(if is_shown { 200 } else { 404 });
+        node.get(&format!("/kv/a?at={START}")).await.expect(if is_shown { 200 } else { 409 });
+    }
+}

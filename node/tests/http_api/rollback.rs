@@ -144,8 +144,8 @@ async fn a_backup_brings_back_what_the_history_has_lost() {
     let query = format!("backup={}", started["name"].as_str().unwrap());
     backups::finished(&node).await;
     node.advance(SECOND);
-    for key in ["a/1", "a/2", "a/3"].repeat(5) {
-        node.put(&format!("/kv/{key}"), "1").await;
+    for (number, key) in (1..).zip(["a/1", "a/2", "a/3"].repeat(5)) {
+        node.put(&format!("/kv/{key}"), format!("{number}")).await;
     }
     node.delete("/kv/a/2").await;
     assert_eq!(

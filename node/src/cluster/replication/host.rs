@@ -401,10 +401,10 @@ impl<C: Commit> NodeHost<C> {
         revisions_since: UnixMillis,
         sent: &mut Vec<EncodedVersion>,
     ) -> Result<usize, StoreError> {
-        let (local, _) = rows::read_head(record, value)?;
+        let (local, head) = rows::read_head(record, value)?;
         let Some(current) = codec::version_in_row_value(value) else { return Ok(0) };
         let room = MAX_RECORD_BYTES.saturating_sub(current.len());
-        let older = self.revisions(record, &local, revisions_since, room)?;
+        let older = self.revisions(record, (&local, head.timestamp), revisions_since, room)?;
         let record = Bytes::copy_from_slice(record);
         let before = sent.len();
         let versions = std::iter::once(current.into()).chain(older);
@@ -412,11 +412,12 @@ impl<C: Commit> NodeHost<C> {
         Ok(sent[before..].iter().map(EncodedVersion::size).sum())
     }
 
-    /// The newest revisions that fit into `room` bytes: a record is sent in one message, whatever its history.
+    /// The revisions that were replaced `since` that time, as far as they fit into `room` bytes: a record is sent in one
+    /// message, whatever its history.
     fn revisions(
         &self,
         record: &[u8],
-        local: &LocalFields,
+        (local, mut replaced_at): (&LocalFields, Timestamp),
         since: UnixMillis,
         mut room: usize,
     ) -> Result<Vec<Bytes>, StoreError> {
@@ -424,13 +425,19 @@ impl<C: Commit> NodeHost<C> {
         else {
             return Ok(Vec::new());
         };
+        if replaced_at.millis() < since {
+            return Ok(Vec::new());
+        }
         // Unlisted metadata may be from before a purge, and its fields would be merged into the current version.
         let oldest = if record.kind == Kind::Meta { last_listed.timestamp } else { Timestamp::MIN };
-        let end = rows::revisions_up_to(&record, oldest.max(Timestamp::at(since)).before());
+        let end = rows::revisions_up_to(&record, oldest.before());
         let mut revisions =
             self.store.scan(Column::Revisions, &rows::revisions_of(&record).0, &end);
         let mut found = Vec::new();
-        while let Some((row_key, value)) = revisions.next()? {
+        while replaced_at.millis() >= since
+            && let Some((row_key, value)) = revisions.next()?
+        {
+            replaced_at = rows::read_revision_key(row_key)?.1.timestamp;
             let Some(left) = room.checked_sub(row_key.len() + value.len()) else { break };
             room = left;
             found.push(Bytes::copy_from_slice(value.get(1..).unwrap_or_default()));

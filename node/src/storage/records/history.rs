@@ -17,7 +17,7 @@ pub struct Revision {
 impl View<'_> {
     /// Visits the newest version of a value, as [`Self::newest`], then the older ones from `up_to` back, for as long as
     /// `visit` returns true. Skips those that the caller may not read by the current metadata and, unless the key has a
-    /// retention period, those from before `oldest`.
+    /// retention period, those that were replaced before `oldest`.
     pub fn visit_history(
         &self,
         key: &Key,
@@ -31,14 +31,22 @@ impl View<'_> {
         }
         let acl = self.acl_context(key, Some(version.head()))?;
         let is_retained = local::retentions(self.read)?.retains(key.as_str());
+        let oldest = if is_retained { UnixMillis(0) } else { oldest };
+        let mut replaced_at = version.timestamp;
         let mut wants_more = visit(Revision { version, superseded: None });
         let record = RecordId::value(key.clone());
+        // Only the version after it shows when one was replaced. Without a retention period, there are few.
+        let first = if oldest == UnixMillis(0) { up_to } else { Timestamp::MAX };
         let (start, (_, end)) =
-            (rows::revisions_up_to(&record, up_to), rows::revisions_of(&record));
+            (rows::revisions_up_to(&record, first), rows::revisions_of(&record));
         let mut revisions = self.read.scan(Column::Revisions, &start, &end);
-        while wants_more && let Some((row_key, value)) = revisions.next()? {
+        while wants_more
+            && replaced_at.millis() >= oldest
+            && let Some((row_key, value)) = revisions.next()?
+        {
             let (reason, version) = rows::read_revision(row_key, value.to_vec())?;
-            if (is_retained || version.timestamp.millis() >= oldest)
+            replaced_at = version.timestamp;
+            if version.timestamp <= up_to
                 && !self.is_withdrawn(key, &version)?
                 && self.may_read_revision(key, &acl, &version)
             {

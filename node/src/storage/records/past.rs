@@ -15,7 +15,7 @@ use crate::storage::store::{Read, Store, StoreError, rows};
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
     pub at: UnixMillis,
-    /// Older revisions are hidden, unless their key has a retention period.
+    /// Revisions that were replaced before this are hidden, unless their key has a retention period.
     pub oldest: UnixMillis,
 }
 
@@ -231,17 +231,15 @@ impl<'a> PastReader<'a> {
         let is_retained = self.retentions.retains(record.key.as_str());
         let mut search = Search::new(moment.at, is_current.then_some(newest.timestamp));
         let mut next = Some(newest.clone());
-        while next.is_some_and(|version| search.add(record, version)) {
-            next = timeline.older()?;
+        let mut replaced_at = None;
+        while let Some(version) = next {
+            let written = version.timestamp.millis();
+            replaced_at = Some(written).filter(|written| *written > moment.at).or(replaced_at);
+            next = if search.add(record, version) { timeline.older()? } else { None };
         }
+        let is_hidden = !is_retained && replaced_at.is_some_and(|at| at < moment.oldest);
         Ok(match search.finish(self.complete_from(record)) {
-            Ok(Some(past))
-                if past.timestamp.millis() < moment.oldest
-                    && past.uuid != newest.uuid
-                    && !is_retained =>
-            {
-                Err(Unknown)
-            }
+            Ok(Some(_)) if is_hidden => Err(Unknown),
             past => past,
         })
     }

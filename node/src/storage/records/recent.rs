@@ -52,7 +52,7 @@ impl View<'_> {
                 if recent.found.len() > recent.limit {
                     recent.found.pop_first();
                 }
-                next = timeline.older()?.filter(|older| older.timestamp.millis() >= oldest);
+                next = timeline.older()?.filter(|_| version.timestamp.millis() >= oldest);
             }
         }
         Ok(Some(RecordPosition(timeline.position().to_vec())))

@@ -43,7 +43,11 @@ impl Fixture {
     }
 
     fn put(&mut self, key: &str, expiry: Expiry) {
-        let body = Body::Value(Value::plain(ContentType::JSON, "1".into()));
+        self.put_number(key, 1, expiry);
+    }
+
+    fn put_number(&mut self, key: &str, number: u64, expiry: Expiry) {
+        let body = Body::Value(Value::plain(ContentType::JSON, number.to_string().into()));
         let command = Command::Put {
             body,
             expiry,

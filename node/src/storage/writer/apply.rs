@@ -7,6 +7,7 @@ mod outcome;
 mod parts;
 mod purge;
 mod retention;
+mod revision_list;
 mod scrub;
 mod staging;
 
@@ -32,11 +33,10 @@ use kvs_core::{
 };
 
 pub use atomic::{Aborted, MAX_REPLACED_BYTES};
-pub use outcome::{
-    AcceptedVersion, Applied, Outcome, Receipt, RevisionLimits, Write, WriteError, WriteResult,
-};
+pub use outcome::{AcceptedVersion, Applied, Outcome, Receipt, Write, WriteError, WriteResult};
 pub use purge::Purged;
 pub use retention::Pruning;
+pub use revision_list::RevisionLimits;
 pub use scrub::{ScrubPosition, Scrubbed};
 
 use self::staging::Current;

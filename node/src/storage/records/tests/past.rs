@@ -15,6 +15,8 @@ const PREFIXES: [&str; 3] = ["", "a", "a/b"];
 #[derive(Clone, Debug)]
 enum Step {
     Put(&'static str, Option<u64>),
+    /// Writes one value so many times, a millisecond apart. Other writes have different values.
+    Repeat(&'static str, usize),
     Delete(&'static str),
     /// The second node gets the current version, without those before.
     Replicate(&'static str),
@@ -29,6 +31,7 @@ fn step() -> impl Strategy<Value = Step> {
     let key = || prop::sample::select(&KEYS[..]);
     prop_oneof![
         10 => (key(), prop::option::weighted(0.3, 1..8_u64)).prop_map(|(key, ttl)| Step::Put(key, ttl)),
+        2 => (key(), 1..8_usize).prop_map(|(key, times)| Step::Repeat(key, times)),
         4 => key().prop_map(Step::Delete),
         5 => key().prop_map(Step::Replicate),
         2 => (0..10_u64).prop_map(Step::Purge),
@@ -43,6 +46,10 @@ fn record(key: &str) -> RecordId {
 }
 
 impl Fixture {
+    fn put_new(&mut self, key: &str, expiry: Expiry) {
+        self.put_number(key, self.applier.last_sequence() + 1, expiry);
+    }
+
     fn retain(&mut self, prefix: &str, period: Option<u64>) {
         let uuid = VersionId::new(Uuid::new_v4());
         let command = period.map_or(Command::delete(uuid), |period| {
@@ -102,7 +109,11 @@ struct World {
 impl World {
     fn after(steps: impl IntoIterator<Item = (Step, bool)>) -> Self {
         let mut world = Self { nodes: [Fixture::new(), Fixture::new()], model: BTreeMap::new() };
-        for (step, is_later) in steps {
+        let single = |(step, is_later)| match step {
+            Step::Repeat(key, times) => vec![(Step::Repeat(key, 1), true); times],
+            step => vec![(step, is_later)],
+        };
+        for (step, is_later) in steps.into_iter().flat_map(single) {
             world.on_both(|node| node.now += u64::from(is_later));
             world.take(&step);
             let view = world.nodes[0].view();
@@ -115,8 +126,11 @@ impl World {
 
     fn take(&mut self, step: &Step) {
         match *step {
-            Step::Put(key, ttl) => self.nodes[0]
-                .put(key, ttl.map(Duration::from_millis).map_or(Expiry::Never, Expiry::After)),
+            Step::Put(key, ttl) => {
+                let expiry = ttl.map(Duration::from_millis).map_or(Expiry::Never, Expiry::After);
+                self.nodes[0].put_new(key, expiry);
+            }
+            Step::Repeat(key, _) => self.nodes[0].put_number(key, 0, Expiry::Never),
             Step::Delete(key) => self.nodes[0].delete(key),
             Step::Replicate(key) => self.replicate(&[key]),
             Step::Purge(age) => {
@@ -202,7 +216,7 @@ fn retained_versions_are_deleted_after_their_period_or_their_rule() {
         let mut node = Fixture::new();
         node.retain("a", Some(10));
         for key in ["a/kept", "a/deleted", "other"].repeat(300) {
-            node.put(key, Expiry::Never);
+            node.put_new(key, Expiry::Never);
         }
         node.delete("a/deleted");
         node.now += 1;

@@ -1,9 +1,6 @@
 //! Writes and their results.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use kvs_core::codec::{self, RevisionId};
 use kvs_core::digest::DigestItem;
 use kvs_core::seen::Interval;
 use kvs_core::{
@@ -132,22 +129,4 @@ pub struct AcceptedVersion {
     pub timestamp: Option<Timestamp>,
     /// Whether it was written atomically with the next one.
     pub is_continued: bool,
-}
-
-/// Which older versions of a value are kept in its history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RevisionLimits {
-    /// Maximum per key. 0 disables the history.
-    pub count: usize,
-    /// Older ones are hidden, and deleted by the next write to their key.
-    pub max_age: Option<Duration>,
-}
-
-impl RevisionLimits {
-    /// How many of `revisions`, which are sorted newest first, are kept.
-    pub(super) fn keeps(&self, revisions: &[RevisionId], now: UnixMillis) -> usize {
-        let oldest = self.max_age.map_or(Timestamp::MIN, |age| Timestamp::at(now.before(age)));
-        let young = revisions.partition_point(|revision| revision.timestamp >= oldest);
-        young.min(self.count).min(codec::MAX_REVISIONS)
-    }
 }

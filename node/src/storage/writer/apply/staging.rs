@@ -1,11 +1,12 @@
 //! The rows that a committed version adds, and those that it replaces.
 
 use bytes::{Bytes, BytesMut};
-use kvs_core::codec::{self, LocalFields, RevisionId};
+use kvs_core::codec::{self, LocalFields, RevisionId, RowHead};
 use kvs_core::digest::{DigestItem, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Format, Head, Kind, Rank, RecordId, Superseded, Version};
+use kvs_core::{Body, Format, Head, Kind, Rank, RecordId, Superseded, Timestamp, Version};
 
+use super::revision_list::{self, Entry};
 use super::{AcceptedVersion, Applier, Arrival, Group};
 use crate::storage::audit_log::EntryContent;
 use crate::storage::store::{Column, StoreError, rows};
@@ -21,12 +22,30 @@ pub(super) struct Current {
     pub(super) value: Vec<u8>,
     /// The latest version of the record that a peer has sent in this group.
     pub(super) last_received: Option<Rank>,
+    /// The version that has last lost against it in this group. A new node receives a history from the newest to the oldest.
+    pub(super) last_lost: Option<(RevisionId, Body)>,
 }
 
 impl Current {
     /// The version with its body; nothing if that is damaged.
     pub(super) fn version(&self) -> Option<Version> {
         codec::decode_row_version(&Bytes::copy_from_slice(&self.value)).ok()
+    }
+
+    fn has_value_of(&self, version: &Version) -> bool {
+        let Body::Value(value) = &version.body else { return false };
+        RowHead::decode(&self.value).is_ok_and(|row| row.has_value(value))
+    }
+
+    /// Whether an older version is known to have the value of the one after it.
+    fn repeats(&self, id: RevisionId, older: &Version) -> bool {
+        let newer = revision_list::newer(&self.local_fields.revisions, id);
+        match &self.last_lost {
+            Some((next, body @ Body::Value(_))) if newer.last() == Some(next) => {
+                *body == older.body
+            }
+            _ => revision_list::is_one_run(newer) && self.has_value_of(older),
+        }
     }
 }
 
@@ -50,10 +69,12 @@ impl Applier {
             group.outcome.removed.push(DigestItem { hash, ..item });
             group.outcome.superseded.push(reason);
             if group.space.allows_writes() {
-                revisions = old.local_fields.revisions;
                 let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
+                let entry = Entry { id, is_repeated: old.has_value_of(version) };
+                revisions = old.local_fields.revisions;
                 let encoded = codec::version_parts(&old.value);
-                self.add_revision(group, (record, key), &mut revisions, id, reason, encoded);
+                let list = (&mut revisions, version.timestamp);
+                self.add_revision(group, (record, key), list, entry, reason, encoded);
             } else {
                 // On a full disk, writes are only accepted to free space. The history would take it again.
                 group.delete_revisions(record, &old.local_fields);
@@ -70,7 +91,7 @@ impl Applier {
         group.batch.note_current(value.len());
         self.follow_format(group, record, version);
         self.follow_retention(group, record, version);
-        Current { head, local_fields, value, last_received: None }
+        Current { head, local_fields, value, last_received: None, last_lost: None }
     }
 
     /// Adds a committed version that this node accepted to the outcome. If it arrived from a peer, the node had lost the
@@ -131,7 +152,10 @@ impl Applier {
         group.outcome.superseded.push(reason);
         let mut revisions = current.local_fields.revisions.clone();
         let encoded = codec::encode(lost, self.format);
-        self.add_revision(group, (record, key), &mut revisions, id, reason, Some([&encoded, &[]]));
+        let entry = Entry { id, is_repeated: current.repeats(id, lost) };
+        let list = (&mut revisions, current.head.timestamp);
+        self.add_revision(group, (record, key), list, entry, reason, Some([&encoded, &[]]));
+        current.last_lost = Some((id, lost.body.clone()));
         if revisions != current.local_fields.revisions {
             current.local_fields.revisions = revisions;
             current.value = codec::encode_row_value(&current.local_fields, &version, self.format);
@@ -140,15 +164,15 @@ impl Applier {
         Ok(current)
     }
 
-    /// Adds an older version to `revisions`, newest first, and deletes those beyond the limits. The row of
-    /// the current version lists all revisions, so none of them is read. The list is local and not replicated.
-    /// Within a retention period, the others only leave the list.
+    /// Adds an older version to the `revisions` of a version with the timestamp `current`, and deletes those beyond the
+    /// limits. The row of the current version lists all revisions, so none of them is read. The list is local and not
+    /// replicated. Within a retention period, the others only leave the list.
     fn add_revision(
         &self,
         group: &mut Group<'_>,
         (record, key): (&RecordId, &[u8]),
-        revisions: &mut Vec<RevisionId>,
-        id: RevisionId,
+        (revisions, current): (&mut Vec<RevisionId>, Timestamp),
+        entry: Entry,
         reason: Superseded,
         encoded: Option<[&[u8]; 2]>,
     ) {
@@ -156,21 +180,20 @@ impl Applier {
         if record.kind == Kind::Meta && self.format < Format::Four || record.key.is_system() {
             return;
         }
-        let at =
-            revisions.partition_point(|kept| (kept.timestamp, kept.uuid) > (id.timestamp, id.uuid));
-        revisions.insert(at, id);
+        entry.insert_into(revisions);
         // A rollback that dropped the version it returns to could not tell, when it is repeated, that the key is done.
         let mut limits = self.revision_limits;
         limits.count += usize::from(group.is_rollback && limits.count > 0);
-        let kept = limits.keeps(revisions, group.now.safe);
         let is_retained = self.retains(group, record);
-        if (at < kept || is_retained)
+        limits.trim(revisions, current, group.now.safe, |removed| {
+            if removed != entry.id && !is_retained {
+                rows::delete_revision(&mut group.batch, (record.kind, key), removed);
+            }
+        });
+        if (is_retained || revisions.contains(&entry.id))
             && let Some(version) = encoded
         {
-            rows::put_revision(&mut group.batch, (record.kind, key), id, reason, version);
-        }
-        for dropped in revisions.drain(kept..).filter(|dropped| *dropped != id && !is_retained) {
-            rows::delete_revision(&mut group.batch, (record.kind, key), dropped);
+            rows::put_revision(&mut group.batch, (record.kind, key), entry.id, reason, version);
         }
     }
 
@@ -197,7 +220,7 @@ impl Group<'_> {
         let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
         self.loaded_bytes += value.len();
         let (local_fields, head) = rows::read_head(key, &value)?;
-        Ok(Some(Current { head, local_fields, value, last_received: None }))
+        Ok(Some(Current { head, local_fields, value, last_received: None, last_lost: None }))
     }
 
     /// Estimates the size of a record's history from its newest revision. One that cannot be read counts as empty.
@@ -207,7 +230,7 @@ impl Group<'_> {
         let bytes =
             self.store.get(Column::Revisions, &key).ok().flatten().map_or(0, |row| row.len());
         self.loaded_bytes += bytes;
-        bytes * local_fields.revisions.len()
+        bytes * local_fields.revisions.chunk_by(PartialEq::eq).count()
     }
 
     pub(super) fn delete_revisions(&mut self, record: &RecordId, local_fields: &LocalFields) {

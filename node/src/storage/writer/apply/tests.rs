@@ -75,7 +75,8 @@ impl Fixture {
         let (mut revisions, mut tombstone_times) = (0, 0);
         let mut data = self.store.scan(Column::Data, &[], &[0xff]);
         while let Some((row, value)) = data.next().unwrap() {
-            let (local, head) = codec::decode_row_head(value).unwrap();
+            let (mut local, head) = codec::decode_row_head(value).unwrap();
+            local.revisions.dedup();
             let at = self.store.get(Column::Log, &rows::log(local.sequence)).unwrap();
             assert_eq!(at.as_deref(), Some(row));
             let time = rows::timed(head.timestamp, row);
@@ -174,12 +175,15 @@ fn revisions_beyond_their_age_are_deleted_by_the_next_write() {
     fixture.now.0 += 60;
     fixture.put("k", "2").unwrap();
     assert_eq!(fixture.row("k").0.revisions.len(), 1);
-    fixture.now.0 += 41;
+    fixture.now.0 += 100;
     fixture.put("k", "3").unwrap();
-    assert_eq!(fixture.row("k").0.revisions.len(), 1);
-    fixture.now.0 += 101;
+    assert_eq!(fixture.row("k").0.revisions.len(), 2, "the first was replaced 100 ms ago");
+    fixture.now.0 += 1;
     fixture.put("k", "4").unwrap();
-    assert_eq!(fixture.row("k").0.revisions, []);
+    assert_eq!(fixture.row("k").0.revisions.len(), 2);
+    fixture.now.0 += 101;
+    fixture.put("k", "5").unwrap();
+    assert_eq!(fixture.row("k").0.revisions.len(), 1);
     fixture.check();
 }
 
@@ -252,6 +256,21 @@ fn the_history_that_a_new_node_copies_has_no_conflicts() {
     let mut here = Fixture::new(3);
     here.apply([written_elsewhere(200, &["2"]), written_elsewhere(100, &["1"])].concat());
     assert_eq!((here.lost_texts().len(), here.row("k").0.revisions.len()), (0, 1));
+}
+
+#[test]
+fn repeated_values_keep_the_one_before_them_in_the_order_of_a_stream_and_of_a_copy() {
+    let texts = [&["0"][..], &["1"; 10], &["2"; 10]].concat();
+    let streamed = written_elsewhere(100, &texts);
+    let copied = streamed.iter().rev().cloned().collect();
+    let lists = [streamed, copied].map(|writes| {
+        let mut here = Fixture::new(3);
+        here.apply(writes);
+        here.check();
+        assert_eq!(here.count(Column::Revisions), 4 + 2 + 1);
+        here.row("k").0.revisions
+    });
+    assert_eq!(lists[0], lists[1]);
 }
 
 #[test]
