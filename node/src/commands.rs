@@ -24,8 +24,8 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
     CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, diff,
-    edit, env, export, failure, get, history, import, list, member, metadata, output, put, render,
-    retention, rollback, schema, session, site, status, systemd, token, ui, watch,
+    edit, env, erase, export, failure, get, history, import, list, member, metadata, output, put,
+    render, retention, rollback, schema, session, site, status, systemd, token, ui, watch,
 };
 use kvs_system::config::Environment;
 
@@ -94,6 +94,7 @@ enum Command {
     Restore(history::Restore),
     Rollback(rollback::Rollback),
     Retention(retention::Retentions),
+    Erase(erase::Erase),
     Schema(schema::Schemas),
     #[command(visible_alias = "info", aliases = ["show", "metadata"])]
     Stat(metadata::Stat),
@@ -178,6 +179,7 @@ impl Command {
             Self::Env(env) => env.run(&environment),
             Self::Render(render) => block_on(render.run(&environment)),
             Self::Ui(ui) => block_on(ui.run(&environment)),
+            Self::Erase(erase) => block_on(erase.run(&environment)),
             Self::History(history) => block_on(history.run(&environment)),
             Self::Diff(diff) => block_on(diff.run(&environment)),
             Self::Conflicts(conflicts) => block_on(conflicts.run(&environment)),

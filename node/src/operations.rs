@@ -6,7 +6,7 @@
 //! | `write` | the one path by which values change: permissions, schemas, the session's context, retries |
 //! | `scopes`, `key_access`, `denial`, `explain` | decide and explain what a caller may do, and record refusals in the audit log |
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
-//! | `values`, `metadata`, `history`, `rules`, `schemas` | read and change single records |
+//! | `values`, `metadata`, `history`, `erasure`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
 //! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
 //! | `cluster` | administers this node and its cluster |
@@ -20,6 +20,7 @@ pub(crate) mod cursor_cipher;
 pub(crate) mod delete;
 pub(crate) mod denial;
 pub(crate) mod deployment;
+pub(crate) mod erasure;
 mod error;
 pub(crate) mod explain;
 pub(crate) mod history;

@@ -61,7 +61,8 @@ pub use self::{
     },
     operator::{RelayAnswer, RelayRequest},
     past::{
-        RecentVersion, Retention, RetentionRequest, RollbackAction, RollbackItem, RollbackPage,
+        Erased, RecentVersion, Retention, RetentionRequest, RollbackAction, RollbackItem,
+        RollbackPage,
     },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
     released::{

@@ -25,6 +25,7 @@ pub mod copy;
 pub mod delete;
 pub mod diff;
 pub mod edit;
+pub mod erase;
 pub mod get;
 pub mod history;
 pub mod list;

@@ -9,7 +9,8 @@
 //! 3. [`version`], [`mod@merge`]: versions of a record, and which of two wins; [`fields`]: records that merge field by
 //!    field; [`version_vector`], [`conflict`]: whether the loser was known to the winner.
 //! 4. [`decide`]: what a command does to a record. [`past`]: what a record was at an earlier time; [`retention`]: for
-//!    how long that is known; [`rules`]: where retention periods and schemas are stored.
+//!    how long that is known; [`rules`]: where retention periods and schemas are stored; [`erasure`]: values that
+//!    no node may keep.
 //! 5. [`mod@format`], [`codec`], [`value`]: the encoding of versions.
 //! 6. [`digest`], [`reconciliation`]: the digest tree, and how two nodes find their differences
 //!    with it.
@@ -36,6 +37,7 @@ pub mod cursor_key;
 pub mod decide;
 pub mod digest;
 pub mod engine;
+pub mod erasure;
 pub mod failure_detector;
 pub mod fields;
 pub mod format;

@@ -11,7 +11,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Prevent and undo mistakes",
-        &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts"],
+        &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts", "erase"],
     ),
     ("Pass keys to programs", &["env", "render"]),
     ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "audit"]),

@@ -23,18 +23,23 @@ const PURGE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a pass over all retained versions is this many times as long as the pass.
 const PRUNE_PAUSE_FACTOR: u32 = 100;
 
-/// Keeps compactions within the free space, and frees the space of deleted data if that is much or the disk is full.
+/// Keeps compactions within the free space, and frees the space of deleted data if that is much or the disk is full. Removes
+/// erased values from the files while there is room for that.
 pub(crate) async fn reclaim_space(database: Arc<Database>) {
     let mut ticks = tokio::time::interval(RECLAIM_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
         let reclaiming = database.clone();
         let reclaim = move || {
+            let stopped = || reclaiming.lifecycle().ending_tasks().is_cancelled();
             let tuned = reclaiming.store.tune_compactions();
+            if !reclaiming.is_disk_full() {
+                reclaiming.store.compact_erased(&stopped)?;
+            }
             if !reclaiming.is_disk_full() && !reclaiming.store.has_shrunk() {
                 return tuned;
             }
-            reclaiming.store.reclaim(&|| reclaiming.lifecycle().ending_tasks().is_cancelled())
+            reclaiming.store.reclaim(&stopped)
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(reclaim).await {
             static FAILURES: LogThrottle<()> = LogThrottle::new();

@@ -16,7 +16,7 @@ use kvs_core::Right;
 
 use self::accounts::{groups, permissions, sign_in, tokens, users};
 use self::cluster::{admin, site};
-use self::history::{conflicts, recent, retention, rollback};
+use self::history::{conflicts, erasure, recent, retention, rollback};
 use self::keys::listing::{self, tree};
 use self::keys::{batch, export, import, kv, metadata, schemas, transfer};
 use self::node::{audit, backups, health, metrics};
@@ -61,6 +61,9 @@ pub static ROUTES: &[Route] = &[
     Route::get("list_revisions", "/kv/{key}/_history", Endpoint::Key(&history::list))
         .access(READ)
         .describe(history::describe_list),
+    Route::delete("erase_history", "/kv/{key}/_history", Endpoint::Key(&erasure::erase))
+        .access(Access::Keys(&crate::operations::erasure::RIGHTS))
+        .describe(erasure::describe),
     Route::post("restore_revision", "/kv/{key}/_restore", Endpoint::Key(&history::restore))
         .access(WRITE)
         .body(BodyRule::Value)

@@ -127,16 +127,9 @@ async fn compare(
 /// What a person should know before confirming.
 async fn notes(context: &Context, source: &Source) -> Result<Vec<String>, Error> {
     let mut notes = Vec::new();
-    if let Some(cluster) = context.node.cluster() {
-        let status = cluster.engine.status().await.ok_or(Error::Stopping)?;
-        let is_reached = |id| {
-            id == context.database().identity().node
-                || status.peers.iter().any(|peer| peer.node == id && peer.reachable)
-        };
-        let away = status.members.joined().filter(|member| !is_reached(member.node)).count();
-        if away > 0 {
-            notes.push(format!("this node does not reach {away} of the members, and cannot roll back writes that only they have; check again once they are back"));
-        }
+    let away = unreached_members(context).await?;
+    if away > 0 {
+        notes.push(format!("this node does not reach {away} of the members, and cannot roll back writes that only they have; check again once they are back"));
     }
     if let Source::Backup(backup, _) = source.clone() {
         let reading =
@@ -149,6 +142,16 @@ async fn notes(context: &Context, source: &Source) -> Result<Vec<String>, Error>
         }
     }
     Ok(notes)
+}
+
+pub(super) async fn unreached_members(context: &Context) -> Result<usize, Error> {
+    let Some(cluster) = context.node.cluster() else { return Ok(0) };
+    let status = cluster.engine.status().await.ok_or(Error::Stopping)?;
+    let is_reached = |id| {
+        id == context.database().identity().node
+            || status.peers.iter().any(|peer| peer.node == id && peer.reachable)
+    };
+    Ok(status.members.joined().filter(|member| !is_reached(member.node)).count())
 }
 
 /// Returns a time that separates the writes so far from all further ones of this node.

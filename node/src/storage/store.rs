@@ -117,6 +117,14 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
         Ok(())
     }
 
+    /// Notes a half-open range whose deleted and overwritten values must not stay in the files.
+    fn note_erased(&self, _column: Column, _range: (Vec<u8>, Vec<u8>)) {}
+
+    /// Rewrites the files with the ranges that were noted. Blocks, as [`Self::reclaim`] does.
+    fn compact_erased(&self, _stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Whether all writes fail until the store is reopened. Reads still work, and acknowledged writes are safe.
     fn has_failed(&self) -> bool {
         false

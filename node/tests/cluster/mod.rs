@@ -14,6 +14,7 @@ mod conflicts;
 mod consul;
 mod disks;
 mod edges;
+mod erasure;
 mod faulty;
 mod fields;
 mod followers;

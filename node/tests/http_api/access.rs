@@ -5,6 +5,7 @@ mod audit;
 mod consul;
 mod contention;
 mod deployments;
+mod erasure;
 mod escalation;
 mod harness;
 mod identities;

@@ -1,10 +1,12 @@
-//! Reads of the past, rollbacks and retention periods.
+//! Reads of the past, rollbacks, retention periods and erasures.
 
 use reqwest::{Method, Url};
+use uuid::Uuid;
 
 use super::{Client, add_parameter, with_json};
 use crate::{
-    ClientError, Page, PageOptions, RecentVersion, Retention, RetentionRequest, RollbackPage,
+    ClientError, Erased, Page, PageOptions, RecentVersion, Retention, RetentionRequest,
+    RollbackPage,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -107,6 +109,28 @@ impl Client {
         add_parameter(&mut url, "until", options.until);
         add_parameter(&mut url, "after", options.after.as_ref());
         self.call(self.request(if options.preview { Method::GET } else { Method::POST }, url)).await
+    }
+
+    /// Erases the earlier values of a key from its history and its conflicts, on all nodes. This cannot be undone.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless `keep` is the version of the key's current value, or `None` for a key without one.
+    /// Nothing is erased then.
+    pub async fn erase_history(
+        &self,
+        key: &str,
+        keep: Option<Uuid>,
+    ) -> Result<Erased, ClientError> {
+        let mut url = self.sub_url(key, "_history")?;
+        add_parameter(&mut url, "keep", keep);
+        self.call(self.request(Method::DELETE, url)).await
+    }
+
+    /// Returns what [`Client::erase_history`] would do.
+    pub async fn preview_erasure(&self, key: &str) -> Result<Erased, ClientError> {
+        let mut url = self.sub_url(key, "_history")?;
+        add_parameter(&mut url, "dry_run", Some(true));
+        self.call(self.request(Method::DELETE, url)).await
     }
 
     /// Lists the retention periods above, at and below a prefix.

@@ -100,3 +100,17 @@ pub struct RetentionRequest {
     /// For how long a version is kept after it was replaced, such as `7d`.
     pub period: String,
 }
+
+/// What an erasure of a key's earlier values has done, or would do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Erased {
+    /// The number of values in the history of the node that answers. Other nodes may have more.
+    pub versions: u64,
+    /// The number of conflicts whose losing values are erased.
+    pub conflicts: u64,
+    /// The version of the current value, which stays. `null` if the key has no value.
+    pub kept: Option<Uuid>,
+    /// Where copies of the values may remain, for people.
+    pub out_of_reach: Vec<String>,
+}

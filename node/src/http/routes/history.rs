@@ -1,6 +1,7 @@
 //! Older versions of a key: lists and restores them. The modules have the other routes about the past.
 
 pub(crate) mod conflicts;
+pub(crate) mod erasure;
 pub(crate) mod past;
 pub(crate) mod recent;
 pub(crate) mod retention;

@@ -17,7 +17,7 @@ pub(crate) struct Checked {
 }
 
 impl Checked {
-    /// A write of metadata, a schema or a retention period, which have checks of their own.
+    /// A write of metadata, a schema, a retention period or an erasure, which have checks of their own.
     pub(in crate::operations) fn rule(record: RecordId, command: Command) -> Self {
         debug_assert!(record.kind == Kind::Meta || record.key.is_system());
         Self { write: Write { record, command }, is_condition_derived: true }

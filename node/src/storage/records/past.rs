@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use kvs_core::erasure::Erasures;
 use kvs_core::past::{Past, Search, Unknown};
 use kvs_core::retention::Retentions;
 use kvs_core::{Body, Kind, Prefix, RecordId, UnixMillis, Version};
 
 use super::timeline::Timeline;
-use super::{Cursor, Page, View};
+use super::{Cursor, Page, View, erasure};
 use crate::storage::local;
 use crate::storage::store::{Read, Store, StoreError, rows};
 
@@ -170,13 +171,14 @@ pub(super) struct PastReader<'a> {
     view: View<'a>,
     source: &'a Source,
     retentions: Retentions,
+    erasures: Erasures,
     purge_horizon: UnixMillis,
 }
 
 impl<'a> PastReader<'a> {
     pub(super) fn new(view: View<'a>, source: &'a Source) -> Result<Self, StoreError> {
         let (retentions, purge_horizon) = (local::retentions(view.read)?, view.purge_horizon()?);
-        Ok(Self { view, source, retentions, purge_horizon })
+        Ok(Self { view, source, retentions, erasures: erasure::stored(view.read)?, purge_horizon })
     }
 
     pub(super) fn timeline(&self, start: &[u8], end: &[u8]) -> Timeline<'a> {
@@ -228,6 +230,11 @@ impl<'a> PastReader<'a> {
         timeline: &mut Timeline<'_>,
         moment: Moment,
     ) -> Result<Past, StoreError> {
+        // Gaps do not show all erased versions: no later one names a write that lost a conflict.
+        let erasure = self.erasures.of(&record.key).filter(|_| record.kind == Kind::Value);
+        if erasure.is_some_and(|erasure| moment.at < erasure.up_to.millis()) {
+            return Ok(Err(Unknown));
+        }
         let is_retained = self.retentions.retains(record.key.as_str());
         let mut search = Search::new(moment.at, is_current.then_some(newest.timestamp));
         let mut next = Some(newest.clone());

@@ -26,7 +26,7 @@ use self::compaction::Size;
 use self::damage::KnownDamage;
 pub use self::damage::VerifyPosition;
 pub use self::options::RocksOptions;
-use self::reclaim::Shrinkage;
+use self::reclaim::{Erased, Shrinkage};
 use self::row_cache::RowCache;
 use self::state::{State, StateFile};
 use super::{
@@ -51,6 +51,7 @@ pub struct RocksStore {
     options: RocksOptions,
     compactions: Mutex<Size>,
     shrinkage: Shrinkage,
+    erased: Erased,
 }
 
 impl RocksStore {
@@ -152,6 +153,7 @@ impl RocksStore {
             options: *options,
             compactions: Mutex::new(Size::Small),
             shrinkage: Shrinkage::default(),
+            erased: Erased::default(),
         })
     }
 
@@ -382,6 +384,14 @@ impl Store for RocksStore {
     fn reclaim(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
         // A compaction that meets the damage would make the store fail.
         if self.damage().is_some() { Ok(()) } else { self.free_deleted(stopped) }
+    }
+
+    fn note_erased(&self, column: Column, range: (Vec<u8>, Vec<u8>)) {
+        self.erased.ranges().insert((column, range));
+    }
+
+    fn compact_erased(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        if self.damage().is_some() { Ok(()) } else { self.rewrite_erased(stopped) }
     }
 
     fn has_failed(&self) -> bool {

@@ -3,6 +3,7 @@
 
 mod atomic;
 mod conflicts;
+mod erasure;
 mod outcome;
 mod parts;
 mod purge;
@@ -39,6 +40,7 @@ pub use retention::Pruning;
 pub use revision_list::RevisionLimits;
 pub use scrub::{ScrubPosition, Scrubbed};
 
+use self::erasure::Eraser;
 use self::staging::Current;
 use crate::storage::audit_log::{Appender, AuditEvent, EntryContent};
 use crate::storage::local::{self, InitialState, LocalState};
@@ -68,6 +70,7 @@ pub struct Applier {
     key_hasher: KeyHasher,
     revision_limits: RevisionLimits,
     retentions: Arc<Retentions>,
+    eraser: Eraser,
     clock: HybridClock,
     /// The upper bound of all timestamps so far, as it is on disk. After a crash, the clock continues from there.
     clock_floor: Timestamp,
@@ -114,6 +117,7 @@ impl Applier {
             key_hasher: KeyHasher::new(state.identity.digest_key.bytes()),
             revision_limits,
             retentions: Arc::new(state.retentions.clone()),
+            eraser: Eraser::default(),
             clock: HybridClock::after(state.clock_floor),
             clock_floor: state.clock_floor,
             next_sequence: state.next_sequence,
@@ -253,7 +257,10 @@ impl Applier {
         // The record of a conflict has a timestamp of this node. If a power cut took it, the node could assign that
         // timestamp again, and cursors that include the first record would skip the second.
         let flush = if self.record_conflicts(&mut group)? { Flush::Synced } else { flush };
-        self.commit(store, group, flush)
+        let now = group.now;
+        let mut outcome = self.commit(store, group, flush)?;
+        self.erase_after(store, now, &mut outcome);
+        Ok(outcome)
     }
 
     /// Adds a write to the group. Damage to its record fails only this write.
@@ -422,6 +429,7 @@ impl Applier {
                     self.list_accepted(group, &key, &current, arrival);
                 }
                 self.log_commit(group, (&write.record, &key), arrival, &current.head);
+                self.log_erasure(group, &write.record, &version);
                 if conflict::is_record(&write.record) {
                     self.keep_loser(group, &version);
                 }

@@ -56,6 +56,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery" => {
             (nothing(), 200)
         }
+        "erase_history" => (("?dry_run", String::new()), 200),
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
         "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
         "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
@@ -322,6 +323,7 @@ const SCOPED: &[&str] = &[
     "patch_deployment",
     "release_prefix",
     "read_delivery",
+    "erase_history",
     "list_recent",
     "list_violations",
     "preview_rollback",

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kvs_core::erasure;
 use kvs_core::retention::RetentionRule;
 use kvs_core::rules::RuleKind;
 
 use super::*;
+use crate::storage::store::{Batch, Store as _};
 use crate::storage::writer::Pruning;
 
 const KEYS: [&str; 5] = ["a", "a/b", "a/b/c", "a-b", "z"];
@@ -25,6 +27,8 @@ enum Step {
     Retain(&'static str, Option<u64>),
     /// With the number of steps after which it is interrupted.
     Prune(usize),
+    /// The record of the erasure expires after this time. The second node gets it before the current version.
+    Erase(&'static str, u64),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -46,6 +50,21 @@ fn record(key: &str) -> RecordId {
 }
 
 impl Fixture {
+    /// Returns the record of the erasure, if there is anything to erase.
+    fn erase(&mut self, key: &str, lifetime: Duration) -> Option<RecordId> {
+        let erasure = self.view().plan_erasure(&record(key).key).unwrap()?.erasure;
+        let command = Command::Put {
+            body: erasure.body(),
+            expiry: Expiry::After(lifetime),
+            condition: kvs_core::Condition::Always,
+            uuid: VersionId::new(Uuid::new_v4()),
+            author: None,
+        };
+        self.apply(erasure.record().unwrap(), command);
+        assert!(!self.view().has_erasable(&erasure).unwrap());
+        erasure.record().ok()
+    }
+
     fn put_new(&mut self, key: &str, expiry: Expiry) {
         self.put_number(key, self.applier.last_sequence() + 1, expiry);
     }
@@ -138,6 +157,13 @@ impl World {
                 self.on_both(|node| node.purge_older_than(age));
             }
             Step::Retain(prefix, period) => self.on_both(|node| node.retain(prefix, period)),
+            Step::Erase(key, lifetime) => {
+                let [first, second] = &mut self.nodes;
+                if let Some(record) = first.erase(key, Duration::from_millis(lifetime)) {
+                    let (_, version) = first.view().row(&record).unwrap().unwrap();
+                    second.apply(record, Command::Merge(version));
+                }
+            }
             Step::Prune(steps) => self.on_both(|node| node.prune(steps)),
         }
     }
@@ -195,6 +221,21 @@ proptest! {
         for node in &world.nodes {
             let known = world.model.keys().filter(|time| world.check(node, **time));
             prop_assert_eq!(known.max(), Some(&node.now), "the present is always known");
+        }
+    }
+
+    #[test]
+    fn erased_values_are_unknown_and_never_wrong(
+        steps in prop::collection::vec(
+            (prop_oneof![8 => step(), 1 => (prop::sample::select(&KEYS[..]), 1..20_u64).prop_map(|(key, lifetime)| Step::Erase(key, lifetime))], any::<bool>()),
+            1..120,
+        ),
+    ) {
+        let world = World::after(steps);
+        for node in &world.nodes {
+            for time in world.model.keys() {
+                world.check(node, *time);
+            }
         }
     }
 
@@ -263,4 +304,27 @@ fn a_write_that_lost_a_conflict_elsewhere_is_a_part_of_the_past() {
     winner.apply(conflict.record().unwrap(), Command::Merge(recorded));
     let moment = Moment { at: UnixMillis(winner.now - 1), oldest: UnixMillis(0) };
     assert_eq!(winner.view().past(&record("a"), moment).unwrap(), Ok(Some(conflict.lost)));
+}
+
+#[test]
+fn an_erasure_that_the_last_run_ignored_is_followed_and_its_record_is_purged_in_the_end() {
+    let mut world = World::after([(Step::Put("a", None), true), (Step::Put("a", None), true)]);
+    let node = &mut world.nodes[0];
+    let erasure = node.view().plan_erasure(&record("a").key).unwrap().unwrap().erasure;
+    let mut older = Batch::default();
+    let mut rows = node.store.scan(Column::Revisions, &[], &[u8::MAX]);
+    let (row_key, value) = rows.next().unwrap().unwrap();
+    older.put(Column::Revisions, row_key, value);
+    drop(rows);
+    let recorded = node.erase("a", erasure::KEPT).unwrap();
+    node.store.write(&older, Flush::Later).unwrap();
+    assert!(node.view().has_erasable(&erasure).unwrap());
+
+    let state = local::open(&node.store, Path::new("memory"), UnixMillis(1)).unwrap();
+    node.applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
+    node.put("z", Expiry::Never);
+    assert_eq!(node.revision_count(), 0);
+    node.now = UnixMillis(node.now + 1).after(erasure::KEPT).0;
+    node.purge_older_than(0);
+    assert_eq!(node.view().row(&recorded).unwrap(), None);
 }

@@ -1,14 +1,16 @@
-//! Frees the space of deleted data after large deletes, and on a nearly full disk.
+//! Frees the space of deleted data after large deletes, and on a nearly full disk. Also removes erased values from the files.
 //!
 //! RocksDB frees space in compactions, which new data triggers. Deletes bring next to no new data,
 //! so compactions are started here. Each takes space before it frees any. So each covers only one file of the last
 //! level, and those come first that free the largest share.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rocksdb::LiveFile;
+use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
 use super::RocksStore;
 use crate::storage::store::{Batch, Column, Store as _, StoreError};
@@ -34,7 +36,37 @@ impl Shrinkage {
     }
 }
 
+type Ranges = BTreeSet<(Column, (Vec<u8>, Vec<u8>))>;
+
+/// Ranges with erased values that may still be in files.
+#[derive(Debug, Default)]
+pub(super) struct Erased(Mutex<Ranges>);
+
+impl Erased {
+    pub(super) fn ranges(&self) -> MutexGuard<'_, Ranges> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl RocksStore {
+    pub(super) fn rewrite_erased(&self, stopped: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        let ranges = std::mem::take(&mut *self.erased.ranges());
+        if ranges.is_empty() {
+            return Ok(());
+        }
+        // The write-ahead log has the values too.
+        if let Err(error) = self.flush_all() {
+            self.erased.ranges().extend(ranges);
+            return Err(error);
+        }
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        for (column, (start, end)) in ranges.into_iter().take_while(|_| !stopped()) {
+            self.db.compact_range_cf_opt(self.family(column)?, Some(start), Some(end), &options);
+        }
+        Ok(())
+    }
+
     pub(super) fn has_much_to_free(&self) -> bool {
         let worth = self.shrinkage.0.load(Ordering::Relaxed).saturating_mul(MIN_SHRINKAGE);
         let tables = COLUMNS.into_iter().flat_map(|column| self.tables(column).unwrap_or_default());

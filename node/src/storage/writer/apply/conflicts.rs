@@ -4,10 +4,11 @@
 
 use kvs_core::conflict::Conflict;
 use kvs_core::fields::Field;
-use kvs_core::{Body, Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
+use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
 use super::{Applier, Arrival, Group};
+use crate::storage::records::erasure::conflict_in;
 use crate::storage::store::StoreError;
 
 impl Applier {
@@ -62,10 +63,7 @@ impl Applier {
     /// Adds the loser in the record of a conflict to the history of its key, since it may reach this node in no other way.
     /// Nothing depends on that, so errors are ignored.
     pub(super) fn keep_loser(&self, group: &mut Group<'_>, of_conflict: &Version) -> Option<()> {
-        let Body::Value(value) = &of_conflict.body else { return None };
-        let Conflict { key, lost, reason, field: None, .. } =
-            Conflict::parse(&value.bytes().ok()?)?
-        else {
+        let Conflict { key, lost, reason, field: None, .. } = conflict_in(of_conflict)? else {
             return None;
         };
         let record = RecordId::value(key);
@@ -90,6 +88,9 @@ impl Applier {
         let mut is_any_new = false;
         for conflict in std::mem::take(&mut group.conflicts).into_values().flatten() {
             let Ok(record) = conflict.record() else { continue };
+            if self.eraser.covers(&RecordId::value(conflict.key.clone()), &conflict.lost.head()) {
+                continue;
+            }
             let key = record.encode();
             let existing = match group.take_current(&key) {
                 Err(error) if error.is_damage() => continue,

@@ -74,6 +74,7 @@ impl Applier {
         });
         let outcome = self.commit(store, group, Flush::Later)?;
         self.purge_horizon = self.purge_horizon.max(horizon);
+        self.eraser.purge(horizon);
         Ok(Purged { outcome, next })
     }
 

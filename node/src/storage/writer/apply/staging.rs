@@ -68,7 +68,11 @@ impl Applier {
             let hash = self.digest_key.item_hash(key, &VersionRef::from(&old.head));
             group.outcome.removed.push(DigestItem { hash, ..item });
             group.outcome.superseded.push(reason);
-            if group.space.allows_writes() {
+            if self.eraser.covers(record, &old.head) {
+                // The erasure has arrived before the version that replaces the value.
+                self.eraser.check_again(&record.key);
+                revisions = old.local_fields.revisions;
+            } else if group.space.allows_writes() {
                 let id = RevisionId { timestamp: old.head.timestamp, uuid: old.head.uuid };
                 let entry = Entry { id, is_repeated: old.has_value_of(version) };
                 revisions = old.local_fields.revisions;
@@ -142,7 +146,8 @@ impl Applier {
         reason: Superseded,
     ) -> Result<Current, StoreError> {
         let id = RevisionId { timestamp: lost.timestamp, uuid: lost.uuid };
-        if current.local_fields.revisions.contains(&id) {
+        if current.local_fields.revisions.contains(&id) || self.eraser.covers(record, &lost.head())
+        {
             group.outcome.superseded.push(reason);
             return Ok(current);
         }
