@@ -73,12 +73,12 @@ settings! {
         /// Keeps older versions of each key, which can be listed and restored.
         revision_history_enabled: bool = true;
 
-        /// Number of older versions to keep for each key. More: longer history, but proportionally more disk
-        /// space.
+        /// Number of older versions to keep for each key. Writes that repeat a value do not push out the
+        /// values before it. More: longer history, but proportionally more disk space.
         revisions: u32 = 3, between(1, 255);
 
-        /// Age after which an older version is not shown, even if there are fewer than `revisions`. It is
-        /// deleted with the next write of the key. Default: no limit.
+        /// Time from its replacement after which an older version is not shown, even if there are fewer than
+        /// `revisions`. It is deleted with the next write of the key. Default: no limit.
         revision_max_age: Option<Duration> = None,
             between(Duration::minutes(1), Duration::MAX);
 
@@ -304,8 +304,8 @@ settings! {
         /// contain old values.
         serve_while_syncing: bool = false;
 
-        /// Maximum age of older versions that a new node copies. Current values are always copied. Longer:
-        /// slower initial sync.
+        /// A new node copies the older versions that were replaced within this time. Current values are always
+        /// copied. Longer: slower initial sync.
         bootstrap_max_age: Duration = Duration::hours(720),
             between(Duration::hours(1), Duration::MAX);
 

@@ -175,6 +175,12 @@ impl Restore {
             }
             None => Condition::Always,
         };
+        if self.version.is_none() && has_value_of(&client, &self.key, version).await {
+            output::notice(format_args!(
+                "the previous version has the same value as the current one; `kvs history {}` lists earlier ones",
+                format::shell_word(&self.key)
+            ));
+        }
         let written = client.restore_with(&self.key, version, condition).await?;
         let (key, version) = (&self.key, format::short_id(version));
         put::print_written(
@@ -183,6 +189,12 @@ impl Restore {
             format_args!("restored {key} to version {version}"),
         )
     }
+}
+
+/// Whether the current value of a key is known to be that of a version.
+async fn has_value_of(client: &Client, key: &str, version: Uuid) -> bool {
+    let (current, older) = (client.get(key).await, client.get_revision(key, version).await);
+    current.is_ok_and(|current| older.is_ok_and(|older| older.value == current.value))
 }
 
 /// The versions of a key that the node has, newest first.

@@ -63,3 +63,16 @@ fn an_import_that_violates_a_schema_fails_and_names_the_key() {
     let refused = node.kvs(["import", "--from", "kvs"]).write_stdin(records).assert().code(1);
     assert!(stderr(&refused).contains("a/x violates the schema of a"), "{refused}");
 }
+
+#[test]
+fn a_restore_says_when_the_previous_version_has_the_same_value() {
+    let node = OneNode::new();
+    node.run(["put", "a", "1"]);
+    for (values, is_same) in [(["2", "3"], false), (["4", "4"], true)] {
+        for value in values {
+            node.run(["put", "a", value]);
+        }
+        let restored = node.kvs(["restore", "a"]).assert().success();
+        assert_eq!(stderr(&restored).contains("the same value"), is_same, "{restored}");
+    }
+}
