@@ -314,9 +314,7 @@ fn save_accepted(
 ) -> Result<Seen, StoreError> {
     let accepted = match read_json::<LogEpochs>(store, local::LOG_EPOCHS)? {
         None => None,
-        Some(LogEpochs { saves_accepted: true, .. }) => {
-            store.get(Column::Local, local::ACCEPTED)?.as_deref().and_then(rows::read_accepted)
-        }
+        Some(LogEpochs { saves_accepted: true, .. }) => accepted(store)?,
         // The last run was of a release that saved nothing: all that it accepted is here.
         Some(_) => Some(Interval { after: Timestamp::MIN, up_to: clock_floor }),
     };
@@ -327,6 +325,11 @@ fn save_accepted(
         batch.delete(Column::Local, local::ACCEPTED);
     }
     Ok(seen)
+}
+
+/// What the node has accepted since its start.
+pub fn accepted(store: &dyn Read) -> Result<Option<Interval>, StoreError> {
+    Ok(store.get(Column::Local, local::ACCEPTED)?.as_deref().and_then(rows::read_accepted))
 }
 
 /// The last sequence in [`Column::Log`], 0 if it is empty. Later commits may have been purged.

@@ -7,6 +7,7 @@ mod changes_present;
 mod changes_received;
 mod changes_shared;
 mod changes_since;
+mod changes_whole;
 mod conflicts;
 mod content_hash;
 pub mod deployments;

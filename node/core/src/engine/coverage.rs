@@ -204,7 +204,7 @@ fn replace(list: &mut Arc<[NodeId]>, new: impl Iterator<Item = NodeId> + Clone) 
 
 impl Coverage {
     /// Adds what has arrived of a peer's log, if the write before it is here. Returns whether it is.
-    fn add_log_interval(&mut self, id: NodeId, interval: LogInterval) -> bool {
+    pub fn add_log_interval(&mut self, id: NodeId, interval: LogInterval) -> bool {
         let is_complete = self.seen.covers(NodeTag::of(id), interval.previous);
         if let Some(writes) = interval.writes.filter(|_| is_complete) {
             Arc::make_mut(&mut self.seen).add(id, writes);

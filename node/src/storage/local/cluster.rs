@@ -126,6 +126,11 @@ pub fn log_position_row(node: NodeId, position: &LogPosition) -> OwnedRow {
     json_row([local::CURSOR, node.as_bytes()].concat(), position)
 }
 
+/// What has arrived of the log of `node` without a gap.
+pub fn log_interval(store: &dyn Read, node: NodeId) -> Result<Option<LogInterval>, StoreError> {
+    read_json(store, &[local::INTERVAL, node.as_bytes()].concat())
+}
+
 pub fn log_interval_row(node: NodeId, interval: &LogInterval) -> OwnedRow {
     json_row([local::INTERVAL, node.as_bytes()].concat(), interval)
 }

@@ -142,7 +142,8 @@ impl ChangesCursor {
             return None;
         }
         if self.position.log_epoch != present.position.log_epoch {
-            Arc::make_mut(&mut self.received).doubt(present);
+            let seen = self.seen().unwrap_or_default();
+            Arc::make_mut(&mut self.received).doubt(&seen, present);
         }
         if let Some(position) = own {
             return Some(Self { position, ..self });

@@ -59,11 +59,12 @@ impl Present {
     }
 
     /// The last write of each node that is known to be here.
-    pub(super) fn last_writes(&self) -> impl Iterator<Item = (NodeId, Timestamp)> {
+    pub(super) fn last_writes(&self) -> impl Iterator<Item = (NodeTag, Timestamp)> {
         let earlier = self.cluster().into_iter().flat_map(|cluster| {
             cluster.known.iter().filter_map(move |node| Some((*node, cluster.seen.last_of(*node)?)))
         });
-        earlier.chain(self.accepted.map(|interval| (self.node, interval.up_to)))
+        let all = earlier.chain(self.accepted.map(|interval| (self.node, interval.up_to)));
+        all.map(|(node, timestamp)| (NodeTag::of(node), timestamp))
     }
 
     /// Whether a write is known to be here. Watermarks do not prove that: they also pass writes that were lost.

@@ -1,55 +1,72 @@
 //! The writes that a reader of changes has received. No event takes back a write that is lost with a disk, so a reader
-//! that has one must start over.
+//! that has one must start over. They also decide whether it has all batches whole (`changes_whole.rs`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use kvs_core::Timestamp;
 use kvs_core::id::NodeTag;
-use kvs_core::{NodeId, Timestamp};
+use kvs_core::seen::Seen;
 
 use super::Present;
 use super::page::number;
 
 /// A tag and a timestamp.
 const WRITE_BYTES: usize = size_of::<NodeTag>() + size_of::<u64>();
+/// How many writes a cursor lists at most beside the last one of each node.
+const MAX_EARLIER: usize = 8;
+
+type Write = (NodeTag, Timestamp);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Received {
-    /// The last write of each node, which stands for those before it too.
-    last: BTreeMap<NodeTag, Timestamp>,
+    /// The last write of each node, which stands for those before it too. Some earlier ones stay while the reader's node has
+    /// no interval for them, since their origin may have lost them and gone on.
+    last: BTreeSet<Write>,
     /// Writes that the reader's present node lacks so far.
-    unconfirmed: BTreeSet<(NodeTag, Timestamp)>,
+    unconfirmed: BTreeSet<Write>,
 }
 
 impl Received {
     /// Adds writes that a node sends.
-    pub(super) fn add(
-        &mut self,
-        writes: impl Iterator<Item = (NodeId, Timestamp)>,
-        present: &Present,
-    ) {
+    pub(super) fn add(&mut self, writes: impl Iterator<Item = Write>, present: &Present) {
         if !present.tracks_writes() {
             return;
         }
-        for (node, timestamp) in writes {
-            let last = self.last.entry(NodeTag::of(node)).or_default();
-            *last = timestamp.max(*last);
-        }
+        let mut all: Vec<Write> = self.last.iter().copied().chain(writes).collect();
+        all.sort_unstable_by(|one, other| other.cmp(one));
         // All members have the others, and none could confirm them: they are too old, or come from a backup.
-        self.last.retain(|node, timestamp| {
+        all.retain(|(node, timestamp)| {
             *timestamp > present.purge_horizon
-                && (present.has(*node, *timestamp) || !present.is_complete_at(*timestamp))
+                && (present.has(*node, *timestamp) || !present.is_long_complete(*node, *timestamp))
         });
+        all.dedup_by(|earlier, later| earlier.0 == later.0 && present.has(earlier.0, earlier.1));
+        thin_out(&mut all);
+        self.last = all.into_iter().collect();
+    }
+
+    /// The writes whose batches the reader has once its node has them and it has read the whole log.
+    pub(super) fn writes(&self) -> impl Iterator<Item = Write> {
+        self.last.iter().copied()
+    }
+
+    /// Whether a reader at the end of the log has the batches of all its writes.
+    pub(super) fn are_whole(&self, present: &Present) -> bool {
+        self.writes().all(|(node, timestamp)| present.has_batch_of(node, timestamp))
     }
 
     /// For a reader that comes from another node, or from before a restart: its writes may be missing here.
-    pub(super) fn doubt(&mut self, present: &Present) {
-        let writes = self.last.iter().map(|(node, timestamp)| (*node, *timestamp));
-        self.unconfirmed.extend(writes.filter(|(_, timestamp)| *timestamp > present.purge_horizon));
+    ///
+    /// It already has the batches within the intervals of `seen`. A node that lacks those need not hold back other changes.
+    pub(super) fn doubt(&mut self, seen: &Seen, present: &Present) {
+        let writes = self.last.iter().filter(|(_, timestamp)| *timestamp > present.purge_horizon);
+        self.unconfirmed.extend(writes);
+        self.last.retain(|(node, timestamp)| !seen.has_interval_with(*node, *timestamp));
     }
 
     /// Confirms the writes that have arrived. Returns whether the others can still be expected.
     pub(super) fn confirm(&mut self, present: &Present) -> bool {
-        self.unconfirmed.retain(|(node, timestamp)| !present.has(*node, *timestamp));
+        let has_arrived = |(node, timestamp): &Write| present.has(*node, *timestamp);
+        self.last.extend(self.unconfirmed.extract_if(.., has_arrived));
         self.unconfirmed.iter().all(|(node, timestamp)| present.expects(*node, *timestamp))
     }
 
@@ -62,8 +79,7 @@ impl Received {
         if *self == Self::default() {
             return Vec::new();
         }
-        let unconfirmed = self.unconfirmed.iter().map(|(node, timestamp)| (node, timestamp));
-        vec![encode(self.last.iter()), encode(unconfirmed)]
+        vec![encode(&self.last), encode(&self.unconfirmed)]
     }
 
     pub(super) fn from_parts(parts: &[&[u8]]) -> Option<Self> {
@@ -77,11 +93,23 @@ impl Received {
     }
 }
 
-fn encode<'a>(writes: impl Iterator<Item = (&'a NodeTag, &'a Timestamp)>) -> Vec<u8> {
-    writes.flat_map(|(node, at)| node.0.into_iter().chain(at.bits().to_be_bytes())).collect()
+/// Lets a write stand for the earlier ones of its node within a span of time, which grows until few are left. The writes
+/// are sorted with the latest first.
+fn thin_out(writes: &mut Vec<Write>) {
+    let limit = writes.chunk_by(|one, other| one.0 == other.0).count() + MAX_EARLIER;
+    for bits in 0..=u64::BITS {
+        if writes.len() <= limit {
+            return;
+        }
+        writes.dedup_by_key(|(node, timestamp)| (*node, timestamp.bits().checked_shr(bits)));
+    }
 }
 
-fn decode<C: FromIterator<(NodeTag, Timestamp)>>(bytes: &[u8]) -> Option<C> {
+fn encode(writes: &BTreeSet<Write>) -> Vec<u8> {
+    writes.iter().flat_map(|(node, at)| node.0.into_iter().chain(at.bits().to_be_bytes())).collect()
+}
+
+fn decode(bytes: &[u8]) -> Option<BTreeSet<Write>> {
     let write = |bytes: &[u8]| {
         let (node, timestamp) = bytes.split_first_chunk()?;
         Some((NodeTag(*node), Timestamp::from_bits(number(timestamp)?)))

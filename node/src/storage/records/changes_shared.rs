@@ -31,7 +31,7 @@ pub struct SharedProgress {
     pub position: LocalPosition,
     /// Whether that was the end of the log.
     pub is_complete: bool,
-    /// From before the read.
+    /// The log up to `position` has all of it.
     present: Present,
 }
 
@@ -39,6 +39,16 @@ impl SharedProgress {
     /// A reader that begins at the end of the log.
     pub fn at_end(present: Present) -> Self {
         Self { position: present.end(), is_complete: true, present }
+    }
+
+    /// Whether the next page of a reader that has caught up [is whole](Changes::is_whole), unless it has changes.
+    pub fn makes_whole(&self, reader: &ChangesCursor) -> bool {
+        self.has_passed(reader) && reader.received.are_whole(&self.present)
+    }
+
+    /// Whether this is the end of the log, and no earlier one than the reader has found by itself.
+    const fn has_passed(&self, reader: &ChangesCursor) -> bool {
+        self.is_complete && self.position.sequence >= reader.position.sequence
     }
 }
 
@@ -69,6 +79,8 @@ impl View<'_> {
         if !more {
             position.sequence = position.sequence.max(present.position.sequence);
         }
+        let writes = changes.iter().flat_map(|shared| shared.change.writes());
+        let present = self.with_intervals(&present, writes)?.into_owned();
         Ok(Some((changes, SharedProgress { position, is_complete: !more, present })))
     }
 }
@@ -142,9 +154,8 @@ impl ChangesCursor {
             ..start.clone()
         };
         let items = taken.iter().map(|entry| entry.as_ref().change.clone().at(at)).collect();
-        let has_caught_up =
-            cut.is_none() && progress.is_complete && end.sequence >= self.position.sequence;
-        let mut changes = Changes { items, next: at(end), more: !has_caught_up };
+        let has_caught_up = cut.is_none() && progress.has_passed(self);
+        let mut changes = Changes { items, next: at(end), more: !has_caught_up, is_whole: false };
         changes.separate_positions(start);
         changes.finish(&progress.present);
         // What the shared reader has not read yet will be handed over.

@@ -38,6 +38,8 @@ pub struct Changes {
     pub next: ChangesCursor,
     /// Whether there may be more already.
     pub more: bool,
+    /// Whether the reader now has every atomic batch of which it has a write. See `changes_whole.rs`.
+    pub is_whole: bool,
 }
 
 impl View<'_> {
@@ -60,10 +62,12 @@ impl View<'_> {
             next.position = page.next.unwrap_or(next.position);
             more = has_more;
         }
-        let mut changes = Changes { items, next, more };
+        let writes = items.iter().flat_map(Change::writes).chain(start.received.writes());
+        let present = self.with_intervals(present, writes)?;
+        let mut changes = Changes { items, next, more, is_whole: false };
         changes.separate_positions(start);
         changes.limit_validity();
-        changes.finish(present);
+        changes.finish(&present);
         Ok(Some(changes))
     }
 
@@ -203,8 +207,7 @@ impl Changes {
     /// Adds what the reader has after this page to its cursors.
     pub(super) fn finish(&mut self, present: &Present) {
         let received = Arc::make_mut(&mut self.next.received);
-        let content = self.items.iter().filter(|change| change.conflict.is_none());
-        received.add(content.flat_map(|change| change.head.writes()), present);
+        received.add(self.items.iter().flat_map(Change::writes), present);
         if self.next.scan.is_some() {
             // A scan passes versions that were overwritten. The reader relies on the later ones before it has them.
             received.add(present.last_writes(), present);
@@ -213,6 +216,7 @@ impl Changes {
             change.position.received.clone_from(&self.next.received);
         }
         if !self.more {
+            self.is_whole = self.next.received.are_whole(present);
             self.next.catch_up(present);
             // Many readers keep only the cursors of changes.
             if let Some(last) = self.items.last_mut() {

@@ -35,8 +35,9 @@ pub(crate) struct Batch {
     pub(crate) next: ChangesCursor,
     /// Whether there may be more already.
     pub(crate) more: bool,
-    /// Whether the log ended here when it was read, so that the batch ends with a whole commit.
-    pub(crate) is_at_end: bool,
+    /// Whether the log ended here, and the reader is proven to have every atomic batch of which it has a write. A reader that
+    /// [is ahead](ChangesCursor::is_ahead) must keep its later versions for that.
+    pub(crate) is_whole: bool,
 }
 
 impl Batch {
@@ -48,7 +49,7 @@ impl Batch {
         present: &Present,
         bounds: Bounds,
     ) -> Result<Option<Self>, StoreError> {
-        let mut batch = Self { items: Vec::new(), next: from, more: true, is_at_end: false };
+        let mut batch = Self { items: Vec::new(), next: from, more: true, is_whole: false };
         let mut left = bounds;
         let mut step = if selection.values.is_some() { FIRST_STEP } else { bounds.items };
         while batch.more && left.items > 0 && left.bytes > 0 {
@@ -58,6 +59,7 @@ impl Batch {
             let count = page.items.len();
             let cut = encode(view, selection, page.items, &mut left.bytes, &mut batch.items)?;
             batch.more = page.more || cut.is_some();
+            batch.is_whole = page.is_whole && cut.is_none();
             batch.next = cut.unwrap_or(page.next);
             // A page that is not full ends at the limit of rows that one request may read.
             if count < step {
@@ -66,7 +68,6 @@ impl Batch {
             left.items = left.items.saturating_sub(count);
             step *= 4;
         }
-        batch.is_at_end = !batch.more;
         Ok(Some(batch))
     }
 }

@@ -29,6 +29,8 @@ pub(crate) struct Watcher {
     cursor: ChangesCursor,
     subscription: Subscription,
     source: Source,
+    /// Whether the last batch was whole, if the watcher [waits for that](Self::settling).
+    is_whole: Option<bool>,
     /// Changes of accounts, which may change what the caller can read.
     accounts: watch::Receiver<u64>,
     _permit: StreamPermit,
@@ -83,6 +85,7 @@ impl Watcher {
             cursor,
             subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
             source: Source::Log,
+            is_whole: None,
             accounts: call.database().authenticator().changes(),
             _permit: permit,
         })
@@ -91,6 +94,11 @@ impl Watcher {
     /// Shows all changes. Whoever reads them checks the rights of the caller.
     pub(crate) fn unrestricted(self) -> Self {
         Self { reader: Reader::new(Caller::local_admin(), self.selection()), ..self }
+    }
+
+    /// Makes [`Self::wait`] after a batch that is not [whole](Batch::is_whole) end as soon as the next one can be.
+    pub(crate) fn settling(self) -> Self {
+        Self { is_whole: Some(false), ..self }
     }
 
     pub(crate) const fn node(&self) -> &Arc<Node> {
@@ -131,6 +139,7 @@ impl Watcher {
         };
         if let Some(batch) = &batch {
             self.cursor.clone_from(&batch.next);
+            self.is_whole = self.is_whole.and(Some(batch.is_whole));
         }
         Ok(batch)
     }
@@ -147,6 +156,7 @@ impl Watcher {
         tokio::select! {
             biased;
             () = self.subscription.delivered() => {}
+            () = self.subscription.proven(&self.cursor), if self.is_whole == Some(false) => {}
             Ok(()) = self.accounts.changed(), if token_expiry.is_some() => {}
             () = self.node.database().lifecycle().ending_streams().cancelled() => {}
             () = sleep_until(now + left) => {}
@@ -172,9 +182,8 @@ impl Watcher {
         if items.iter().any(|item| item.lacks_value(self.selection())) {
             return None;
         }
-        let is_at_end = !changes.more && delivery.progress.is_complete;
         self.source = if changes.more { Source::Taken(delivery) } else { Source::Mailbox };
-        Some(Batch { items, next: changes.next, more: changes.more, is_at_end })
+        Some(Batch { items, next: changes.next, more: changes.more, is_whole: changes.is_whole })
     }
 
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {

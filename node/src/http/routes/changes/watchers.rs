@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use kvs_core::consul::PrefixMap;
 use kvs_core::{Key, Kind, Prefix, RecordId};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 
 use self::mailbox::Mailbox;
 pub(crate) use self::mailbox::{Delivery, Event};
@@ -25,7 +25,7 @@ use self::queries::Queries;
 pub(crate) use self::queries::RowWatch;
 use super::Selection;
 use crate::node::Node;
-use crate::storage::records::{KeyFilter, LocalPosition, SharedProgress};
+use crate::storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
 
 /// How many watchers read by themselves at a time. Thousands do when they connect together, and other requests need
 /// threads too.
@@ -39,6 +39,8 @@ pub(crate) struct Watchers {
     /// See [`Node::cut_off_for`]. Receivers are notified when that begins or ends.
     cut_off: watch::Sender<Option<Duration>>,
     own_reads: Semaphore,
+    /// Tells the reader that [`State::unproven`] has grown.
+    awaits_proof: Notify,
 }
 
 #[derive(Default)]
@@ -46,6 +48,8 @@ struct State {
     /// By what the rows of the watched values begin with.
     topics: PrefixMap<Topic>,
     mailboxes: HashMap<u64, Mailbox>,
+    /// The watchers that wait for the proof that they have whole batches, by the ids of their mailboxes.
+    unproven: HashMap<u64, (ChangesCursor, Waker)>,
     queries: Queries,
     /// Of topics and mailboxes.
     last_id: u64,
@@ -72,6 +76,7 @@ impl Default for Watchers {
             announced: watch::Sender::new(0),
             cut_off: watch::Sender::new(None),
             own_reads: Semaphore::new(OWN_READS),
+            awaits_proof: Notify::new(),
         }
     }
 }
@@ -172,6 +177,12 @@ impl State {
         self.mailboxes.values_mut().filter_map(|mailbox| mailbox.interrupt(from)).collect()
     }
 
+    /// Returns the tasks that have waited for this progress.
+    fn prove(&mut self, progress: &SharedProgress) -> impl Iterator<Item = Waker> {
+        let proven = self.unproven.extract_if(|_, (cursor, _)| progress.makes_whole(cursor));
+        proven.map(|(_, (_, waker))| waker)
+    }
+
     fn is_empty(&self) -> bool {
         self.mailboxes.is_empty() && self.queries.is_empty()
     }
@@ -192,6 +203,7 @@ impl Subscription {
     /// Empties the mailbox.
     pub(crate) fn take(&self) -> Option<Delivery> {
         let mut state = self.watchers.lock();
+        state.unproven.remove(&self.id);
         let progress = state.progress.clone()?;
         let mail = state.mailboxes.get_mut(&self.id)?.take();
         drop(state);
@@ -208,6 +220,20 @@ impl Subscription {
         .await;
     }
 
+    /// Waits until a watcher at this position is proven to have whole batches.
+    pub(crate) async fn proven(&self, cursor: &ChangesCursor) {
+        poll_fn(|context| {
+            let mut state = self.watchers.lock();
+            if state.progress.as_ref().is_some_and(|progress| progress.makes_whole(cursor)) {
+                return Poll::Ready(());
+            }
+            state.unproven.insert(self.id, (cursor.clone(), context.waker().clone()));
+            self.watchers.awaits_proof.notify_one();
+            Poll::Pending
+        })
+        .await;
+    }
+
     /// Waits until the watcher may read by itself. The semaphore is never closed.
     pub(crate) async fn turn_to_read(&self) -> Option<SemaphorePermit<'_>> {
         self.watchers.own_reads.acquire().await.ok()
@@ -218,6 +244,7 @@ impl Drop for Subscription {
     fn drop(&mut self) {
         let mut state = self.watchers.lock();
         state.mailboxes.remove(&self.id);
+        state.unproven.remove(&self.id);
         for rows in self.selection.prefixes.iter().flat_map(rows_of) {
             let Some(topic) = state.topics.get_mut(&rows) else { continue };
             topic.mailboxes.remove(&self.id);

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::chunk::Chunk;
-use super::settling::Settling;
+use super::settling::{Settling, Step};
 use super::signals::Contact;
 use crate::http::Problem;
 use crate::http::routes::changes::{Batch, Bounds, Watcher};
@@ -34,8 +34,8 @@ pub(super) struct Feed {
     conflicts: SentConflicts,
     /// Only if the client has asked for the event `settled`.
     settling: Option<Settling>,
-    /// Whether the event `caught-up` is still to come.
-    lacks_content: bool,
+    /// While the event `caught-up` is still to come, the last position within the listing of the content.
+    scan: Option<Box<ChangesCursor>>,
     /// Whether the last read found all there was.
     is_idle: bool,
     /// When to send the cursor, if nothing else is sent.
@@ -51,7 +51,9 @@ impl Feed {
     ) -> Self {
         let (conflicts, next_id) = (SentConflicts::default(), Instant::now() + IDLE_INTERVAL);
         let settling = settle.map(|patience| Settling::new(patience, Instant::now()));
-        Self { watcher, contact, conflicts, settling, lacks_content, is_idle: false, next_id }
+        let watcher = if settling.is_some() { watcher.settling() } else { watcher };
+        let scan = lacks_content.then(|| Box::new(watcher.cursor().clone()));
+        Self { watcher, contact, conflicts, settling, scan, is_idle: false, next_id }
     }
 
     /// The chunks of the stream. The first has only its position, or a `reset`.
@@ -86,25 +88,27 @@ impl Feed {
         let mut chunk = Chunk::default();
         while chunk.is_empty() {
             if self.is_idle {
-                let check = self.settling.as_ref().and_then(|it| it.next_check(Instant::now()));
+                let due = self.settling.as_ref().and_then(Settling::due);
+                let deadline = due.map_or(self.next_id, |due| due.min(self.next_id));
                 tokio::select! {
                     biased;
-                    () = self.watcher.wait(check.unwrap_or(self.next_id)) => {}
+                    () = self.watcher.wait(deadline) => {}
                     () = self.contact.changed() => {}
                 }
             }
             if self.watcher.node().database().lifecycle().ending_streams().is_cancelled() {
                 return Ok(None);
             }
-            let scan = self.lacks_content.then(|| self.watcher.cursor().clone());
             match self.watcher.read(CHUNK).await? {
-                Some(batch) => self.add(batch, scan.as_ref(), &mut chunk)?,
+                Some(batch) => self.add(batch, &mut chunk)?,
                 None => self.reset(&mut chunk),
             }
             // After a read, so that the id of an idle stream does not grow old.
             if chunk.is_empty() && self.next_id <= Instant::now() {
                 chunk.text(&[": still here\n"]);
-                chunk.id(self.watcher.cursor());
+                let mut position = self.watcher.cursor().clone();
+                self.keep_scanning(&mut position);
+                chunk.id(&position);
             }
             self.contact.report(&mut chunk);
         }
@@ -112,18 +116,17 @@ impl Feed {
         Ok(Some(chunk))
     }
 
-    /// Adds the events of a batch. `scan` is the position before it, if the client lacks some of the content.
-    fn add(
-        &mut self,
-        batch: Batch,
-        scan: Option<&ChangesCursor>,
-        chunk: &mut Chunk,
-    ) -> Result<(), Problem> {
+    /// A client that loses its connection before `caught-up` gets that from the next stream.
+    fn keep_scanning(&self, position: &mut ChangesCursor) {
+        if let Some(scan) = self.scan.as_ref().filter(|_| !position.is_scanning()) {
+            *position = position.still_scanning(scan);
+        }
+    }
+
+    /// Adds the events of a batch.
+    fn add(&mut self, batch: Batch, chunk: &mut Chunk) -> Result<(), Problem> {
         for mut item in batch.items {
-            // A client that loses its connection before `caught-up` gets that from the next stream.
-            if let Some(scan) = scan.filter(|_| !item.change.position.is_scanning()) {
-                item.change.position = item.change.position.still_scanning(scan);
-            }
+            self.keep_scanning(&mut item.change.position);
             if self.conflicts.is_new(&item.change) {
                 chunk.change(&item, self.watcher.selection().values)?;
             }
@@ -133,32 +136,46 @@ impl Feed {
         if self.settling.is_some() && self.watcher.take_new_rights() {
             chunk.text(&["event: rights\ndata: {}\n\n"]);
         }
-        self.mark(&batch.next, batch.is_at_end, chunk);
+        if self.scan.is_some() && batch.next.is_scanning() {
+            self.continue_scan(batch.next);
+        } else if self.scan.is_none() || self.is_idle {
+            self.mark(&batch.next, batch.is_whole, chunk);
+        }
         Ok(())
     }
 
+    /// Until the content is listed, the client has nothing that it could show, so its patience does not run out.
+    fn continue_scan(&mut self, position: ChangesCursor) {
+        self.scan = Some(Box::new(position));
+        if let Some(settling) = &mut self.settling {
+            settling.restart(Instant::now());
+        }
+    }
+
     /// Adds the events after which a client can show what it has collected.
-    fn mark(&mut self, position: &ChangesCursor, is_at_end: bool, chunk: &mut Chunk) {
-        let now = self.settling.as_ref().map(|_| self.watcher.node().database().now().0);
-        if self.is_idle && std::mem::take(&mut self.lacks_content) {
-            let mark = Mark { whole: None, behind: position.is_ahead().then_some(true), now };
-            chunk.event("caught-up", position, &mark.to_json());
+    fn mark(&mut self, position: &ChangesCursor, is_whole: bool, chunk: &mut Chunk) {
+        let mut mark = Mark::default();
+        if let Some(settling) = &mut self.settling {
+            let step = Step { has_changes: !chunk.is_empty(), is_idle: self.is_idle, is_whole };
+            // Copies show their content at `caught-up`, so that waits too.
+            let Some(whole) = settling.settle(step, Instant::now()) else { return };
+            (mark.whole, mark.now) = (Some(whole), Some(self.watcher.node().database().now().0));
         }
-        // Until `caught-up`, the client has nothing that it could show.
-        let Some(settling) = self.settling.as_mut().filter(|_| !self.lacks_content) else { return };
-        if !chunk.is_empty() {
-            settling.unsettle(Instant::now());
+        if self.scan.take().is_some() {
+            let (whole, behind) = (mark.whole.filter(|whole| !whole), position.is_ahead());
+            let data = Mark { whole, behind: behind.then_some(true), ..mark }.to_json();
+            chunk.event("caught-up", position, &data);
         }
-        if let whole @ Some(_) = settling.settle(is_at_end, Instant::now()) {
-            let data = Mark { whole, behind: None, now }.to_json();
-            chunk.text(&["event: settled\ndata: ", &data, "\n\n"]);
+        if mark.whole.is_some() {
+            chunk.text(&["event: settled\ndata: ", &mark.to_json(), "\n\n"]);
         }
     }
 
     /// Announces that all keys follow again.
     fn reset(&mut self, chunk: &mut Chunk) {
         self.watcher.start_over();
-        (self.lacks_content, self.is_idle) = (true, false);
+        self.continue_scan(self.watcher.cursor().clone());
+        self.is_idle = false;
         let reason = "deletes after the cursor were purged, or the store lacks writes from before it; all keys follow again";
         let position = self.watcher.cursor();
         let reset = Reset { reason: reason.to_owned(), cursor: position.to_text() };
@@ -168,7 +185,7 @@ impl Feed {
 }
 
 /// The data of `caught-up` and `settled`.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Mark {
     #[serde(skip_serializing_if = "Option::is_none")]
     whole: Option<bool>,

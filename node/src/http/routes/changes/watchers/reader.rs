@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use kvs_core::UnixMillis;
 use kvs_system::log_throttle::LogThrottle;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Event, Watchers};
+use crate::cluster::replication::EngineSnapshot;
 use crate::http::routes::changes::Encoded;
 use crate::node::Node;
 use crate::storage::caller::Caller;
@@ -39,10 +41,12 @@ struct Round {
 pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: LocalPosition) {
     let database = node.database();
     let mut committed = database.writer().committed();
+    let mut engine = node.cluster().map(|cluster| cluster.engine.snapshot());
     let mut numbered = 0;
     while !database.lifecycle().finishing_requests().is_cancelled() {
         // First, so that a later commit ends the wait.
         committed.mark_unchanged();
+        engine.iter_mut().for_each(watch::Receiver::mark_unchanged);
         let round = read(&watchers, &node, position, numbered).await;
         let count = round.events.as_ref().map_or(0, Vec::len);
         let (expiry, is_complete) = (round.expiry, round.progress.is_complete);
@@ -59,10 +63,23 @@ pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: 
         let longest = expiry.map_or(LONGEST_PAUSE, until).min(LONGEST_PAUSE);
         tokio::select! {
             Ok(()) = committed.changed() => {}
+            Some(()) = next_proof(&watchers, engine.as_mut()) => {}
             () = sleep(longest) => {}
             () = database.lifecycle().finishing_requests().cancelled() => {}
         }
     }
+}
+
+/// Waits until a watcher needs a proof, and the engine has made a step. The end of a sync commits no version.
+async fn next_proof(
+    watchers: &Watchers,
+    engine: Option<&mut watch::Receiver<EngineSnapshot>>,
+) -> Option<()> {
+    let engine = engine?;
+    while watchers.lock().unproven.is_empty() {
+        watchers.awaits_proof.notified().await;
+    }
+    engine.changed().await.ok()
 }
 
 /// Reads and encodes the watched changes after `from`. Their numbers begin at `first`.
@@ -106,10 +123,11 @@ fn publish(watchers: &Watchers, node: &Node, round: Round, from: LocalPosition) 
         return None;
     }
     let backlog = node.database().settings().limits.stream_backlog.as_len();
-    let wakers = match &round.events {
+    let mut wakers = match &round.events {
         Some(events) => state.deliver(events, from, backlog),
         None => state.interrupt(from),
     };
+    wakers.extend(state.prove(&round.progress));
     let sequence = round.progress.position.sequence;
     state.progress = Some(Arc::new(round.progress));
     drop(state);
