@@ -69,8 +69,10 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     `_conflicts`. An event `reset` means \
     that the client must discard what it has, and all keys follow again. It can come at any time. After a `reset` or \
     `after=start`, the event `caught-up` follows the whole content, also if the client has resumed the stream in between. A \
-    block with only an `id` advances the cursor. With `Prefer: settle=SECONDS`, the event `settled` follows whole commits; it and `caught-up` then have the time of the node as `now`, and the event `rights` reports \
-    changed scopes or groups. \
+    block with only an `id` advances the cursor. With `Prefer: settle=SECONDS`, the event `settled` has `whole: true` once the \
+    client is proven to have every atomic batch whole, and `whole: false` if that takes longer. `caught-up` waits for the same, \
+    and both have the time of the node as `now`. The event `rights` then reports changed scopes or groups, and a page in commit \
+    order has the member `whole`. \
     With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
     had at that cursor. `Preference-Applied` lists which of the two the node applies. With `Prefer: handling=strict`, a \
     stream is refused if the caller's scopes reach none of its prefixes. An `EventSource` does not reconnect after a \

@@ -53,15 +53,15 @@ impl SharedProgress {
 }
 
 impl View<'_> {
-    /// The changes of `keys` after a position, for a caller who may read everything. `None` if some were purged.
+    /// The changes of `keys` after earlier progress, for a caller who may read everything. `None` if some were purged.
     pub fn shared_changes(
         &self,
         keys: &impl KeyFilter,
-        from: LocalPosition,
+        from: &SharedProgress,
         limit: usize,
         present: Present,
     ) -> Result<Option<(Vec<SharedChange>, SharedProgress)>, StoreError> {
-        let Some(start) = self.checked(from.into(), &present)? else { return Ok(None) };
+        let Some(start) = self.checked(from.position.into(), &present)? else { return Ok(None) };
         let start = start.position;
         let (page, more) = self.changes_after(keys, start, limit)?;
         let mut changes = Vec::with_capacity(page.items.len());
@@ -80,6 +80,8 @@ impl View<'_> {
             position.sequence = position.sequence.max(present.position.sequence);
         }
         let writes = changes.iter().flat_map(|shared| shared.change.writes());
+        // What was proven at the last read may still not be announced.
+        let writes = writes.chain(from.present.last_writes());
         let present = self.with_intervals(&present, writes)?.into_owned();
         Ok(Some((changes, SharedProgress { position, is_complete: !more, present })))
     }

@@ -9,8 +9,10 @@ use tokio::time::Instant;
 use super::batch::encode;
 use super::{After, Batch, Bounds, Encoded, Item, Selection, ValueFormat, Watcher};
 use crate::http::handler::response::{ListBody, with_type};
+use crate::http::request::session::preference;
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::absence;
 use crate::operations::cursor_cipher::CursorCipher;
 use crate::storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
 use crate::storage::store::StoreError;
@@ -42,14 +44,20 @@ pub(super) async fn by_commit(
     bounds: Bounds,
     wait: Duration,
 ) -> HandlerResult {
+    // The path has only what the prefixes share. A copy must not take a key for absent that an edge has yet to get.
+    if settles(&call) && matches!(after, After::Start) {
+        for prefix in &selection.prefixes {
+            absence::check_list(&call.node, &call.caller, prefix).await?;
+        }
+    }
     let from = after.resume(&call.node)?.ok_or(Problem::CursorUnknown)?;
     if !wait.is_zero() {
         return Box::pin(long_poll(call, selection, from, bounds, wait)).await;
     }
-    let present = call.node.present();
+    let (present, format) = (call.node.present(), Format::of(&call, &selection, bounds));
     let body = call.view(move |view| {
         let batch = Batch::read(view, &selection, from, &present, bounds)?;
-        batch.map(|batch| finish(batch, selection.values, bounds.bytes)).transpose()
+        batch.map(|batch| format.write(batch)).transpose()
     });
     Ok(with_type(JSON_CONTENT_TYPE, body.await?.ok_or(Problem::CursorUnknown)?))
 }
@@ -62,7 +70,7 @@ async fn long_poll(
     bounds: Bounds,
     wait: Duration,
 ) -> HandlerResult {
-    let values = selection.values;
+    let format = Format::of(&call, &selection, bounds);
     let mut watcher = Watcher::new(&call, selection, from)?;
     let deadline = Instant::now() + wait;
     let mut held = Duration::ZERO;
@@ -84,21 +92,41 @@ async fn long_poll(
         shown.add(node, timestamp);
     }
     call.session.merge(&shown);
-    let mut response = with_type(JSON_CONTENT_TYPE, finish(batch, values, bounds.bytes)?);
+    let mut response = with_type(JSON_CONTENT_TYPE, format.write(batch)?);
     response.extensions_mut().insert(HeldTime(held));
     Ok(response)
 }
 
-/// The body of a page in commit order.
-fn finish(
-    batch: Batch,
+/// What a page in commit order has.
+#[derive(Clone, Copy)]
+struct Format {
     values: Option<ValueFormat>,
     answer_size: usize,
-) -> Result<Vec<u8>, StoreError> {
-    let (body, cut) = write(&batch.items, values, answer_size, ChangesCursor::to_text)?;
-    let has_more = batch.more || cut.is_some();
-    let cursor = cut.unwrap_or(batch.next).to_text();
-    Ok(body.finish_at(has_more.then_some(&cursor), &cursor))
+    /// Whether the client has asked for the member `whole`.
+    settles: bool,
+}
+
+impl Format {
+    fn of(call: &Call, selection: &Selection, bounds: Bounds) -> Self {
+        Self { values: selection.values, answer_size: bounds.bytes, settles: settles(call) }
+    }
+
+    fn write(self, batch: Batch) -> Result<Vec<u8>, StoreError> {
+        let (body, cut) =
+            write(&batch.items, self.values, self.answer_size, ChangesCursor::to_text)?;
+        let (has_more, is_whole) = (batch.more || cut.is_some(), batch.is_whole && cut.is_none());
+        let cursor = cut.unwrap_or(batch.next).to_text();
+        let mut text = body.finish_at(has_more.then_some(&cursor), &cursor);
+        if self.settles {
+            text.pop();
+            text.extend_from_slice(format!(r#","whole":{is_whole}}}"#).as_bytes());
+        }
+        Ok(text)
+    }
+}
+
+fn settles(call: &Call) -> bool {
+    preference(&call.headers, "settle").is_some()
 }
 
 /// Writes changes. Returns the last one's position if not all of them fit.

@@ -113,15 +113,15 @@ impl Watchers {
     fn lock_with_reader(self: &Arc<Self>, node: &Arc<Node>) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         if state.progress.is_none() {
-            let progress = SharedProgress::at_end(node.present());
+            let progress = Arc::new(SharedProgress::at_end(node.present()));
             self.announced.send_replace(progress.position.sequence);
             self.cut_off.send_replace(node.cut_off_for());
             node.database().lifecycle().spawn(reader::run(
                 self.clone(),
                 node.clone(),
-                progress.position,
+                progress.clone(),
             ));
-            state.progress = Some(Arc::new(progress));
+            state.progress = Some(progress);
         }
         state
     }

@@ -46,7 +46,9 @@ impl Fixture {
     }
 
     fn shared(&self, from: LocalPosition) -> Option<(Vec<SharedChange>, SharedProgress)> {
-        self.view().shared_changes(&Prefix::Root, from, 9, self.present()).unwrap()
+        let mut progress = SharedProgress::at_end(self.present());
+        progress.position = from;
+        self.view().shared_changes(&Prefix::Root, &progress, 9, self.present()).unwrap()
     }
 
     /// The events that a reader takes from those that were read for all after `from`.

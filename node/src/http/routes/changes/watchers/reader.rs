@@ -32,13 +32,17 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 struct Round {
     /// `None` if some changes are unknown.
     events: Option<Vec<Event>>,
-    progress: SharedProgress,
+    progress: Arc<SharedProgress>,
     /// When the next value expires.
     expiry: Option<UnixMillis>,
 }
 
-/// Hands over the changes after `position`, until there are no watchers or the node stops.
-pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: LocalPosition) {
+/// Hands over the changes after `progress`, until there are no watchers or the node stops.
+pub(super) async fn run(
+    watchers: Arc<Watchers>,
+    node: Arc<Node>,
+    mut progress: Arc<SharedProgress>,
+) {
     let database = node.database();
     let mut committed = database.writer().committed();
     let mut engine = node.cluster().map(|cluster| cluster.engine.snapshot());
@@ -47,10 +51,10 @@ pub(super) async fn run(watchers: Arc<Watchers>, node: Arc<Node>, mut position: 
         // First, so that a later commit ends the wait.
         committed.mark_unchanged();
         engine.iter_mut().for_each(watch::Receiver::mark_unchanged);
-        let round = read(&watchers, &node, position, numbered).await;
+        let round = read(&watchers, &node, progress.clone(), numbered).await;
         let count = round.events.as_ref().map_or(0, Vec::len);
         let (expiry, is_complete) = (round.expiry, round.progress.is_complete);
-        let from = std::mem::replace(&mut position, round.progress.position);
+        let from = std::mem::replace(&mut progress, round.progress.clone()).position;
         numbered += count as u64;
         let Some(woken) = publish(&watchers, &node, round, from) else { return };
         if !is_complete {
@@ -83,12 +87,17 @@ async fn next_proof(
 }
 
 /// Reads and encodes the watched changes after `from`. Their numbers begin at `first`.
-async fn read(watchers: &Arc<Watchers>, node: &Node, from: LocalPosition, first: u64) -> Round {
+async fn read(
+    watchers: &Arc<Watchers>,
+    node: &Node,
+    from: Arc<SharedProgress>,
+    first: u64,
+) -> Round {
     static FAILURES: LogThrottle<()> = LogThrottle::new();
     let (watchers, present, everyone) = (watchers.clone(), node.present(), Caller::local_admin());
     let mut room = node.database().settings().limits.stream_backlog.as_len();
     let reading = node.database().view(&everyone, move |view| {
-        let found = view.shared_changes(&*watchers, from, BATCH_SIZE, present)?;
+        let found = view.shared_changes(&*watchers, &from, BATCH_SIZE, present)?;
         let Some((changes, progress)) = found else { return Ok(None) };
         let mut events = Vec::with_capacity(changes.len());
         for (number, shared) in (first..).zip(changes) {
@@ -99,7 +108,7 @@ async fn read(watchers: &Arc<Watchers>, node: &Node, from: LocalPosition, first:
             events.push(Event { number, shared: Arc::new(shared), encoded });
         }
         let expiry = view.next_expiry(progress.position)?;
-        Ok(Some(Round { events: Some(events), progress, expiry }))
+        Ok(Some(Round { events: Some(events), progress: progress.into(), expiry }))
     });
     match reading.await {
         Ok(Some(round)) => return round,
@@ -111,7 +120,7 @@ async fn read(watchers: &Arc<Watchers>, node: &Node, from: LocalPosition, first:
             }
         }
     }
-    Round { events: None, progress: SharedProgress::at_end(node.present()), expiry: None }
+    Round { events: None, progress: SharedProgress::at_end(node.present()).into(), expiry: None }
 }
 
 /// Hands over what follows `from`. Returns how many watchers it woke, or `None` if there are none and the task must end.
@@ -129,7 +138,7 @@ fn publish(watchers: &Watchers, node: &Node, round: Round, from: LocalPosition) 
     };
     wakers.extend(state.prove(&round.progress));
     let sequence = round.progress.position.sequence;
-    state.progress = Some(Arc::new(round.progress));
+    state.progress = Some(round.progress);
     drop(state);
     let woken = wakers.len();
     wakers.into_iter().for_each(Waker::wake);
