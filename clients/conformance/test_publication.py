@@ -54,6 +54,18 @@ def test_a_copy_that_lags_behind_its_node_says_so(client, cluster, proxy, key):
     eventually(lambda: (client.values(), client.copy()["failing"]), ({"a": 2}, False))
 
 
+def test_a_copy_that_starts_without_a_proof_of_whole_batches_says_so_at_once(client, cluster, proxy, key):
+    def withhold_proof(event):
+        if b"event: caught-up" in event:
+            return event.replace(b"data: {", b'data: {"whole":false,')
+        return b"" if b"event: settled" in event else event
+
+    cluster.put(f"{key}/a", 1)
+    proxy.rewrite = withhold_proof
+    client.live(key)
+    assert (client.values(), client.copy()["failing"]) == ({"a": 1}, True)
+
+
 def test_a_slow_callback_delays_neither_the_copy_nor_its_cache(client, cluster, key, tmp_path):
     file = tmp_path / "cache"
     client.live(key, cache=str(file))

@@ -34,8 +34,10 @@ func (s *stream) decode(e event) (Change, error) {
 
 // signal is the data of an event about the stream or its node.
 type signal struct {
-	Whole, Behind bool
-	Seconds       uint32
+	// A caught-up has this only if it is false.
+	Whole   *bool
+	Behind  bool
+	Seconds uint32
 	// The time of the node in Unix milliseconds, or 0.
 	Now int64
 }
@@ -44,11 +46,12 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 	if data.Now != 0 {
 		s.nodeTime, s.nodeTimeAt = time.UnixMilli(data.Now), time.Now()
 	}
+	isWhole := data.Whole == nil || *data.Whole
 	switch op {
 	case OpCaughtUp:
-		s.needsSession, s.isSettled, s.isBehind = false, true, data.Behind
+		s.needsSession, s.isSettled, s.isBehind, s.isUnproven = false, isWhole, data.Behind, !isWhole
 	case opSettled:
-		if s.isSettled = data.Whole; !data.Whole {
+		if s.isSettled = isWhole; !isWhole {
 			op = opLagging
 		}
 	default:

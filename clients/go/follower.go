@@ -17,7 +17,7 @@ const (
 )
 
 var (
-	errLagging    = errors.New("the copy lags behind the node")
+	errLagging    = errors.New("the copy lags behind the node, or may have only a part of a batch")
 	errCatchingUp = errors.New("the node is catching up with the other members")
 )
 
@@ -164,7 +164,7 @@ func (f *follower) settle(op Op) map[string]Entry {
 	if f.listed != nil && f.isCaughtUp {
 		f.finishListing()
 	}
-	if op == opLagging {
+	if op == opLagging || op == OpCaughtUp && f.stream.isUnproven {
 		f.status.err = errLagging
 	} else if f.status.err = nil; f.stream.cutOffAt.IsZero() {
 		f.status.currentAt = time.Now()

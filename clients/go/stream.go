@@ -40,6 +40,8 @@ type stream struct {
 	reloadFrom          string
 	// Whether the node marks the ends of its commits, and whether the last change on this connection preceded such a mark.
 	settles, isSettled bool
+	// Whether the node could not prove at the last caught-up that its batches are whole.
+	isUnproven bool
 	// Whether the node lacked writes of the copy at the last caught-up.
 	isBehind bool
 	// The last time that a node has told, and when that arrived. Both are zero before the first.

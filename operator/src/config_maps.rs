@@ -150,11 +150,13 @@ impl ConfigMapReconciler<'_> {
                 self.update_keys(&client, source.site.as_ref(), &keys.values, live).await?;
             return Ok((copied, REQUEUE_SETTLED));
         }
-        let Current { keys, newer_than_node: newer, valid_for } = source.current(self.map).await?;
+        let Current { keys, newer_than_node: newer, is_whole, valid_for } =
+            source.current(self.map).await?;
         let store = Store { timestamps: keys.timestamps, ..source.store };
         let copied = self.update_object(&keys.values, &store, live).await?;
         match newer.first() {
             Some(key) => Err(newer_than_node(self.map, key).into()),
+            None if !is_whole => Err(batch_unproven(self.map).into()),
             None => Ok((copied, valid_for)),
         }
     }
@@ -255,6 +257,17 @@ fn newer_than_node(map: &KvsConfigMap, key: &str) -> ReadyCondition {
         map.spec.cluster
     );
     ReadyCondition::not_ready("StoreOlder", text)
+}
+
+/// Condition while the object may have only some writes of an atomic batch.
+fn batch_unproven(map: &KvsConfigMap) -> ReadyCondition {
+    let (kind, name) = (map.spec.kind.name(), config_map::object_name(map));
+    let text = format!(
+        "{kind} {name} may have only a part of a batch, since the node of {} cannot prove that it has all its writes; this \
+         ends when the members have compared their data, or the member that wrote it is removed",
+        map.spec.cluster
+    );
+    ReadyCondition::not_ready("BatchUnproven", text)
 }
 
 /// Condition after a failed request to the API server.

@@ -84,6 +84,7 @@ export class Content {
         this.#reloadWithin(RELOAD_SOON);
         break;
       case "caught-up":
+        this.isLagging = update.isWhole === false;
         return this.#endListing(update.isBehind === true, cutOffAt);
       case "settled":
         this.isLagging = !update.isWhole;
@@ -137,7 +138,7 @@ export class Content {
     const listed = this.#listed;
     const unlisted = listed && !isBehind ? [...this.entries].filter(([name]) => !listed.has(name)) : [];
     for (const [name] of unlisted) this.#pending.set(name, undefined);
-    [this.#listed, this.#isCaughtUp, this.isLagging] = [undefined, true, false];
+    [this.#listed, this.#isCaughtUp] = [undefined, true];
     this.#reloadWithin(isBehind ? RELOAD_RETRY : RELOAD_INTERVAL);
     const publication = this.#publish(cutOffAt);
     return publication && { names: publication.names, hidden: unlisted.map(([, { key }]) => key), endsLoad: true };

@@ -8,7 +8,7 @@ import { CUT_OFF, UNDECODABLE, type Update } from "./stream.js";
 import { atMost, link } from "./time.js";
 import { describe } from "./warnings.js";
 
-const LAGGING = "the copy lags behind the node";
+const LAGGING = "the copy lags behind the node, or may have only a part of a batch";
 const CATCHING_UP = "the node is catching up after it was cut off";
 /** The milliseconds between two searches for expired values. */
 const EXPIRY_INTERVAL = 1000;

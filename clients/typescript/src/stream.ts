@@ -16,7 +16,7 @@ const MAX_SILENCE = 6000;
 
 /** The updates with a cursor are those that a watch delivers. */
 export type Update =
-  | (Change & { isBehind?: boolean; now?: number })
+  | (Change & { isBehind?: boolean; isWhole?: boolean; now?: number })
   // All keys follow. After "restart" they replace the content, and after "reload" they are ordinary changes.
   | { op: "restart" | "reload" }
   // A change that is not newer than an earlier one.
@@ -174,8 +174,8 @@ export class Stream {
         return { op, cursor };
       case "caught-up": {
         this.#needsSession = false;
-        const { behind, now } = parse<{ behind?: boolean; now?: number }>(data || "{}");
-        return this.#copy ? { op, cursor, isBehind: behind, now } : { op, cursor };
+        const { behind, whole, now } = parse<{ behind?: boolean; whole?: boolean; now?: number }>(data || "{}");
+        return this.#copy ? { op, cursor, isBehind: behind, isWhole: whole, now } : { op, cursor };
       }
       case "settled": {
         const { whole, now } = parse<{ whole: boolean; now?: number }>(data);

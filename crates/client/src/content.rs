@@ -5,6 +5,8 @@
 //!
 //! The session guarantees that a read is not older than earlier reads. It does not cover events. So a state from an event
 //! stays although a read contradicts it: if the key was deleted since, that is an event too.
+//!
+//! A [`Listing`] and a settled stream each have whole batches. So has the copy, which takes the later state of each key.
 
 mod selection;
 #[cfg(test)]
@@ -16,7 +18,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 pub use self::selection::Selection;
-use crate::{ChangeOp, Client, FullChange, Stored, TreeItem, Value, WatchUpdate};
+use crate::{Change, ChangeOp, Client, FullChange, Listing, Stored, TreeItem, Value, WatchUpdate};
 
 // All times are milliseconds.
 
@@ -38,6 +40,8 @@ const CATCH_UP: u64 = 20_000;
 /// Open the watch before the first read, and [apply](Self::apply) all of its updates. Whenever [`Self::until_read`] is zero,
 /// read the whole selection with a client that has [an optional session](Client::with_optional_session), and
 /// [merge](Self::merge) the result. Then use [`Self::values`]. `now` is the present time in Unix milliseconds.
+///
+/// To get every atomic batch whole, use [`Self::apply_settled`] and [`Self::merge_listing`] instead.
 #[derive(Debug, Default)]
 pub struct Content {
     selection: Selection,
@@ -52,6 +56,10 @@ pub struct Content {
     newer: Vec<String>,
     /// How many reads in a row had one.
     older_reads: usize,
+    /// Whether the last read may have had a part of a batch.
+    is_read_unproven: bool,
+    /// The same for the last changes.
+    is_stream_unproven: bool,
 }
 
 /// The newest known state of a key.
@@ -59,6 +67,8 @@ pub struct Content {
 struct Entry {
     uuid: Uuid,
     timestamp: u64,
+    /// See [`FullChange::order`]. Only changes have one.
+    order: Option<String>,
     /// `None` if the key was deleted, or the version has expired.
     value: Option<Value>,
     expires: Option<u64>,
@@ -124,10 +134,16 @@ impl Content {
         if self.older_reads > 1 { &self.newer } else { &[] }
     }
 
+    /// Whether the values have every atomic batch whole, unless a node has reported that it cannot prove that.
+    pub const fn is_whole(&self) -> bool {
+        !self.is_read_unproven && !self.is_stream_unproven
+    }
+
     /// How long the values can be used without another read.
     pub fn until_read(&self, now: u64) -> Duration {
         let Some(read_at) = self.read_at else { return Duration::ZERO };
         let (intervals, step) = match self.older_reads.checked_sub(1) {
+            None if self.is_read_unproven => (REREADS_WHILE_AHEAD, self.rereads),
             None => (REREADS, self.rereads),
             Some(step) => (REREADS_WHILE_AHEAD, step),
         };
@@ -160,14 +176,22 @@ impl Content {
         }
     }
 
+    /// As [`Self::apply`], for [`FollowEvent::Settled`](crate::FollowEvent::Settled).
+    pub fn apply_settled(&mut self, changes: &[FullChange], is_whole: bool, now: u64) -> bool {
+        self.is_stream_unproven = !is_whole;
+        changes.iter().filter(|change| self.change(change, now)).count() > 0
+    }
+
     /// Merges the values of the whole selection, which `client` has just read.
     pub fn merge(&mut self, read: BTreeMap<String, Stored>, client: &Client, now: u64) {
-        let node = match (client.is_behind(), client.cut_off()) {
-            (true, _) => Node::Behind,
-            (false, Some(_)) => Node::CutOff,
-            (false, None) => Node::Current,
-        };
-        self.merge_from(read, node, now);
+        self.merge_from(read, Node::of(client), now);
+    }
+
+    /// Merges a listing that `client` has just completed.
+    pub fn merge_listing(&mut self, listing: Listing, client: &Client, now: u64) {
+        let entries = listing.changes.into_iter().map(|(key, full)| (key, Entry::after(full)));
+        self.merge_entries(entries, Vec::new(), Node::of(client), now);
+        self.is_read_unproven = !listing.is_whole;
     }
 
     /// As [`Self::merge`], and keeps the times of expiry.
@@ -183,7 +207,8 @@ impl Content {
         }
     }
 
-    fn change(&mut self, FullChange { change, value, .. }: &FullChange, now: u64) -> bool {
+    fn change(&mut self, full: &FullChange, now: u64) -> bool {
+        let FullChange { change, order, value } = full;
         let (is_selected, is_put) =
             (self.selection.has_key(&change.key), change.op == ChangeOp::Put);
         if change.op == ChangeOp::Metadata {
@@ -195,9 +220,13 @@ impl Content {
         if !is_selected {
             return false;
         }
-        // Timestamps are too coarse to order all writes. Of two with the same one, a watch returns the winner last.
         let entry = self.entries.entry(change.key.clone()).or_default();
-        if entry.timestamp > change.timestamp || (is_put && entry.uuid == change.uuid) {
+        let is_known = match entry.rank().zip(order.as_deref()) {
+            Some((known, order)) => known >= (order, !is_put),
+            // Timestamps are too coarse to order all writes. Of two with the same one, a watch returns the winner last.
+            None => entry.timestamp > change.timestamp || (is_put && entry.uuid == change.uuid),
+        };
+        if is_known {
             return false;
         }
         if is_put && value.is_none() {
@@ -206,14 +235,8 @@ impl Content {
             self.read_at = None;
             return true;
         }
-        *entry = Entry {
-            uuid: change.uuid,
-            timestamp: change.timestamp,
-            value: value.clone().filter(|_| is_put),
-            expires: change.expires,
-            source: Source::Stream,
-            trusted_until: now + STREAM_TRUST,
-        };
+        let (source, trusted_until) = (Source::Stream, now + STREAM_TRUST);
+        *entry = Entry { source, trusted_until, ..Entry::after(full.clone()) };
         true
     }
 
@@ -226,21 +249,37 @@ impl Content {
         }
     }
 
-    fn merge_from(&mut self, read: BTreeMap<String, Stored>, node: Node, now: u64) {
-        let (mut known, mut newer) = (std::mem::take(&mut self.entries), Vec::new());
-        for (key, stored) in read {
+    fn merge_from(&mut self, mut read: BTreeMap<String, Stored>, node: Node, now: u64) {
+        // The stream would have announced a new key. So these were deleted.
+        let was_deleted = |key: &String, _: &mut Stored| {
+            node == Node::Behind && self.last_read.has_key(key) && !self.entries.contains_key(key)
+        };
+        let deleted = read.extract_if(.., was_deleted).map(|(key, _)| key).collect();
+        let entries = read.into_iter().map(|(key, stored)| (key, Entry::of(stored)));
+        self.merge_entries(entries, deleted, node, now);
+        self.is_read_unproven = false;
+    }
+
+    /// `newer` has the keys that were left out of `read` because the node has an older state of them.
+    fn merge_entries(
+        &mut self,
+        read: impl Iterator<Item = (String, Entry)>,
+        mut newer: Vec<String>,
+        node: Node,
+        now: u64,
+    ) {
+        let mut known = std::mem::take(&mut self.entries);
+        for (key, read) in read {
             let entry = match known.remove(&key) {
-                // The stream would have announced a new key. So this one was deleted.
-                None if node == Node::Behind && self.last_read.has_key(&key) => {
-                    newer.push(key);
-                    continue;
-                }
-                Some(entry) if entry.is_version(&stored) => entry.confirmed(node),
-                Some(entry) if entry.timestamp >= stored.timestamp && entry.stays(node, now) => {
-                    newer.push(key.clone());
+                Some(entry) if entry.is_version(&read) => entry.confirmed(read, node),
+                Some(entry) if !entry.precedes(&read) && entry.stays(node, now) => {
+                    newer.extend(
+                        (entry.value.is_some() || read.value.is_some()).then(|| key.clone()),
+                    );
                     entry.kept(node, now)
                 }
-                _ => Entry::of(stored, node),
+                _ if node == Node::Behind => Entry { source: Source::OtherNode, ..read },
+                _ => read,
             };
             self.entries.insert(key, entry);
         }
@@ -248,7 +287,7 @@ impl Content {
             if entry.value.is_some() && entry.stays(node, now) {
                 newer.push(key.clone());
                 self.entries.insert(key, entry.kept(node, now));
-            } else if now < entry.trusted_until {
+            } else if now < entry.trusted_until || node != Node::Current {
                 self.entries.insert(key, entry);
             }
         }
@@ -260,14 +299,39 @@ impl Content {
     }
 }
 
+impl Node {
+    fn of(client: &Client) -> Self {
+        match (client.is_behind(), client.cut_off()) {
+            (true, _) => Self::Behind,
+            (false, Some(_)) => Self::CutOff,
+            (false, None) => Self::Current,
+        }
+    }
+}
+
 impl Entry {
-    fn of(Stored { uuid, timestamp, value }: Stored, node: Node) -> Self {
-        let source = if node == Node::Behind { Source::OtherNode } else { Source::Session };
-        Self { uuid, timestamp, value: Some(value), expires: None, source, trusted_until: 0 }
+    fn of(Stored { uuid, timestamp, value }: Stored) -> Self {
+        Self { uuid, timestamp, value: Some(value), ..Self::default() }
     }
 
-    fn is_version(&self, stored: &Stored) -> bool {
-        self.value.is_some() && self.uuid == stored.uuid
+    fn after(FullChange { change, order, value }: FullChange) -> Self {
+        let Change { op, uuid, timestamp, expires, .. } = change;
+        let value = value.filter(|_| op == ChangeOp::Put);
+        Self { uuid, timestamp, order, value, expires, ..Self::default() }
+    }
+
+    /// An expiry has the order of its write, and follows it.
+    fn rank(&self) -> Option<(&str, bool)> {
+        Some((self.order.as_deref()?, self.value.is_none()))
+    }
+
+    fn precedes(&self, other: &Self) -> bool {
+        let ranks = self.rank().zip(other.rank());
+        ranks.map_or(self.timestamp < other.timestamp, |(own, other)| own < other)
+    }
+
+    fn is_version(&self, other: &Self) -> bool {
+        self.uuid == other.uuid && self.value.is_some() == other.value.is_some()
     }
 
     /// Whether the state takes precedence over a read that has no newer one.
@@ -276,7 +340,8 @@ impl Entry {
     }
 
     /// After a read that had the same version.
-    fn confirmed(mut self, node: Node) -> Self {
+    fn confirmed(mut self, read: Self, node: Node) -> Self {
+        self.order = read.order.or(self.order);
         if node != Node::Behind {
             (self.source, self.trusted_until) = (Source::Session, 0);
         }

@@ -36,7 +36,10 @@ pub use client::{
     Client,
     changes::ChangesQuery,
     endpoint::{Endpoint, Endpoints, Readiness},
-    follow::{Follow, FollowEvent},
+    follow::{
+        Follow, FollowEvent,
+        listing::{Listing, ListingProgress},
+    },
     http_client,
     lists::{ChangesOptions, ListOptions, PageOptions, TreeOptions},
     live::{

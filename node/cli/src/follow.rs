@@ -49,6 +49,8 @@ pub(crate) struct Follower {
     content: Content,
     /// Whether the content has been read since the selection has grown.
     is_complete: bool,
+    /// Whether the last message about batches was a warning.
+    has_warned: bool,
     /// What was returned last.
     last: Arc<Snapshot>,
     /// For the start.
@@ -69,6 +71,7 @@ impl Follower {
             options,
             content: Content::default(),
             is_complete: false,
+            has_warned: false,
             last: Arc::default(),
             deadline: options.timeout.map(|timeout| Instant::now() + timeout.into()),
             awaited: None,
@@ -177,8 +180,22 @@ impl Follower {
                 format::key(key)
             ));
         }
+        self.report_batches();
         self.is_complete = true;
         Ok(())
+    }
+
+    /// Warns before values are used that may have a part of a batch, and reports when that ends.
+    fn report_batches(&mut self) {
+        let is_whole = self.content.is_whole();
+        match (std::mem::replace(&mut self.has_warned, !is_whole), is_whole) {
+            (false, false) => output::notice(
+                "the node cannot prove that it has all writes of each batch, so the values may have only a part of one; \
+                 `kvs member list` shows whether a member is away",
+            ),
+            (true, true) => output::notice("the values have whole batches again"),
+            _ => {}
+        }
     }
 
     /// Connects, and applies changes until no other follows or a read is due. After a new connection, the changes that were
@@ -196,29 +213,40 @@ impl Follower {
                 () = sleep_until(due), if is_connected => return Ok(()),
                 event = self.subscription.next_event() => event?,
             };
-            match event {
-                Some(FollowEvent::Connected(_)) => {
-                    self.content.note_reconnect();
-                    (due, quiet) = (Instant::now() + period, None);
-                }
-                Some(FollowEvent::StoreReplaced) => {
-                    output::notice("the nodes have another store than before; using its values");
-                    let earlier = std::mem::take(&mut self.content);
-                    self.content.select(earlier.selection().clone());
-                }
-                Some(FollowEvent::Update(update)) => {
-                    if let WatchUpdate::Reset(reset) = &update {
-                        output::notice(&reset.reason);
-                    }
-                    if self.content.apply(&update, now()) {
-                        let changed = Instant::now();
-                        due =
-                            quiet.get_or_insert_with(|| Quiet::new(changed, period)).after(changed);
-                    }
-                }
-                _ => {}
+            let Some(event) = event else { continue };
+            if matches!(event, FollowEvent::Connected(_)) {
+                (due, quiet) = (Instant::now() + period, None);
+            }
+            if self.apply(event) {
+                let changed = Instant::now();
+                due = quiet.get_or_insert_with(|| Quiet::new(changed, period)).after(changed);
             }
         }
+    }
+
+    /// Returns whether the values have changed, or have to be read.
+    fn apply(&mut self, event: FollowEvent) -> bool {
+        match event {
+            FollowEvent::Connected(_) => self.content.note_reconnect(),
+            FollowEvent::StoreReplaced => {
+                output::notice("the nodes have another store than before; using its values");
+                let earlier = std::mem::take(&mut self.content);
+                self.content.select(earlier.selection().clone());
+            }
+            FollowEvent::Update(update) => {
+                if let WatchUpdate::Reset(reset) = &update {
+                    output::notice(&reset.reason);
+                }
+                return self.content.apply(&update, now());
+            }
+            FollowEvent::Settled { changes, is_whole } => {
+                let has_changed = self.content.apply_settled(&changes, is_whole, now());
+                self.report_batches();
+                return has_changed;
+            }
+            _ => {}
+        }
+        false
     }
 
     fn give_up(&mut self) -> Failure {

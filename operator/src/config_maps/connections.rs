@@ -32,7 +32,7 @@ use crate::users::account;
 
 /// Changes within this time are copied together.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The time in which the changes of a batch arrive, of which an object must not get only a part.
+/// The time in which the changes of a batch arrive from a node of 0.2, which does not mark their end.
 const BATCH_TIME: Duration = Duration::from_millis(100);
 /// After a failed attempt, all `KvsConfigMap`s of the cluster report its error for this time.
 const RETRY: Duration = Duration::from_secs(4);
@@ -225,7 +225,7 @@ impl Connections {
         let query = ChangesQuery::new([""]).with_values(true).after(copies.lock().await.cursor());
         let mut follow =
             Follow::new(Arc::new(pods), &client.with_optional_session()).starting_at(first);
-        follow.watch(query);
+        follow.watch_settled(query);
         if let FollowEvent::Failed(error) = follow.next_event().await {
             return Err(super::unavailable(name, &error).into());
         }
@@ -284,13 +284,14 @@ async fn authenticate(
     Ok(Some(account::issue(node, name, None).await?.token))
 }
 
-/// An event with the cursor after it.
+/// An event with the cursor after it, unless changes before that are still to come.
 type Event = (FollowEvent, Option<String>);
 
 fn events(follow: Follow) -> impl Stream<Item = Event> + Send {
     stream::unfold(follow, async |mut follow| {
         let event = follow.next_event().await;
-        Some(((event, follow.cursor().map(str::to_owned)), follow))
+        let cursor = follow.cursor().filter(|_| !follow.holds_changes()).map(str::to_owned);
+        Some(((event, cursor), follow))
     })
 }
 
@@ -344,11 +345,16 @@ impl Follower {
     /// nodes anew, and gets a new token.
     async fn apply(&self, event: FollowEvent, cursor: Option<String>) -> Option<Vec<Trigger>> {
         let mut copies = self.copies.lock().await;
-        let update = if let FollowEvent::Update(update) = &event { Some(update) } else { None };
-        copies.apply(update, cursor);
+        let was_unproven = copies.is_unproven();
+        copies.apply(&event, cursor);
         Some(match event {
-            FollowEvent::Update(WatchUpdate::Change(full) | WatchUpdate::Older(full)) => {
-                self.select(|map| config_map::includes(map, &full.change.key)).collect()
+            FollowEvent::Settled { changes, .. } => {
+                let has_change = |map: &KvsConfigMap| {
+                    changes.iter().any(|full| config_map::includes(map, &full.change.key))
+                };
+                // The condition of each shows whether the stream is proven.
+                let concerns_all = was_unproven != copies.is_unproven();
+                self.select(|map| concerns_all || has_change(map)).collect()
             }
             FollowEvent::Update(WatchUpdate::Reset(_)) => self.select(|_map| true).collect(),
             FollowEvent::Update(_) | FollowEvent::Leaving => Vec::new(),
@@ -427,7 +433,10 @@ mod tests {
             expires: None,
             cursor: String::new(),
         };
-        (FollowEvent::Update(WatchUpdate::Change(change.into())), Some(key.to_owned()))
+        (
+            FollowEvent::Settled { changes: vec![change.into()], is_whole: true },
+            Some(key.to_owned()),
+        )
     }
 
     async fn receive(receiver: &mut UnboundedReceiver<Trigger>, count: usize) -> Vec<String> {
@@ -460,6 +469,8 @@ mod tests {
         assert!(began.elapsed() <= INTERVAL, "{:?}", began.elapsed());
         sender.send(change("home/a")).unwrap();
         assert_eq!(receive(&mut triggered, 1).await, ["home"]);
+        sender.send((FollowEvent::Settled { changes: Vec::new(), is_whole: false }, None)).unwrap();
+        assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
         sender.send((FollowEvent::Update(WatchUpdate::CutOff(Duration::ZERO)), None)).unwrap();
         // After an unknown cursor, as after the end of the stream, everything is read again.
         let reset = Reset { reason: String::new(), cursor: String::new() };

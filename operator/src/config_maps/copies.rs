@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use kube::ResourceExt as _;
-use kvs_client::{Client, Content, WatchUpdate};
+use kvs_client::{Client, Content, FollowEvent, Listing, ListingProgress};
 use kvs_operator_core::crd::KvsConfigMap;
 
 use super::SyncError;
@@ -21,6 +21,8 @@ pub(super) struct Copies {
     contents: HashMap<Option<String>, Content>,
     /// Up to where changes have been applied.
     cursor: Option<String>,
+    /// Whether the last changes may have had a part of a batch.
+    is_unproven: bool,
 }
 
 /// The present content of one `KvsConfigMap`.
@@ -28,6 +30,8 @@ pub(super) struct Current {
     pub(super) keys: Keys,
     /// The keys of which the node has an older state.
     pub(super) newer_than_node: Vec<String>,
+    /// Whether the keys have every atomic batch whole.
+    pub(super) is_whole: bool,
     /// When to ask again without a change.
     pub(super) valid_for: Duration,
 }
@@ -41,12 +45,25 @@ impl Copies {
         self.contents.values_mut().for_each(Content::note_reconnect);
     }
 
-    pub(super) fn apply(&mut self, update: Option<&WatchUpdate>, cursor: Option<String>) {
-        self.cursor = cursor;
-        let Some(update) = update else { return };
+    pub(super) const fn is_unproven(&self) -> bool {
+        self.is_unproven
+    }
+
+    /// `cursor` is `None` while the stream holds changes back, which the next connection then gets again.
+    pub(super) fn apply(&mut self, event: &FollowEvent, cursor: Option<String>) {
+        self.cursor = cursor.or(self.cursor.take());
         let now = context::now().0;
+        if let FollowEvent::Settled { is_whole, .. } = event {
+            self.is_unproven = !is_whole;
+        }
         for content in self.contents.values_mut() {
-            content.apply(update, now);
+            match event {
+                FollowEvent::Update(update) => content.apply(update, now),
+                FollowEvent::Settled { changes, is_whole } => {
+                    content.apply_settled(changes, *is_whole, now)
+                }
+                _ => return,
+            };
         }
     }
 
@@ -78,15 +95,39 @@ async fn current(
 ) -> Result<Current, SyncError> {
     content.select(values::selection(map));
     if content.until_read(context::now().0).is_zero() {
-        let client = client.with_session_wait(SESSION_WAIT).with_optional_session();
-        let read = values::read(&client, map).await?;
-        content.merge(read, &client, context::now().0);
+        read(content, client.with_session_wait(SESSION_WAIT).with_optional_session(), map).await?;
     }
     Ok(Current {
         keys: Keys::new(map, &content.values())?,
         newer_than_node: content.newer_than_node().to_vec(),
+        is_whole: content.is_whole(),
         valid_for: content.until_read(context::now().0),
     })
+}
+
+/// Fails as soon as the values do not fit into an object.
+async fn read(
+    content: &mut Content,
+    mut client: Client,
+    map: &KvsConfigMap,
+) -> Result<(), SyncError> {
+    let mut listing = Listing::new(content);
+    loop {
+        match listing.advance(&client).await? {
+            ListingProgress::More => values::check_fit(map, listing.values())?,
+            ListingProgress::Done => {
+                break content.merge_listing(listing, &client, context::now().0);
+            }
+            ListingProgress::Unavailable => {
+                break content.merge(values::read(&client, map).await?, &client, context::now().0);
+            }
+        }
+        // Otherwise, each page would wait for the session.
+        if client.is_behind() {
+            client = client.with_session_wait(0);
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -100,14 +141,14 @@ mod tests {
 
     use super::*;
 
-    fn put(version: u64, text: &str) -> WatchUpdate {
+    fn put(version: u64, text: &str) -> FollowEvent {
         let (uuid, key) = (Uuid::from_u128(version.into()), "shop/db/host".to_owned());
         let (op, cursor) = (ChangeOp::Put, String::new());
         let change =
             Change { op, key, uuid, timestamp: version, origin: uuid, expires: None, cursor };
         let mut change = FullChange::from(change);
         change.value = Value::json(text).ok();
-        WatchUpdate::Change(change)
+        FollowEvent::Settled { changes: vec![change], is_whole: true }
     }
 
     #[tokio::test]
@@ -122,14 +163,19 @@ mod tests {
         for _ in 0..9 {
             content.merge(BTreeMap::new(), &client, context::now().0);
         }
-        let mut copies = Copies { contents: [(map.uid(), content)].into(), cursor: None };
-        copies.apply(Some(&put(2, "new")), None);
-        copies.apply(Some(&put(1, "old")), None);
+        let mut copies = Copies { contents: [(map.uid(), content)].into(), ..Copies::default() };
+        copies.apply(&put(2, "new"), None);
+        copies.apply(&put(1, "old"), None);
         let Current { keys, .. } = copies.current(&client, &map).await.unwrap();
         assert_eq!(keys.values, [("db/host".to_owned(), b"new".to_vec())].into());
         assert_eq!(keys.timestamps, [("db/host".to_owned(), 2)].into());
 
-        copies.apply(Some(&put(3, &"x".repeat(MAX_SIZE + 1))), None);
+        for is_whole in [false, true] {
+            copies.apply(&FollowEvent::Settled { changes: Vec::new(), is_whole }, None);
+            assert_eq!(copies.current(&client, &map).await.unwrap().is_whole, is_whole);
+        }
+
+        copies.apply(&put(3, &"x".repeat(MAX_SIZE + 1)), None);
         let refused = copies.current(&client, &map).await;
         assert!(matches!(refused, Err(SyncError::NotReady(ready)) if ready.reason == "TooLarge"));
         assert!(copies.contents.is_empty());

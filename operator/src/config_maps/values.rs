@@ -84,6 +84,14 @@ pub(super) async fn read(
     Ok(values)
 }
 
+/// Fails if the values do not fit into an object.
+pub(super) fn check_fit<'a>(
+    map: &KvsConfigMap,
+    values: impl Iterator<Item = &'a Value>,
+) -> Result<(), ReadyCondition> {
+    check_size(map, values.map(|value| content(value).len()).sum())
+}
+
 fn is_absent(error: &ClientError) -> bool {
     error.problem().is_some_and(|problem| problem.status == 404)
 }

@@ -23,7 +23,7 @@ _BEHIND_INTERVAL = 60
 # So long after a node has regained contact, its first content still has to cover the cache file.
 _CATCH_UP_SECONDS = 20
 _CATCHING_UP = "the node is catching up after it was cut off"
-_LAGGING = "the copy lags behind the node, which gets changes faster than it can send them"
+_LAGGING = "the copy lags behind the node, or may have only a part of a batch"
 
 
 class Followers:
@@ -193,8 +193,8 @@ class Follower:
                     self._listed.add(self._content.name(key))
                 if isinstance(update, Change):
                     self._content.collect(key, update.entry)
-            case CaughtUp(is_behind=is_behind):
-                self._catch_up(is_behind)
+            case CaughtUp(is_behind=is_behind, is_whole=is_whole):
+                self._catch_up(is_behind, is_whole=is_whole)
             # A load lists the metadata that exists, which is no change.
             case "metadata" | "rights" if self._is_caught_up or update == "rights":
                 self._reload_within(1)
@@ -208,14 +208,14 @@ class Follower:
                 if not self._content.is_loading:
                     self._content.publish()
 
-    def _catch_up(self, is_behind: bool) -> None:
+    def _catch_up(self, is_behind: bool, *, is_whole: bool) -> None:
         if self._listed is not None and not is_behind:
             for name, entry in (self._content.entries | self._content.pending).items():
                 if entry and name not in self._listed:
                     self._content.collect(entry.key, None)
                     self._stream.orders.forget(entry.key)
         is_first, self._listed, self._is_caught_up = not self._content.is_loaded, None, True
-        self._settle()
+        self._settle(is_whole=is_whole)
         self._reload_within(_BEHIND_INTERVAL if is_behind else _RELOAD_INTERVAL)
         # Only a strict request tells an empty prefix from a forbidden one.
         if is_first and not self.copy.is_strict and not self._content.entries:
@@ -240,18 +240,21 @@ class Follower:
             self.copy.report(KvsError(_CATCHING_UP), "catching-up")
         return False
 
-    def _settle(self) -> None:
+    def _settle(self, *, is_whole: bool = True) -> None:
         content, cut_off_at = self._content, self._stream.cut_off_at
-        self._has_settled = True
+        self._has_settled = is_whole
         if content.is_loading and not self._accepts_load():
             return
         if cut_off_at is not None:
             self.copy.report(KvsError(CUT_OFF))
+        elif not is_whole:
+            self.copy.report(KvsError(_LAGGING), "lagging")
         with guard():
             if cut_off_at is None:
                 content.publish()
                 content.current_at = monotonic()
-                self.copy.recover()
+                if is_whole:
+                    self.copy.recover()
             else:
                 content.current_at = cut_off_at if content.is_loading else content.current_at
                 content.publish()

@@ -37,6 +37,7 @@ class CaughtUp:
 
     is_behind: bool
     now: float | None
+    is_whole: bool = True
 
 
 @dataclass(frozen=True)
@@ -162,7 +163,7 @@ class Stream:
             case "caught-up":
                 self._needs_session = False
                 fields = _json.loads(event.data or "{}")
-                return CaughtUp(bool(fields.get("behind")), _time_in(fields))
+                return CaughtUp(bool(fields.get("behind")), _time_in(fields), fields.get("whole") is not False)
             case "settled":
                 fields = _json.loads(event.data)
                 return Settled(bool(fields["whole"]), _time_in(fields))

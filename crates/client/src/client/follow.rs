@@ -3,6 +3,8 @@
 //! After a failure, the stream continues from its cursor on the fittest node of the same store. A node that is cut off is
 //! used until there is a better one.
 
+mod held;
+pub(crate) mod listing;
 mod read;
 mod rotation;
 
@@ -14,15 +16,17 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use kvs_types::causes::with_root_cause;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::held::Held;
 use self::rotation::Rotation;
 use super::Client;
 use super::endpoint::SESSION_WAIT;
 use super::retry;
 use super::servers::{SECOND, Servers};
 use super::watch::Received;
-use super::watch::copying::{Opening, Start};
+use super::watch::copying::{Opening, Preferences, Start};
 use crate::{
-    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, Selection, Watch, WatchUpdate,
+    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, FullChange, Selection, Watch,
+    WatchUpdate,
 };
 
 /// The time of three heartbeats.
@@ -44,6 +48,8 @@ pub struct Follow {
     /// What the next connection begins to watch.
     query: Option<ChangesQuery>,
     watch: Option<Watch>,
+    /// Only for [`Self::watch_settled`].
+    held: Option<Held>,
     connection: Option<Connection>,
     is_starting: bool,
     /// A node that takes longer for a request counts as frozen. The time doubles with each such request.
@@ -59,6 +65,13 @@ pub enum FollowEvent {
     Connected(Endpoint),
     /// The node has sent an update.
     Update(WatchUpdate),
+    /// The changes since the last such event, for [`Follow::watch_settled`]. There may be none.
+    Settled {
+        /// In the order in which they were received.
+        changes: Vec<FullChange>,
+        /// Whether all changes so far have every atomic batch whole. If not, the node has had no proof for 10 seconds.
+        is_whole: bool,
+    },
     /// The node is cut off, and the next connection is to a better one.
     Leaving,
     /// The connection or the attempt to connect has failed. Another attempt follows.
@@ -106,6 +119,7 @@ impl Follow {
             rotation: Rotation::new(source),
             query: None,
             watch: None,
+            held: None,
             connection: None,
             is_starting: true,
             patience: MAX_SILENCE,
@@ -139,10 +153,16 @@ impl Follow {
         self.disconnect();
     }
 
-    /// As [`Self::watch`], for the values of a selection.
+    /// As [`Self::watch`], but [`Self::next_event`] returns changes only together, as [`FollowEvent::Settled`].
+    pub fn watch_settled(&mut self, mut query: ChangesQuery) {
+        query.copying = Some(Preferences { only_settles: true, ..Preferences::default() });
+        self.held.get_or_insert_default();
+        self.watch(query);
+    }
+
+    /// As [`Self::watch_settled`], for the values of a selection.
     pub fn select(&mut self, selection: &Selection) {
-        let paths = selection.single_keys().chain(selection.outer_prefixes());
-        self.watch(ChangesQuery::new(paths).with_values(true));
+        self.watch_settled(selection.changes());
     }
 
     /// From now on, refuses nodes of other stores, and accepts those that lack a part of the session.
@@ -169,7 +189,14 @@ impl Follow {
     /// As [`Self::next`], and also returns each change of the connection.
     pub async fn next_event(&mut self) -> FollowEvent {
         loop {
-            if let Some(Received::Event(event)) = self.step().await {
+            let Some(received) = self.step().await else { continue };
+            let settles = self.opening().is_some_and(|opening| opening.settles);
+            let event = match (&mut self.held, received) {
+                (Some(held), received) => held.take(received, settles),
+                (None, Received::Event(event)) => Some(event),
+                (None, Received::Mark(_)) => None,
+            };
+            if let Some(event) = event {
                 return event;
             }
         }
@@ -181,6 +208,11 @@ impl Follow {
             Some(query) => query.after.as_deref(),
             None => self.watch.as_ref()?.cursor(),
         }
+    }
+
+    /// Whether changes before the [cursor](Self::cursor) have not been returned yet. Another follower would miss them.
+    pub fn holds_changes(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| !held.is_empty())
     }
 
     /// A client of the stream's node, while there is a connection.

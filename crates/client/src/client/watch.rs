@@ -62,7 +62,7 @@ pub enum WatchUpdate {
     InContact,
 }
 
-/// What a stream delivers. Only that of a live copy has marks.
+/// What a stream delivers. Only that of a copy has marks.
 pub(super) enum Received<T> {
     Event(T),
     Mark(Mark),
@@ -328,9 +328,9 @@ impl Watch {
                 && let Some((mut mark, now)) =
                     Mark::decode(&event).map_err(|error| error.to_string())?
             {
-                if let Mark::CaughtUp { is_behind } = &mut mark {
+                if let Mark::CaughtUp { is_behind, .. } = &mut mark {
                     // A copy that has its content must not lose it silently together with a scope.
-                    preferences.is_strict = true;
+                    preferences.is_strict = !preferences.only_settles;
                     // A node of 0.2 does not report this.
                     *is_behind |= preferences.rewind.is_some()
                         && (self.client.is_behind() || self.client.cut_off().is_some());
@@ -352,7 +352,7 @@ impl Watch {
     /// The update, unless it was not requested, or it or a newer one was returned for its key.
     fn if_new(&mut self, update: WatchUpdate) -> Option<WatchUpdate> {
         // A copy also needs the repeated changes, to learn which keys a reload lists.
-        if let Some(preferences) = &mut self.query.copying {
+        if let Some(preferences) = self.query.copying.as_mut().filter(|it| !it.only_settles) {
             preferences.rewind.take_if(|_| matches!(update, WatchUpdate::Reset(_)));
             return Some(update);
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::ChangesQuery;
+
 /// Single keys, and prefixes with all keys below them. None has a leading or trailing slash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
@@ -51,6 +53,11 @@ impl Selection {
     /// The prefixes that are not below another one.
     pub fn outer_prefixes(&self) -> impl Iterator<Item = &str> {
         self.prefixes.iter().map(String::as_str).filter(|inner| !self.is_below_prefix(inner))
+    }
+
+    /// The query for the changes of these keys, with their values.
+    pub(crate) fn changes(&self) -> ChangesQuery {
+        ChangesQuery::new(self.single_keys().chain(self.outer_prefixes())).with_values(true)
     }
 
     fn is_below_prefix(&self, key: &str) -> bool {

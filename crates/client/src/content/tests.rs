@@ -1,7 +1,7 @@
 use super::Node::{Behind, Current, CutOff};
 use super::*;
 use crate::ChangeOp::{Delete, Expire, Metadata, Put};
-use crate::{Change, Reset};
+use crate::Reset;
 
 const KEY: &str = "app/key";
 

@@ -1,5 +1,6 @@
 //! Reads a selection of keys from the node of a follower.
 
+use super::listing::{Listing, ListingProgress};
 use super::{Follow, MAX_SILENCE};
 use crate::client::retry;
 use crate::{
@@ -17,10 +18,7 @@ const ATTEMPTS: usize = 5;
 const TOO_LARGE: u16 = 413;
 
 impl Follow {
-    /// Reads the selection of `content` as one state, and merges it. `now` returns the time in Unix milliseconds.
-    ///
-    /// A single response is one state of the node. If several are needed, they are read until two results in a row are equal:
-    /// then nothing has changed between them.
+    /// Reads the selection of `content` with a [`Listing`], and merges it. `now` returns the time in Unix milliseconds.
     ///
     /// # Errors
     /// There is no connection, or it has ended with this error.
@@ -29,17 +27,39 @@ impl Follow {
         content: &mut Content,
         now: fn() -> u64,
     ) -> Result<(), ClientError> {
-        let client = self.reader()?;
-        let (mut items, responses) = self.read(&client, content.selection()).await?;
+        let (mut client, mut listing) = (self.reader()?, Listing::new(content));
+        loop {
+            match self.request(listing.advance(&client)).await? {
+                // Otherwise, each page would wait for the session.
+                ListingProgress::More if client.is_behind() => client = client.with_session_wait(0),
+                ListingProgress::More => {}
+                ListingProgress::Done => break content.merge_listing(listing, &client, now()),
+                ListingProgress::Unavailable => {
+                    let items = self.read_one_state(&client, content.selection()).await?;
+                    break content.merge_items(items, &client, now());
+                }
+            }
+        }
+        self.note_read(&client);
+        Ok(())
+    }
+
+    /// A single response is one state of the node. If several are needed, they are read until two results in a row are equal:
+    /// then nothing has changed between them.
+    async fn read_one_state(
+        &mut self,
+        client: &Client,
+        selection: &Selection,
+    ) -> Result<Vec<TreeItem>, ClientError> {
+        let (mut items, responses) = self.read(client, selection).await?;
         let attempts = if responses > 1 { ATTEMPTS } else { 1 };
         for _ in 1..attempts {
-            let (again, _) = self.read(&client, content.selection()).await?;
+            let (again, _) = self.read(client, selection).await?;
             if std::mem::replace(&mut items, again) == items {
                 break;
             }
         }
-        content.merge_items(items, &client, now());
-        Ok(())
+        Ok(items)
     }
 
     fn reader(&self) -> Result<Client, ClientError> {
@@ -88,6 +108,10 @@ impl Follow {
                 }
             }
         }
+        Ok((items, responses))
+    }
+
+    fn note_read(&mut self, client: &Client) {
         self.patience = MAX_SILENCE;
         if let Some(connection) = &mut self.connection {
             connection.is_behind = client.is_behind();
@@ -95,6 +119,5 @@ impl Follow {
                 connection.note_contact(client.cut_off());
             }
         }
-        Ok((items, responses))
     }
 }

@@ -100,7 +100,9 @@ impl FakeStore {
         let shared = copy.clone();
         let notify = move |changes: &[FullChange]| {
             let changes = changes.iter().cloned().map(Input::Change);
-            for input in changes.chain([Input::Mark(Mark::CaughtUp { is_behind: false })]) {
+            for input in
+                changes.chain([Input::Mark(Mark::CaughtUp { is_behind: false, is_whole: true })])
+            {
                 drop(shared.update(|state| state.apply(input, ALWAYS)));
             }
         };

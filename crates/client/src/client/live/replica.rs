@@ -238,9 +238,9 @@ impl Replica {
 
     fn mark(&mut self, mark: Mark, moment: Moment, effects: &mut Effects) {
         let is_whole = match mark {
-            Mark::CaughtUp { is_behind } => {
+            Mark::CaughtUp { is_behind, is_whole } => {
                 self.catch_up(is_behind, effects);
-                true
+                is_whole
             }
             Mark::Settled { is_whole } => is_whole,
             Mark::EndOfRead { .. } if self.is_settled.is_none() => true,

@@ -11,7 +11,7 @@ use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
 use crate::TreeItem;
 
 const CUT_OFF: &str = "the node reaches no other member";
-const LAGGING: &str = "the copy lags behind the node";
+const LAGGING: &str = "the copy lags behind the node, or may have only a part of a batch";
 const CATCHING_UP: &str =
     "the node is catching up, and still has older content than the cache file";
 const CLOSED: &str = "the copy is closed";

@@ -6,11 +6,13 @@ use serde::Deserialize;
 
 use crate::sse::Event;
 
-/// The seconds after which a node reports that the stream has not reached the end of its commits.
-const SETTLE: u32 = 10;
+/// The seconds for which a copy waits for the proof that it has whole batches.
+pub(in crate::client) const SETTLE: u32 = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::client) struct Preferences {
+    /// Whether the copy is loaded in another way, so that the stream is a plain watch with marks.
+    pub(in crate::client) only_settles: bool,
     /// Whether a prefix that the caller's scopes do not reach is an error.
     pub(in crate::client) is_strict: bool,
     /// The cursor before a reload, until the node has sent a new one.
@@ -42,10 +44,10 @@ pub(in crate::client) enum Start {
 /// A point of the stream at which a copy may publish its changes, or has to reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::client) enum Mark {
-    /// The stream has reached the end of the node's commits, or else has not for some time.
+    /// The node has proven that the stream has sent whole batches, or else has not for some time.
     Settled { is_whole: bool },
     /// All keys have been sent. A node that is behind lacks writes from before the reload.
-    CaughtUp { is_behind: bool },
+    CaughtUp { is_behind: bool, is_whole: bool },
     /// All complete events of one read from the network have been returned. A heartbeat is such a read too.
     EndOfRead { is_within_event: bool },
     /// The caller's scopes or groups have changed.
@@ -53,7 +55,7 @@ pub(in crate::client) enum Mark {
 }
 
 impl Preferences {
-    pub(super) fn header(&self, session_wait: Option<u32>) -> String {
+    pub(in crate::client) fn header(&self, session_wait: Option<u32>) -> String {
         let mut all = vec![format!("settle={SETTLE}")];
         all.extend(self.reload.as_ref().map(|cursor| format!("reload={cursor}")));
         all.extend(self.is_strict.then(|| "handling=strict".to_owned()));
@@ -78,13 +80,16 @@ impl Mark {
         #[derive(Default, Deserialize)]
         #[serde(default)]
         struct Data {
-            whole: bool,
+            whole: Option<bool>,
             behind: bool,
             now: Option<u64>,
         }
         let mark: fn(&Data) -> Self = match event.name.as_str() {
-            "settled" => |data| Self::Settled { is_whole: data.whole },
-            "caught-up" => |data| Self::CaughtUp { is_behind: data.behind },
+            "settled" => |data| Self::Settled { is_whole: data.whole == Some(true) },
+            "caught-up" => |data| Self::CaughtUp {
+                is_behind: data.behind,
+                is_whole: data.whole != Some(false),
+            },
             "rights" => |_| Self::NewRights,
             _ => return Ok(None),
         };

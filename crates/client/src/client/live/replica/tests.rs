@@ -7,7 +7,7 @@ use super::*;
 use crate::{Change, Value};
 
 const WHOLE: Mark = Mark::Settled { is_whole: true };
-const CAUGHT_UP: Mark = Mark::CaughtUp { is_behind: false };
+const CAUGHT_UP: Mark = Mark::CaughtUp { is_behind: false, is_whole: true };
 const HEARTBEAT: Mark = Mark::EndOfRead { is_within_event: false };
 
 /// A replica of `shop`. The number of a version is its order, its timestamp and its value.
@@ -184,7 +184,7 @@ fn a_reload_at_a_node_that_is_behind_takes_nothing_back() {
     drop(stream.send(ChangeOp::Delete, "deleted", 5));
     stream.open(Start::Reload);
     stream.put(&[("changed", 1), ("deleted", 1), ("revealed", 1)]);
-    let effects = stream.mark(Mark::CaughtUp { is_behind: true });
+    let effects = stream.mark(Mark::CaughtUp { is_behind: true, is_whole: true });
     assert_eq!(effects.reload_within, Some(RELOAD_WHILE_BEHIND));
     assert_eq!(stream.versions(), [("added", 5), ("changed", 5), ("revealed", 1)]);
 }
@@ -230,7 +230,7 @@ fn a_reload_that_one_node_has_not_applied_replaces_the_content() {
     stream.open(Start::Reload);
     stream.put(&[("a", 1)]);
     assert!(stream.changed_at(WHOLE).is_empty());
-    drop(stream.mark(Mark::CaughtUp { is_behind: true }));
+    drop(stream.mark(Mark::CaughtUp { is_behind: true, is_whole: true }));
     assert_eq!(stream.versions(), [("a", 1)]);
 }
 

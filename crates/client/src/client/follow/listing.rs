@@ -1,0 +1,146 @@
+//! Reads a selection of keys with every atomic batch whole.
+//!
+//! Pages of changes from `after=start` end with one state of the node, however many there are and whatever is written
+//! meanwhile. They have the deletes too, and the node reports whether it can prove that its batches are complete.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde::Deserialize;
+use tokio::time::{Instant, sleep};
+
+use crate::client::add_parameter;
+use crate::client::watch::copying::{Preferences, SETTLE};
+use crate::{
+    ChangeOp, ChangesQuery, Client, ClientError, Content, ErrorCode, FullChange, SESSION_INVALID,
+    Selection, Value,
+};
+
+/// The most changes that a node returns on a page.
+const PAGE: u32 = 5_000;
+/// How often to ask a node that has no proof yet.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A node finds a large prefix by reading its whole store, of which each page passes 10,000 keys.
+const MAX_PAGES: usize = 100;
+/// A request has the keys below single keys too, and those beside them if it cannot name them all.
+const MAX_UNSELECTED: usize = 10_000;
+
+/// One read of the selection of a [`Content`]. Call [`Self::advance`] until it ends, and then [`Content::merge_listing`].
+#[derive(Debug)]
+pub struct Listing {
+    selection: Selection,
+    query: ChangesQuery,
+    /// The last change of each selected key.
+    pub(crate) changes: BTreeMap<String, FullChange>,
+    pub(crate) is_whole: bool,
+    /// How long to wait for the node's proof.
+    patience: Duration,
+    /// When that ends, once the node has listed all that it has.
+    deadline: Option<Instant>,
+    pages: usize,
+    unselected: usize,
+}
+
+/// How far a [`Listing`] has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListingProgress {
+    /// It needs another request.
+    More,
+    /// It can be merged.
+    Done,
+    /// The node is of release 0.1, is an edge that lacks keys, or would have to read far more than the selection. Read the keys in another way.
+    Unavailable,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<FullChange>,
+    next: Option<String>,
+    /// Nodes of 0.2 do not report this.
+    whole: Option<bool>,
+    cursor: String,
+}
+
+impl Listing {
+    /// Sends no request yet. A content that is not whole anyway does not wait for a proof.
+    pub fn new(content: &Content) -> Self {
+        let selection = content.selection().clone();
+        Self {
+            query: selection.changes().after(Some(ChangesQuery::START)),
+            selection,
+            changes: BTreeMap::new(),
+            is_whole: false,
+            patience: Duration::from_secs(if content.is_whole() { SETTLE.into() } else { 0 }),
+            deadline: None,
+            pages: 0,
+            unselected: 0,
+        }
+    }
+
+    /// The values so far.
+    pub fn values(&self) -> impl Iterator<Item = &Value> {
+        self.changes.values().filter_map(|full| full.value.as_ref())
+    }
+
+    /// Reads the next page.
+    pub async fn advance(&mut self, client: &Client) -> Result<ListingProgress, ClientError> {
+        // A query without prefixes would list all keys.
+        if self.selection == Selection::default() {
+            self.is_whole = true;
+            return Ok(ListingProgress::Done);
+        }
+        let Page { items, next, whole, cursor } = match self.read_page(client).await {
+            Err(error) if is_unsupported(&error) => return Ok(ListingProgress::Unavailable),
+            page => page?,
+        };
+        self.query.after = Some(cursor);
+        items.into_iter().for_each(|full| self.add(full));
+        if next.is_some() {
+            self.pages += 1;
+            let is_wasteful = self.pages > MAX_PAGES || self.unselected > MAX_UNSELECTED;
+            return Ok(if is_wasteful {
+                ListingProgress::Unavailable
+            } else {
+                ListingProgress::More
+            });
+        }
+        self.is_whole = whole.unwrap_or(true);
+        let now = Instant::now();
+        if self.is_whole || *self.deadline.get_or_insert(now + self.patience) <= now {
+            return Ok(ListingProgress::Done);
+        }
+        sleep(POLL_INTERVAL).await;
+        Ok(ListingProgress::More)
+    }
+
+    async fn read_page(&self, client: &Client) -> Result<Page, ClientError> {
+        let mut url = self.query.url(client)?;
+        add_parameter(&mut url, "after", self.query.after.as_ref());
+        add_parameter(&mut url, "limit", Some(PAGE));
+        let mut client = client.clone();
+        let prefer = Preferences::default().header(client.session_wait.take());
+        client.call(client.request(Method::GET, url).header("prefer", prefer)).await
+    }
+
+    /// Behind a load balancer, an older change may follow a later one.
+    fn add(&mut self, full: FullChange) {
+        if !self.selection.has_key(&full.change.key) {
+            self.unselected += 1;
+            return;
+        }
+        let is_later = |known: &FullChange| known.order <= full.order;
+        if full.change.op != ChangeOp::Metadata
+            && self.changes.get(&full.change.key).is_none_or(is_later)
+        {
+            self.changes.insert(full.change.key.clone(), full);
+        }
+    }
+}
+
+/// Whether the node does not know the parameters or the cursor of the last page, or is an edge that lacks some keys.
+fn is_unsupported(error: &ClientError) -> bool {
+    let problem = error.problem().filter(|problem| problem.kind != SESSION_INVALID);
+    problem.is_some_and(|problem| matches!(problem.status, 400 | super::CURSOR_UNKNOWN))
+        || error.code() == Some(ErrorCode::NotCopied)
+}
