@@ -23,7 +23,7 @@ pub(super) struct User {
 }
 
 impl User {
-    fn of(nodes: &[&Process]) -> Self {
+    pub(super) fn of(nodes: &[&Process]) -> Self {
         Self::with_servers(&nodes.iter().map(|node| node.url()).collect::<Vec<_>>())
     }
 
@@ -38,12 +38,12 @@ impl User {
         command
     }
 
-    fn run(&self, arguments: &[&str]) -> Output {
+    pub(super) fn run(&self, arguments: &[&str]) -> Output {
         self.command(arguments).output().unwrap()
     }
 
     /// The output of a command that must succeed.
-    fn output(&self, arguments: &[&str]) -> String {
+    pub(super) fn output(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments);
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
@@ -90,15 +90,15 @@ impl Running {
         fs::read_to_string(&self.out).unwrap()
     }
 
-    fn messages(&self) -> String {
+    pub(super) fn messages(&self) -> String {
         fs::read_to_string(&self.err).unwrap()
     }
 
-    async fn prints(&self, text: &str) {
+    pub(super) async fn prints(&self, text: &str) {
         wait::until(&format!("it prints {text}"), async || self.output().contains(text)).await;
     }
 
-    async fn reports(&self, text: &str) {
+    pub(super) async fn reports(&self, text: &str) {
         wait::until(&format!("it reports {text}"), async || self.messages().contains(text)).await;
     }
 }

@@ -7,6 +7,7 @@ mod addresses;
 mod anomalies;
 mod backups;
 mod balancer;
+mod batches;
 mod changes;
 mod chaos;
 mod clocks;

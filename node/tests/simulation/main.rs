@@ -10,6 +10,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod acks;
 mod away;
+mod batches;
 mod clocks;
 mod conflicts;
 mod determinism;

@@ -348,6 +348,19 @@ impl Running {
         drop(self.host.commit.write(writes));
     }
 
+    /// Writes all or nothing.
+    pub(crate) fn write_atomic(&mut self, writes: Vec<Write>, now: Now) {
+        let commit = &self.host.commit;
+        commit.reading.set(Reading { wall: now.wall, uptime: now.uptime });
+        let (store, writes) = (&*commit.store, (writes, Subject::Node));
+        let (space, now) = (store.disk_space().unwrap(), commit.now());
+        let applied =
+            commit.applier.borrow_mut().apply_atomic(store, space, writes, now, Flush::Synced);
+        if let Ok(outcome) = applied.unwrap() {
+            commit.publish(outcome);
+        }
+    }
+
     /// What sessions are checked against.
     pub(crate) fn holdings(&self) -> Holdings {
         Holdings {

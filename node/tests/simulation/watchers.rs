@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use kvs_core::engine::Phase;
-use kvs_core::{Head, NodeId, Prefix, RecordId, VersionId};
+use kvs_core::{Head, Key, NodeId, Prefix, RecordId, VersionId};
 use kvs_node::storage::caller::Caller;
 use kvs_node::storage::records::{
     Change, Changes, ChangesCursor, Cursor as _, MetaKeys, Operation, Present, SharedChange,
@@ -39,6 +39,12 @@ pub(crate) struct Watcher {
     events: u32,
     repeated: u32,
     pub(crate) restarts: u32,
+    /// Whether its last page was whole.
+    pub(crate) is_whole: bool,
+    /// Whether its node reads the store later than what it has seen, as a busy one does.
+    has_late_reads: bool,
+    /// What its node had at the last two times at which it read.
+    earlier: [Option<Present>; 2],
 }
 
 /// What a node has for an open stream: the reader of the log that all streams share, and the changes that it has read.
@@ -65,11 +71,11 @@ impl Stream {
         reads: u32,
     ) -> Option<Changes> {
         for _ in 0..reads {
-            let from = self.progress.position;
             if self.has_caught_up && self.queue.is_empty() {
-                cursor.pass(from);
+                cursor.pass(self.progress.position);
             }
-            let read = view.shared_changes(&Prefix::Root, from, 5, present.clone()).unwrap();
+            let read =
+                view.shared_changes(&Prefix::Root, &self.progress, 5, present.clone()).unwrap();
             let Some((changes, progress)) = read else {
                 *self = Self::open(present);
                 return None;
@@ -90,6 +96,34 @@ const fn log_of(present: &Present) -> (NodeId, u64) {
 }
 
 impl Watcher {
+    pub(crate) fn with_late_reads(streams: bool) -> Self {
+        Self { streams, has_late_reads: true, ..Self::default() }
+    }
+
+    /// The version of a key's last change, also if that is a delete.
+    pub(crate) fn last_write(&self, key: &Key) -> Option<&Head> {
+        Some(&self.known.get(key.as_str())?.1)
+    }
+
+    pub(crate) fn last_writes(&self) -> impl Iterator<Item = &Head> {
+        self.known.values().map(|(_, head)| head)
+    }
+
+    /// What the node has for a read. With late reads, it has seen only what it had at an earlier time.
+    fn present_for_read(&mut self, present: &Present) -> Present {
+        let [before, last] = &mut self.earlier;
+        if last.as_ref().is_none_or(|last| last.position.expired != present.position.expired) {
+            *before = last.replace(present.clone());
+        }
+        let earlier = before.clone();
+        match earlier.filter(|earlier| self.has_late_reads && log_of(earlier) == log_of(present)) {
+            Some(Present { coverage, accepted, .. }) => {
+                Present { coverage, accepted, ..present.clone() }
+            }
+            None => present.clone(),
+        }
+    }
+
     fn apply(&mut self, change: Change<ChangesCursor>) {
         let Change { operation, key, head, conflict, position, .. } = change;
         self.position = Some(position);
@@ -117,12 +151,13 @@ impl Watcher {
 impl World {
     /// Reads what is new on a node; returns whether that was everything.
     pub(crate) fn watch(&mut self, watcher: &mut Watcher, at: usize) -> bool {
+        watcher.is_whole = false;
         if self.phase(at) != Some(Phase::Serving) {
             return false;
         }
         let (now, disk) = (self.clock(at).time, self.machines[at].disk.clone());
         let node = self.machines[at].node.as_ref().unwrap();
-        let present = node.present(now);
+        let present = watcher.present_for_read(&node.present(now));
         let (caller, metadata, shown) =
             (Caller::without_auth(), MetaKeys::default(), RefCell::default());
         let view = View {
@@ -165,6 +200,7 @@ impl World {
         }
         if !breaks {
             (watcher.position, watcher.stream) = (Some(page.next), stream);
+            watcher.is_whole = page.is_whole;
         }
         !breaks && !page.more
     }
