@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The most changes that a node returns on a page.
-const PAGE: u32 = 5_000;
+const PAGE: u32 = 1_000;
 /// How often to ask a node that has no proof yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A node finds a large prefix by reading its whole store, of which each page passes 10,000 keys.
