@@ -4,8 +4,10 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::process::{Command, ExitStatus};
 
 use clap::Args;
-use kvs_client::{Client, Condition, PutOptions, Stored, Value};
+use kvs_client::{Client, ClientError, Condition, ErrorCode, PutOptions, Stored, Value, Written};
+use kvs_formats::import::Syntax;
 use kvs_system::config::Environment;
+use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 use tempfile::TempPath;
 
@@ -19,7 +21,7 @@ const EDITORS: [&str; 3] = ["editor", "nano", "vi"];
 /// Edit a value in your editor.
 ///
 /// Runs the editor in VISUAL or EDITOR. Writes the value if you changed it and the key did not change meanwhile;
-/// otherwise your text is kept in a file. The key need not exist.
+/// otherwise your text is kept in a file. If the value violates a schema, you can edit it again. The key need not exist.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -45,39 +47,46 @@ impl Edit {
             None => (TextForm::Json { one_line: true }, String::new()),
         };
         let mut draft = Draft::new(&self.key, form.file_extension(), &text)?;
-        let value = loop {
+        loop {
             let edited = draft.edit(environment)?;
             if form.is_unchanged(&text, &edited) {
                 output::notice("nothing was changed");
                 return Ok(());
             }
-            match form.parse(&text, edited) {
-                Ok(value) => break value,
-                Err(error) => {
-                    let question = format!("The text is not JSON: {error}. Edit it again?");
-                    if terminal::ask(&question) != Some(true) {
-                        return Err(draft.keep(&format!("the text is not JSON: {error}")));
+            let mistake = match form.parse(&text, edited) {
+                Err(error) => format!("the text is not JSON: {error}"),
+                Ok(value) => match self.write(&client, stored.as_ref(), value.clone()).await {
+                    Ok(written) => {
+                        let summary = format_args!("{} = {}", self.key, format::excerpt(&value));
+                        return put::print_written(&written, &self.remote, summary);
                     }
-                }
+                    Err(error) if error.code() == Some(ErrorCode::SchemaViolated) => {
+                        error.to_string()
+                    }
+                    Err(error) => return Err(draft.keep_after(error.into())),
+                },
+            };
+            let question = format!("Cannot write: {}. Edit it again?", escaped(&mistake));
+            if terminal::ask(&question) != Some(true) {
+                return Err(draft.keep(&mistake));
             }
-        };
-        match self.write(&client, stored.as_ref(), value).await {
-            Err(Failure::Reason { text, .. }) => Err(draft.keep(&text)),
-            result => result,
         }
     }
 
     /// Replaces the version that was edited, and keeps its expiry.
-    async fn write(&self, client: &Client, old: Option<&Stored>, value: Value) -> CommandResult {
+    async fn write(
+        &self,
+        client: &Client,
+        old: Option<&Stored>,
+        value: Value,
+    ) -> Result<Written, ClientError> {
         let expires = match old {
             Some(_) => client.metadata(&self.key).await?.expires,
             None => None,
         };
         let condition = old.map_or(Condition::Absent, |old| Condition::Matches(old.uuid));
         let options = PutOptions { ttl: expires.map(ttl_until), condition };
-        let excerpt = format::excerpt(&value);
-        let written = client.put_with(&self.key, value, &options).await?;
-        put::print_written(&written, &self.remote, format_args!("{} = {excerpt}", self.key))
+        client.put_with(&self.key, value, &options).await
     }
 }
 
@@ -117,10 +126,16 @@ impl TextForm {
     }
 
     /// Editors choose their syntax highlighting by it.
-    const fn file_extension(&self) -> &'static str {
+    fn file_extension(&self) -> &'static str {
         match self {
             Self::Json { .. } => ".json",
-            Self::String | Self::Bytes { .. } => ".txt",
+            Self::String => ".txt",
+            Self::Bytes { content_type } => match Syntax::of_content_type(content_type) {
+                Some(Syntax::Json) => ".json",
+                Some(Syntax::Yaml) => ".yaml",
+                Some(Syntax::Toml) => ".toml",
+                None => ".txt",
+            },
         }
     }
 
@@ -194,6 +209,13 @@ impl Draft {
             }
         }
         Err(Failure::new("there is no editor: set the variable EDITOR"))
+    }
+
+    fn keep_after(&mut self, failure: Failure) -> Failure {
+        match failure {
+            Failure::Reason { text, .. } => self.keep(&text),
+            other => other,
+        }
     }
 
     /// Keeps the file, and returns an error with the reason and the path.

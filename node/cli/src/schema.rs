@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use kvs_client::{ClientError, Page, Violation};
 use kvs_system::config::Environment;
-use kvs_system::text::{self, TextReader, escaped, escaped_lines};
+use kvs_system::text::{TextReader, escaped, escaped_lines};
 use serde_json::value::RawValue;
 
 use crate::acks::AckOptions;
@@ -64,13 +64,13 @@ struct Pattern {
 
 /// Set a schema, and list the existing keys that violate it.
 ///
-/// These keep their values.
+/// These keep their values. Local files that the schema refers to with $ref become a part of it.
 #[derive(Debug, Args)]
 struct Set {
     #[command(flatten)]
     target: Pattern,
 
-    /// File with the JSON Schema, or - for standard input
+    /// File with the JSON Schema in JSON or YAML, or - for JSON on standard input
     file: PathBuf,
 
     /// Only list the keys that violate it; the exit code is 1 if there are any
@@ -148,18 +148,15 @@ impl Set {
 }
 
 fn read(file: &Path) -> Result<Box<RawValue>, Failure> {
-    let text = if file == "-" {
-        TextReader::new(io::stdin()).and_then(TextReader::read_to_text)
+    let bundled = if file == "-" {
+        let text = TextReader::new(io::stdin()).and_then(TextReader::read_to_text);
+        let text =
+            text.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
+        kvs_schema::bundle_text(Path::new("standard input"), &text)
     } else {
-        text::read(file)
+        kvs_schema::bundle(file)
     };
-    let name = file.display();
-    let text = text.map_err(|error| Failure::new(format!("cannot read {name}: {error}")))?;
-    RawValue::from_string(text).map_err(|error| {
-        Failure::new(format!(
-            "{name} is not JSON, which rules out YAML, comments and trailing commas: {error}"
-        ))
-    })
+    Ok(bundled?)
 }
 
 /// Prints all pages, and returns a summary if they have any violation.

@@ -84,6 +84,11 @@ pub(crate) fn spend(steps: usize) {
     BUDGET.set(Some(Budget { steps, ..budget }));
 }
 
+/// Ends a quick check, and any other whose time is over. For work that is not counted in steps.
+pub(crate) fn check_time() {
+    spend(SLICE);
+}
+
 /// Counts an access to a text that a regular expression may search.
 pub(crate) fn spend_on_search(text: &str) {
     let regex_size = BUDGET.get().map_or(1, |budget| budget.regex_size);

@@ -1,23 +1,33 @@
 //! JSON Schemas for values: which keys a schema is for ([`KeyPattern`]), and whether a value meets it ([`Schema`]).
+//! Commands read schemas from files with [`bundle()`], and predict the answer of a node with [`check`].
 //!
 //! The library `jsonschema` does the checks, but cannot limit them. It therefore reads values through [`metered`], which
 //! ends a check that exceeds its [`budget`].
 
+mod alternatives;
 mod budget;
+mod bundle;
+mod document;
 mod key_pattern;
 mod metered;
 mod regex_size;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::fmt;
 
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{PatternOptions, ValidationError, Validator};
+use kvs_formats::import::Syntax;
+use kvs_types::Key;
 use serde_json::Value;
 use thiserror::Error;
 
+use self::alternatives::Discriminators;
 use self::budget::{Effort, Exceeded};
+pub use self::bundle::{BundleError, bundle, bundle_text};
+use self::document::{parse_as, parse_json};
 pub use self::key_pattern::KeyPattern;
 use self::metered::{Metered, MeteredJson};
 
@@ -35,6 +45,7 @@ pub struct Schema {
     /// Of its largest regular expression.
     regex_size: usize,
     is_for_text: bool,
+    discriminators: Discriminators,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -69,6 +80,20 @@ pub struct Violation {
     pub reason: String,
 }
 
+/// Checks a value as a node with these schemas does: against all that apply to its key, the nearest first.
+pub fn check(
+    schemas: &[(KeyPattern, Schema)],
+    key: &Key,
+    value: &kvs_client::Value,
+) -> Result<(), kvs_client::Violation> {
+    let mut applying: Vec<_> = schemas.iter().filter(|(pattern, _)| pattern.matches(key)).collect();
+    applying.sort_by_key(|(pattern, _)| Reverse(pattern.prefix().as_str().len()));
+    applying.into_iter().try_for_each(|(pattern, schema)| {
+        let checked = schema.check(value.content_type(), value.as_bytes());
+        checked.map_err(|violation| violation.of_key(key, pattern))
+    })
+}
+
 impl Schema {
     pub fn compile(json: &[u8]) -> Result<Self, InvalidSchema> {
         if json.len() > MAX_BYTES {
@@ -93,7 +118,8 @@ impl Schema {
         let types =
             schema["type"].as_array().map_or(std::slice::from_ref(&schema["type"]), Vec::as_slice);
         let is_for_text = types.iter().any(|name| name == "string") || schema["enum"].is_array();
-        Ok(Self { validator, regex_size: sizes.into_iter().max().unwrap_or(1), is_for_text })
+        let regex_size = sizes.into_iter().max().unwrap_or(1);
+        Ok(Self { validator, regex_size, is_for_text, discriminators: Discriminators::of(&schema) })
     }
 
     /// Checks a value, which can take a second. One that takes longer is refused.
@@ -118,7 +144,9 @@ impl Schema {
             if self.validator.is_valid(Metered(&value)) {
                 return Ok(());
             }
-            self.validator.validate(Metered(&value)).map_err(|error| Violation::of(&error))
+            self.validator.validate(Metered(&value)).map_err(|error| {
+                self.discriminators.explain(&error).unwrap_or_else(|| Violation::of(&error))
+            })
         })
     }
 
@@ -130,9 +158,14 @@ impl Schema {
         if essence == "application/json" || essence.ends_with("+json") {
             return parse_json(bytes).map_err(|error| Violation::of_whole(&error));
         }
-        match str::from_utf8(bytes) {
-            Ok(text) if self.is_for_text && essence.starts_with("text/") => Ok(text.into()),
-            _ => Err(Violation::of_whole(&format_args!("the value is {essence}, not JSON"))),
+        match (str::from_utf8(bytes), Syntax::of_content_type(&essence)) {
+            (Ok(text), _) if self.is_for_text && essence.starts_with("text/") => Ok(text.into()),
+            (_, Some(syntax)) => {
+                parse_as(syntax, bytes).map_err(|error| Violation::of_whole(&error))
+            }
+            _ => Err(Violation::of_whole(&format_args!(
+                "the value is {essence}, not JSON, YAML or TOML"
+            ))),
         }
     }
 }
@@ -146,6 +179,17 @@ impl fmt::Debug for Schema {
 impl Violation {
     pub fn of_whole(reason: &dyn fmt::Display) -> Self {
         Self { place: String::new(), reason: shortened(reason) }
+    }
+
+    /// The form of the API.
+    pub fn of_key(self, key: &Key, pattern: &KeyPattern) -> kvs_client::Violation {
+        let Self { place, reason } = self;
+        kvs_client::Violation {
+            key: key.to_string(),
+            pattern: pattern.0.to_string(),
+            place,
+            reason,
+        }
     }
 
     /// Of the forms that a keyword can have, the first is the usual one.
@@ -164,33 +208,6 @@ impl Violation {
             place: shortened(error.instance_path()),
             reason: shortened(&error.masked_with("the value")),
         }
-    }
-}
-
-/// Refuses repeated members. Only the last would be checked, while some readers take the first.
-fn parse_json(bytes: &[u8]) -> Result<Value, String> {
-    let value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    let (mut colons, mut is_in_string, mut rest) = (0, false, bytes.iter());
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'\\' => _ = rest.next(),
-            b'"' => is_in_string = !is_in_string,
-            b':' if !is_in_string => colons += 1,
-            _ => {}
-        }
-    }
-    if colons == count_members(&value) {
-        Ok(value)
-    } else {
-        Err("an object has two members of one name".to_owned())
-    }
-}
-
-fn count_members(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => items.iter().map(count_members).sum(),
-        Value::Object(members) => members.values().map(|member| 1 + count_members(member)).sum(),
-        _ => 0,
     }
 }
 

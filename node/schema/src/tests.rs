@@ -92,6 +92,111 @@ fn a_long_check_is_not_quick_and_ends_at_the_limit() {
     assert!(check(&schema, &json!(vec![0; 500_000])).unwrap_err().contains("more than 1s"));
 }
 
+fn check_text(schema: &Value, content_type: &str, text: &str) -> Result<(), String> {
+    let checked = compile(schema).unwrap().check(content_type, text.as_bytes());
+    checked.map_err(|violation| violation.to_string())
+}
+
+#[test]
+fn yaml_and_toml_are_checked_as_their_data() {
+    let schema = json!({ "required": ["n"], "properties": { "n": { "minimum": 1 } } });
+    let yaml = ["application/yaml", "application/x-yaml", "Text/YAML; charset=utf-8", "a/b+yaml"];
+    let toml = ["application/toml", "text/x-toml"];
+    for (types, start) in [(&yaml[..], "\u{feff}---\r\nn:"), (&toml[..], "\u{feff}n =")] {
+        for content_type in types {
+            assert_eq!(check_text(&schema, content_type, &format!("{start} 3\r\n")), Ok(()));
+            let refused = check_text(&schema, content_type, &format!("{start} 0\r\n"));
+            assert_eq!(refused.unwrap_err(), "at /n: the value is less than the minimum of 1");
+            assert_eq!(compile(&schema).unwrap().check_quickly(content_type, b""), None);
+        }
+    }
+    assert_eq!(check_text(&json!({ "type": "string" }), "text/yaml", "a: ["), Ok(()));
+    assert!(check_text(&json!({ "type": "object" }), "text/yaml", "# Nothing.").is_err());
+}
+
+#[test]
+fn a_syntax_error_has_its_line_but_not_the_value() {
+    for (syntax, text, cause) in [
+        ("yaml", "a: 1\nb: secret: 2\n", "line 2, column"),
+        ("yaml", "a: 1\nb: !secret\n", "line 2: a tag"),
+        ("yaml", "a: 1\nb: *secret\n", "line 2, column"),
+        ("yaml", "a: 1\na: secret\n", "line 2: the name a occurs twice"),
+        ("yaml", "a: 1\n---\na: secret\n", "line 2: another document"),
+        ("toml", "a = 1\nb = secret\n", "line 2: not TOML"),
+    ] {
+        let error = check_text(&json!({}), &format!("application/{syntax}"), text).unwrap_err();
+        assert!(error.contains(cause) && !error.contains("secret"), "{error}");
+    }
+}
+
+#[test]
+fn costly_yaml_and_toml_are_refused() {
+    let alias = |at: usize| format!("a{0}: &a{0} [*a{at}, *a{at}]\n", at + 1);
+    let aliases = "a0: &a0 x\n".to_owned() + &(0..40).map(alias).collect::<String>();
+    let members = (0..80_000).map(|at| format!("k{at}: 1")).collect::<Vec<_>>().join(",");
+    let merges = format!("{}{{{members}}}{}", "{<<: ".repeat(250), "}".repeat(250));
+    let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+    for (syntax, text, cause) in [
+        ("yaml", aliases, "the aliases expand"),
+        ("yaml", merges, "more than 1s"),
+        ("yaml", nested(128), "recursion limit"),
+        ("yaml", nested(100_000), "line 1"),
+        ("toml", format!("a = {}", nested(100_000)), "line 1"),
+        ("toml", "a.".repeat(100_000) + "a = 1", "line 1"),
+        ("toml", "#".repeat((1 << 20) + 1), "more than 1048576 bytes"),
+    ] {
+        let error = check_text(&json!({}), &format!("application/{syntax}"), &text).unwrap_err();
+        assert!(error.contains(cause), "{cause}: {error}");
+    }
+    assert_eq!(check_text(&json!({}), "application/yaml", &nested(127)), Ok(()));
+    assert_eq!(check_text(&json!({}), "application/toml", &"#".repeat(1 << 20)), Ok(()));
+}
+
+#[test]
+fn a_failed_choice_is_explained_by_its_nearest_alternative() {
+    let disk = json!({ "properties": { "kind": { "enum": ["disk", "ssd"] } } });
+    let s3 = json!({
+        "required": ["bucket", "region"],
+        "properties": { "kind": { "const": "s3" }, "class": { "enum": ["hot", "cold"] } },
+    });
+    let stores = json!({ "oneOf": [disk, { "$ref": "#/$defs/s3" }], "$defs": { "s3": s3 } });
+    let shapes = json!({ "anyOf": [
+        { "type": "null" },
+        { "required": ["url"] },
+        { "anyOf": [{ "type": "string" }, { "properties": { "mode": { "enum": ["a", "b"] } } }] },
+    ] });
+    let nearest_s3 = "(the nearest alternative of oneOf is 2 of 2, s3)";
+    for (schema, value, start, end) in [
+        (&stores, json!({ "kind": "s3" }), r#"at the top level: "bucket" is a req"#, nearest_s3),
+        (
+            &stores,
+            json!({ "kind": "s3", "bucket": 1, "region": 1, "class": "secret" }),
+            "at /class: the value is not one of",
+            nearest_s3,
+        ),
+        (&stores, json!({ "kind": "secret" }), "at /kind: ", r#"not one of "disk", "ssd", "s3""#),
+        (&shapes, json!({ "mode": "secret" }), "at /mode: ", "alternative of anyOf is 3 of 3)"),
+    ] {
+        let error = check(schema, &value).unwrap_err();
+        assert!(error.starts_with(start) && error.ends_with(end), "{error}");
+        assert!(!error.contains("secret"), "{error}");
+    }
+}
+
+#[test]
+fn a_command_checks_the_nearest_schema_first() {
+    let schemas = [("**/x", 1), ("a", 2), ("a/y", 9)].map(|(pattern, minimum)| {
+        (KeyPattern(pattern.parse().unwrap()), compile(&json!({ "minimum": minimum })).unwrap())
+    });
+    let checked = |text: &'static str| {
+        let value = kvs_client::Value::bytes("application/yaml", text);
+        super::check(&schemas, &"a/x".parse().unwrap(), &value).map_err(|found| found.to_string())
+    };
+    assert_eq!(checked("2"), Ok(()));
+    let expected = "a/x violates the schema of a: the value is less than the minimum of 2";
+    assert_eq!(checked("0").unwrap_err(), expected);
+}
+
 #[test]
 fn a_pattern_without_wildcards_is_a_prefix() {
     let pattern = KeyPattern("a/b".parse().unwrap());
@@ -100,6 +205,13 @@ fn a_pattern_without_wildcards_is_a_prefix() {
 }
 
 proptest! {
+    #[test]
+    fn yaml_in_the_form_of_json_gets_the_same_answer(number in any::<i64>(), text in "[ -~]{0,6}") {
+        let schema = json!({ "properties": { "n": { "minimum": 0 }, "t": { "maxLength": 3 } } });
+        let value = json!({ "n": number, "t": text });
+        prop_assert_eq!(check_text(&schema, "application/yaml", &value.to_string()), check(&schema, &value));
+    }
+
     #[test]
     fn only_repeated_members_are_refused(names in prop::array::uniform2(r#"[a:"\\]{0,2}"#)) {
         let [one, other] = names.each_ref().map(|name| json!(name));

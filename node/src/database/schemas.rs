@@ -126,9 +126,8 @@ impl Schemas {
                 let (rule, value) = (rule.clone(), value.clone());
                 self.run_long(move || rule.check(&value)).await?
             };
-            if let Err(kvs_schema::Violation { place, reason }) = result {
-                let (key, pattern) = (key.to_string(), rule.pattern.0.to_string());
-                return Ok(Some(Violation { key, pattern, place, reason }));
+            if let Err(violation) = result {
+                return Ok(Some(violation.of_key(key, &rule.pattern)));
             }
         }
         Ok(None)

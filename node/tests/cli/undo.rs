@@ -76,3 +76,23 @@ fn a_restore_says_when_the_previous_version_has_the_same_value() {
         assert_eq!(stderr(&restored).contains("the same value"), is_same, "{restored}");
     }
 }
+
+#[test]
+fn a_schema_of_several_files_checks_an_edit_of_yaml() {
+    let node = OneNode::new();
+    let schema = node.machine.file("app.yaml", "properties:\n  port: {$ref: port.json}\n");
+    let set = || node.kvs(["schema", "set", "a", schema.to_str().unwrap()]).assert();
+    assert!(stderr(&set().code(1)).contains("port.json, to which"));
+    node.machine.file("port.json", r#"{"maximum": 99}"#);
+    set().success();
+    node.run(["put", "a/x", "port: 1", "--content-type", "application/yaml"]);
+    let edit = |text: &str| {
+        let mut edit = node.kvs(["edit", "a/x"]);
+        edit.env("EDITOR", format!("echo '{text}' >")).env("TMPDIR", node.machine.path("home"));
+        edit.assert()
+    };
+    let refused = stderr(&edit("port: 100").code(1));
+    assert!(refused.contains("at /port") && refused.trim_end().ends_with(".yaml"), "{refused}");
+    edit("port: 2 # Two.").success();
+    assert_eq!(node.run(["get", "a/x", "--raw"]), "port: 2 # Two.");
+}

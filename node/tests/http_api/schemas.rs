@@ -82,3 +82,27 @@ async fn a_value_must_meet_all_schemas_of_its_key() {
     }
     node.get("/kv/a/x").await.expect(404);
 }
+
+#[tokio::test]
+async fn yaml_and_toml_are_checked_in_writes_and_among_existing_keys() {
+    for (content_type, good, bad) in [
+        ("application/yaml", "port: 80", "port: '80'"),
+        ("application/toml", "port = 80", "port = '80'"),
+    ] {
+        let (node, headers) = (TestNode::start(), [("content-type", content_type)]);
+        node.call("PUT /kv/a/old", &headers, bad).await.expect(201);
+        node.call("PUT /kv/a/x", &headers, good).await.expect(201);
+        node.put("/kv/a/_schema", PORT).await.expect(200);
+        let found = node.get("/kv/_violations").await.json();
+        assert_eq!(found["items"].as_array().unwrap().len(), 1, "{found}");
+        assert_eq!(found["items"][0]["place"], "/port");
+        node.call("PUT /kv/a/x", &headers, good).await.expect(200);
+        node.call("PUT /kv/a/x", &headers, bad).await.assert_problem(
+            422,
+            "schema-violated",
+            DETAIL,
+        );
+        let broken = node.call("POST /kv/a/x/_validate", &headers, format!("{good}\n]")).await;
+        assert!(broken.json()["violation"]["reason"].as_str().unwrap().starts_with("line 2"));
+    }
+}

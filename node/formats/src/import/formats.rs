@@ -4,6 +4,7 @@
 //! streams, so that memory does not grow with the file, as are JSON objects of which each leaf is a key. Other documents are
 //! read whole.
 
+mod bounded;
 mod content;
 mod detect;
 mod document;

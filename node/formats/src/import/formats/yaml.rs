@@ -39,6 +39,16 @@ pub(super) fn read(
     rules: Rules,
     max_expansion: Option<usize>,
 ) -> Result<Vec<(u64, Box<RawValue>)>, String> {
+    read_with(text, rules, max_expansion, || ())
+}
+
+/// As [`read`]. Calls `checkpoint` at the end of each list and map, which can take time for all that it contains.
+pub(super) fn read_with(
+    text: &str,
+    rules: Rules,
+    max_expansion: Option<usize>,
+    checkpoint: fn(),
+) -> Result<Vec<(u64, Box<RawValue>)>, String> {
     let mut options = Options::default();
     options.emit_comments = false;
     let [small, large] =
@@ -55,6 +65,9 @@ pub(super) fn read(
             && text.contains(SEPARATORS)
         {
             *text = unindented(text, *style, span.start.col()).into();
+        }
+        if matches!(event, Event::SequenceEnd | Event::MappingEnd) {
+            checkpoint();
         }
         let line = span.start.line();
         builder.handle(event, line).map_err(|reason| format!("line {line}: {reason}"))?;
