@@ -119,9 +119,9 @@ class Exchange(BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def respond(status, code=None, **headers):
+def respond(status, code=None, detail="injected", **headers):
     """With a code, the response is a problem of a node, and otherwise the page of a proxy."""
-    problem = {"type": f"urn:kvs:problem:{code}", "title": "Fault", "status": status, "detail": "injected"}
+    problem = {"type": f"urn:kvs:problem:{code}", "title": "Fault", "status": status, "detail": detail}
     body, kind = (json.dumps(problem), "application/problem+json") if code else ("<h1>Sorry</h1>", "text/html")
     headers |= {"content_type": kind, "content_length": len(body)}
 

@@ -264,6 +264,17 @@ def test_a_watch_outlasts_a_timeout_of_its_reader(cluster, key):
     asyncio.run(main())
 
 
+def test_the_asynchronous_client_writes_atomic_batches(cluster, key):
+    async def main():
+        async with asyncio.timeout(DEADLINE), kvs.AsyncClient(cluster.nodes[0].url, token=cluster.token) as client:
+            version, deleted = await client.atomic_batch([kvs.Put(key, 1), kvs.Delete(f"{key}/a")])
+            with pytest.raises(kvs.ConditionFailedError):
+                await client.atomic_batch([kvs.Delete(key), kvs.Put(f"{key}/a", 1, if_match=version.uuid)])
+            assert ((await client.get(key)).uuid, deleted) == (version.uuid, None)
+
+    asyncio.run(main())
+
+
 def test_modifying_a_value_does_not_change_the_copy(cluster, key):
     cluster.write("PUT", f"/kv/{key}/a", "[[1.10]]")
     with kvs.Client(cluster.nodes[0].url, token=cluster.token) as client:

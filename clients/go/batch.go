@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 )
 
-// Operation is an item of [Client.Batch].
+// Operation is an item of [Client.Batch] or [Client.AtomicBatch].
 type Operation struct {
 	op, key string
 	value   any
@@ -32,6 +33,12 @@ type Result struct {
 	Err error
 }
 
+type batchBody struct {
+	// Nodes without atomic batches refuse this field, even if it is false.
+	Atomic bool        `json:"atomic,omitempty"`
+	Items  []batchItem `json:"items"`
+}
+
 type batchItem struct {
 	Op  string `json:"op"`
 	Key string `json:"key"`
@@ -42,7 +49,30 @@ type batchItem struct {
 // Batch executes up to 1,000 operations, the writes first. It is no transaction: each succeeds or fails on its own.
 // It takes [Acks] and [Sites].
 func (c *Client) Batch(ctx context.Context, operations []Operation, options ...Option) ([]Result, error) {
-	r, err := batchRequest(operations, collect(options))
+	return c.batch(ctx, operations, collect(options), false)
+}
+
+// AtomicBatch executes all of up to 1,000 puts and deletes, or none. It returns the version of each put, and the zero
+// Version for each delete. A key may occur only once, and deleting an absent key succeeds. It takes [Acks] and [Sites].
+//
+// The error of a refused operation names its key. After any error but [ErrOutcomeUnknown] and [ErrUnacknowledged], nothing
+// was written.
+func (c *Client) AtomicBatch(ctx context.Context, operations []Operation, options ...Option) ([]Version, error) {
+	results, err := c.batch(ctx, operations, collect(options), true)
+	if p := problemOf(err); p.Code() == "content-wrong" && strings.Contains(p.Detail, "unknown field `atomic`") {
+		return nil, fmt.Errorf("%w; nothing was written, since atomic batches need a node of release 0.3 or later", err)
+	} else if err != nil {
+		return nil, err
+	}
+	versions := make([]Version, len(results))
+	for i, result := range results {
+		versions[i] = result.Version
+	}
+	return versions, nil
+}
+
+func (c *Client) batch(ctx context.Context, operations []Operation, options writeOptions, isAtomic bool) ([]Result, error) {
+	r, err := batchRequest(operations, options, isAtomic)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +99,7 @@ func (c *Client) Batch(ctx context.Context, operations []Operation, options ...O
 	return results, nil
 }
 
-func batchRequest(operations []Operation, options writeOptions) (r request, err error) {
+func batchRequest(operations []Operation, options writeOptions, isAtomic bool) (r request, err error) {
 	r = request{method: http.MethodPost, path: "/kv/_batch", query: options.copies}
 	items := make([]batchItem, len(operations))
 	for i, operation := range operations {
@@ -89,6 +119,6 @@ func batchRequest(operations []Operation, options writeOptions) (r request, err 
 		}
 		items[i] = item
 	}
-	r.body, err = json.Marshal(map[string]any{"items": items})
+	r.body, err = json.Marshal(batchBody{isAtomic, items})
 	return r, err
 }

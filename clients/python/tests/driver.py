@@ -61,6 +61,10 @@ def parse(command):
     return command.pop("op"), command
 
 
+def operations_of(items):
+    return [getattr(kvs, op.title())(**arguments) for op, arguments in map(parse, items)]
+
+
 class Driver:
     def __init__(self):
         self.changed, self.calls, self.released = queue.Queue(), [], threading.Event()
@@ -103,9 +107,10 @@ class Driver:
             case "history":
                 return [[version.uuid, version.op, version.current] for version in self.client.history(key)]
             case "batch":
-                operations = [getattr(kvs, op.title())(**arguments) for op, arguments in map(parse, items)]
-                results = self.client.batch(operations, **options)
+                results = self.client.batch(operations_of(items), **options)
                 return [failure(r) if isinstance(r, kvs.KvsError) else {"ok": show(r)} for r in results]
+            case "atomic":
+                return [show(version) for version in self.client.atomic_batch(operations_of(items), **options)]
             case "parallel":
                 with ThreadPoolExecutor(len(items)) as threads:
                     return list(threads.map(self.outcome, items))

@@ -1,9 +1,10 @@
-import { fromProblem, type KvsError, type Problem } from "./errors.js";
+import { fromProblem, KvsError, type Problem } from "./errors.js";
 import { type Copies, conditions, type PutOptions, type Request } from "./request.js";
 import { type Entry, encode, type Fields, toEntry, valueFields } from "./values.js";
 
-export type Operation =
-  | { op: "get"; key: string }
+export type Operation = { op: "get"; key: string } | WriteOperation;
+
+export type WriteOperation =
   | ({ op: "put"; key: string; value: unknown } & Omit<PutOptions, keyof Copies>)
   | { op: "delete"; key: string; ifMatch?: string };
 
@@ -13,7 +14,7 @@ export interface Result extends Partial<Entry> {
   error?: KvsError;
 }
 
-export function batchRequest(operations: readonly Operation[], { acks, sites }: Copies = {}): Request {
+export function batchRequest(operations: readonly Operation[], { acks, sites }: Copies = {}, atomic?: true): Request {
   let effect: Request["effect"];
   const items = operations.map((operation) => {
     const { op, key } = operation;
@@ -22,11 +23,19 @@ export function batchRequest(operations: readonly Operation[], { acks, sites }: 
     effect = op === "delete" || item.if_match || item.if_none_match ? "once" : (effect ?? "idempotent");
     return op === "put" ? { ...item, ttl: operation.ttl, ...valueFields(operation.value, "value") } : item;
   });
-  return { method: "POST", path: "/kv/_batch", query: { acks, sites }, body: encode({ items }), effect };
+  return { method: "POST", path: "/kv/_batch", query: { acks, sites }, body: encode({ atomic, items }), effect };
 }
 
 export function toResult({ op, key }: Operation, fields: Fields & { problem?: Problem }): Result {
   if (fields.problem) return { key, error: fromProblem(fields.problem) };
   if (op === "get") return toEntry(fields, key);
   return op === "put" ? { key, uuid: fields.uuid, timestamp: fields.timestamp } : { key };
+}
+
+export function explainOlderNode(error: unknown): never {
+  if (error instanceof KvsError && error.code === "content-wrong" && error.message.includes("unknown field `atomic`")) {
+    const advice = "nothing was written, since atomic batches need a node of release 0.3 or later";
+    throw new KvsError(`${error.message}; ${advice}`, { ...error });
+  }
+  throw error;
 }

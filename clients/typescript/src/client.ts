@@ -1,4 +1,4 @@
-import { batchRequest, type Operation, type Result, toResult } from "./batch.js";
+import { batchRequest, explainOlderNode, type Operation, type Result, toResult, type WriteOperation } from "./batch.js";
 import { Bytes } from "./bytes.js";
 import { originOf } from "./reader.js";
 import {
@@ -90,6 +90,19 @@ export class Client extends Source {
       options.signal,
     );
     return operations.map((operation, index) => toResult(operation, items[index] as Fields));
+  }
+
+  /**
+   * Executes all of up to 1,000 puts and deletes, or none. Returns the version of each put, and `undefined` for each
+   * delete. A key may occur only once, and deleting an absent key succeeds.
+   *
+   * The error of a refused operation names its key. After any `KvsError` but `OutcomeUnknownError` and
+   * `UnacknowledgedError`, nothing was written.
+   */
+  async atomicBatch(operations: readonly WriteOperation[], options: Copies = {}): Promise<(Version | undefined)[]> {
+    const request = batchRequest(operations, options, true);
+    const { items } = await this.#transport.call<{ items: Fields[] }>(request, options.signal).catch(explainOlderNode);
+    return items.map(({ uuid, timestamp }) => (uuid ? { uuid, timestamp } : undefined));
   }
 
   /**

@@ -1,6 +1,6 @@
 // The declarations need these types, whatever the target of the application is.
 /// <reference lib="es2020" preserve="true" />
-export type { Operation, Result } from "./batch.js";
+export type { Operation, Result, WriteOperation } from "./batch.js";
 export type { BindOptions, Bound, Defaults } from "./bound.js";
 export { Bytes } from "./bytes.js";
 export { Client } from "./client.js";

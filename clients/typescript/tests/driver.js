@@ -62,6 +62,7 @@ const commands = {
     const results = await client.batch(c.items.map(translate), c);
     return results.map((result) => (result.error ? failure(result.error) : { ok: show(result) }));
   },
+  atomic: (c) => client.atomicBatch(c.items.map(translate), c),
   parallel: (c) => Promise.all(c.items.map(outcome)),
   async watch(c) {
     changes = await client.watch(c.key, c);

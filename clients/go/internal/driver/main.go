@@ -73,6 +73,8 @@ func (c command) run() (result any, err error) {
 		return all(client.History(ctx, c.Key), func(r kvs.Revision) any { return []any{r.UUID, r.Op, r.Current} })
 	case "batch":
 		return c.batch()
+	case "atomic":
+		return client.AtomicBatch(ctx, c.operations(), c.options()...)
 	case "parallel":
 		return c.parallel(), nil
 	case "watch":
@@ -94,8 +96,7 @@ func (c command) run() (result any, err error) {
 	return nil, err
 }
 
-func (c command) batch() (any, error) {
-	var operations []kvs.Operation
+func (c command) operations() (operations []kvs.Operation) {
 	for _, item := range c.Items {
 		operations = append(operations, map[string]kvs.Operation{
 			"get":    kvs.Get(item.Key),
@@ -103,7 +104,11 @@ func (c command) batch() (any, error) {
 			"delete": kvs.Delete(item.Key, item.options()...),
 		}[item.Op])
 	}
-	results, err := client.Batch(ctx, operations, c.options()...)
+	return operations
+}
+
+func (c command) batch() (any, error) {
+	results, err := client.Batch(ctx, c.operations(), c.options()...)
 	outcomes := []object{}
 	for _, result := range results {
 		outcomes = append(outcomes, outcome(show(result.Entry), result.Err))

@@ -42,10 +42,10 @@ Operation = Get | Put | Delete
 Result = Entry | Version | KvsError | None
 
 
-def request(operations: Sequence[Operation], copies: Copies) -> Request:
+def request(operations: Sequence[Operation], copies: Copies, **fields: object) -> Request:
     check_names(copies, Copies)
     items = [_item(operation) for operation in operations]
-    body = encode({"items": [item for item, _ in items]}).data
+    body = encode({**fields, "items": [item for item, _ in items]}).data
     effect = max((effect for _, effect in items), default=Effect.READS)
     return Request("POST", "/kv/_batch", present(**copies), body=body, effect=effect)
 
@@ -55,7 +55,16 @@ def result(operation: Operation, fields: dict[str, Any]) -> Result:
         return from_problem(fields["problem"])
     if isinstance(operation, Get):
         return to_entry(operation.key, fields)
+    return version(operation, fields)
+
+
+def version(operation: Put | Delete, fields: dict[str, Any]) -> Version | None:
     return Version(fields["uuid"], fields["timestamp"]) if isinstance(operation, Put) else None
+
+
+def explain_older_node(error: KvsError) -> None:
+    if error.code == "content-wrong" and "unknown field `atomic`" in str(error):
+        error.args = (f"{error}; nothing was written, since atomic batches need a node of release 0.3 or later",)
 
 
 def _item(operation: Operation) -> tuple[dict[str, object], Effect]:

@@ -7,7 +7,7 @@ from typing import Self, Unpack
 
 from . import _pages
 from ._async_client import AsyncClient
-from ._batch import Operation, Result
+from ._batch import Delete, Operation, Put, Result
 from ._blocking_io import BlockingIo
 from ._copy import Copy
 from ._io import Io, T, run
@@ -67,6 +67,14 @@ class Client(Source):
     def batch(self, operations: Sequence[Operation], **copies: Unpack[Copies]) -> Sequence[Result]:
         """Executes up to 1,000 operations, the writes first. It is no transaction: each has a result or an error."""
         return run(self._async.batch(operations, **copies))
+
+    def atomic_batch(self, operations: Sequence[Put | Delete], **copies: Unpack[Copies]) -> Sequence[Version | None]:
+        """Executes all of up to 1,000 puts and deletes, or none. Returns a version for each put, or else None.
+
+        A key may occur only once, and deleting an absent key succeeds. The error of a refused operation names its key.
+        After any `KvsError` but `OutcomeUnknownError` and `UnacknowledgedError`, nothing was written.
+        """
+        return run(self._async.atomic_batch(operations, **copies))
 
     def watch(self, prefix: str = "", *, after: str = "now") -> Iterator[Change]:
         """Yields the changes at and below a prefix after "now", "start" or the cursor of a change.

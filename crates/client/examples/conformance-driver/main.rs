@@ -149,6 +149,9 @@ impl Command {
                 });
                 raw(outcomes.map(report).collect::<Vec<_>>())
             }
+            "atomic" => {
+                raw(client.atomic_batch(self.items.iter().map(Self::item).collect()).await?)
+            }
             other => panic!("unknown command {other}"),
         })
     }

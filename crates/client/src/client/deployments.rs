@@ -12,7 +12,8 @@ impl Client {
     /// Writes all changes of a deployment and its record, or nothing.
     ///
     /// # Errors
-    /// If the response is lost, repeat the request on the same node. Its id ensures that it is written once.
+    /// If the response is lost, the client does not repeat the request. You can repeat it on the same node, with a client
+    /// for only that address. Its id then ensures that it is written once.
     pub async fn deploy(
         &self,
         prefix: &str,

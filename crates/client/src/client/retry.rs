@@ -10,8 +10,9 @@ use reqwest::{
 use uuid::Uuid;
 
 use super::Client;
+use crate::full::BatchRequest;
 use crate::transport::TlsFault;
-use crate::{BatchItem, BatchRequest, ClientError, ErrorCode, Problem, SESSION_INVALID};
+use crate::{BatchItem, ClientError, ErrorCode, Problem, SESSION_INVALID};
 
 /// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
 pub const UNAVAILABLE: &str = "urn:kvs:client:unavailable";
@@ -55,8 +56,17 @@ impl Effect {
             Method::PUT | Method::PATCH => Self::Idempotent,
             // A second delete finds no key, and so waits for no acknowledgements.
             Method::DELETE if request.url().query().is_none() => Self::Idempotent,
+            _ if request.url().path().ends_with("/_deployments") => Self::of_deployment(request),
             _ => Self::of_batch(request).unwrap_or(Self::Once),
         }
+    }
+
+    /// Only the node that has received a deployment is sure to recognise its id, and even the same address can lead to
+    /// another node. So the caller decides whether to repeat it.
+    fn of_deployment(request: &Request) -> Self {
+        let is_preview =
+            request.url().query_pairs().any(|pair| pair == ("dry_run".into(), "true".into()));
+        if is_preview { Self::Reads } else { Self::Once }
     }
 
     fn of_batch(request: &Request) -> Option<Self> {
@@ -159,4 +169,18 @@ fn problem(kind: &str, status: u16, title: &str, detail: String) -> ClientError 
     let problem =
         Problem { kind, title, status, detail, request_id: None, absence: None, since: None };
     ClientError::Problem(Box::new(problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deployment_is_sent_once_and_its_preview_is_a_read() {
+        let effect = |query: &str| {
+            let url = format!("http://node.invalid/kv/shop/_deployments{query}");
+            Effect::of(&Request::new(Method::POST, url.parse().unwrap()))
+        };
+        assert_eq!(["", "?dry_run=true"].map(effect), [Effect::Once, Effect::Reads]);
+    }
 }

@@ -14,7 +14,7 @@ use super::{
     Client, add_parameter, content_type, decode, failure, read_body, with_json, with_json_as,
 };
 use crate::{
-    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, FullMetadata,
+    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, FullMetadata,
     FullMetadataPatch, JSON_CONTENT_TYPE, Metadata, MetadataPatch, RestoreRequest, Stored,
     TransferRequest, Transferred, Value, Written,
 };
@@ -325,15 +325,15 @@ impl Client {
     ///
     /// # Errors
     /// The error of the first operation that is refused, whose key it names. Status 422 if the node is older than release
-    /// 0.3.
+    /// 0.3. With any problem that has a status from 400 to 499, nothing was written.
     pub async fn atomic_batch(
         &self,
         items: Vec<BatchItem>,
     ) -> Result<Vec<BatchResult>, ClientError> {
         let request = self.request(Method::POST, self.route("kv/_batch"));
         let body = crate::full::BatchRequest { items, atomic: true };
-        let response: BatchResponse = self.call(with_json(request, &body)?).await?;
-        Ok(response.items)
+        let response = self.call::<BatchResponse>(with_json(request, &body)?).await;
+        Ok(response.map_err(explain_older_node)?.items)
     }
 
     async fn send_batch(
@@ -348,6 +348,17 @@ impl Client {
             self.call(with_json(request, &BatchRequest { items })?).await?;
         Ok(response.items)
     }
+}
+
+fn explain_older_node(mut error: ClientError) -> ClientError {
+    if let ClientError::Problem(problem) = &mut error
+        && problem.code() == ErrorCode::ContentWrong
+        && problem.detail.contains("unknown field `atomic`")
+    {
+        problem.detail +=
+            "; nothing was written, since atomic batches need a node of release 0.3 or later";
+    }
+    error
 }
 
 fn head(headers: &HeaderMap) -> Head {
