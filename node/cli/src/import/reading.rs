@@ -13,7 +13,6 @@ use crate::Failure;
 /// value, which is what `bind` of the libraries reads.
 #[derive(Clone, Debug, Default, Args)]
 #[command(about = None, long_about = None)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct ReadOptions {
     /// Format of the file, if it is not recognised, or of all files in the folder
     #[arg(long, value_name = "FORMAT", value_parser = format_parser())]

@@ -100,7 +100,7 @@ fn each_invalid_file_is_named_with_its_cause() {
         ("a.json", "{\n\"a\": 1,}", "line 2"),
         ("a.JSON", "", "empty"),
         ("a.json", "{\"a\": 1,\n\"a\": 2}", "line 2: the name a occurs twice"),
-        ("a.yaml", "a: 1\n\tb: [", "line 2"),
+        ("a.yaml", "a: 1\nb: c: d", "line 2"),
         ("a.yaml", "a: 1\na: 2", "line 2: the name a occurs twice"),
         ("a.toml", "a = 1\nb =", "line 2"),
         ("a.properties", conflict, "line 2: a merge conflict"),

@@ -2,6 +2,9 @@
 
 use std::net::Ipv4Addr;
 
+/// Separators of thousands that go with either decimal mark. Plain spaces are left out, since telephone numbers have them.
+const SEPARATORS: [char; 4] = ['\u{a0}', '\u{202f}', '\'', '’'];
+
 kvs_types::named! {
     /// The mark before the fraction of a number. The other one separates thousands.
     Decimal {
@@ -16,6 +19,7 @@ impl Decimal {
     /// A number in this notation as JSON, with the same digits.
     pub(super) fn number(self, text: &str) -> Option<String> {
         let (mark, separator) = if self == Self::Point { ('.', ',') } else { (',', '.') };
+        let separator = text.chars().find(|c| SEPARATORS.contains(c)).unwrap_or(separator);
         let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
         let (whole, fraction) = match digits.split_once(mark) {
             Some((whole, fraction)) if is_digits(fraction) => (whole, format!(".{fraction}")),
@@ -69,7 +73,7 @@ pub(super) fn classify(
     given: Option<Decimal>,
     shown: Option<Decimal>,
 ) -> Result<Cell, String> {
-    if !text.contains(['.', ',']) {
+    if !text.contains(['.', ',']) && !text.contains(SEPARATORS) {
         return Ok(Cell::Plain);
     }
     let [point, comma] = Decimal::ALL.map(|decimal| decimal.number(text));
