@@ -21,8 +21,8 @@ def content(client, prefix):
     return {key.removeprefix(f"{prefix}/"): entry["value"] for key, entry in client.tree(prefix)}
 
 
-def test_all_operations_are_written_and_each_put_has_its_version(client, cluster, key):
-    old = cluster.put(f"{key}/old", 0)["uuid"]
+def test_all_operations_are_written_and_each_put_has_its_version(client, key):
+    old = client.put(f"{key}/old", value=0)["uuid"]
     items = [put(f"{key}/a", 1, if_absent=True), delete(f"{key}/old", if_match=old), delete(f"{key}/absent")]
     versions = client.atomic(items=[*items, put(f"{key}/b", None, ttl=3600)], acks="all")
     assert content(client, key) == {"a": 1, "b": None}
@@ -32,7 +32,7 @@ def test_all_operations_are_written_and_each_put_has_its_version(client, cluster
 
 
 def test_one_refused_operation_fails_the_call_and_nothing_is_written(client, connect, cluster, proxy, key):
-    cluster.put_together(key, a=0, b=0)
+    client.batch(items=[put(f"{key}/a", 0), put(f"{key}/b", 0)])
     writer = connect(proxy, token=cluster.new_token(scopes=["read", "write"])["token"])
     for library, last, error in [
         (client, put(f"{key}/b", 1, if_absent=True), rf"ConditionFailed \[condition-failed].*{key}/b"),
@@ -96,9 +96,9 @@ def test_the_session_covers_the_batch(client, proxy, key):
 
 
 @pytest.mark.parametrize("kind", ["live", "bind"])
-def test_a_follower_on_another_node_calls_back_once_with_all_of_a_batch(connect, proxies, cluster, key, kind):
-    cluster.put_together(key, name="0", port=1)
+def test_a_follower_on_another_node_calls_back_once_with_all_of_a_batch(connect, proxies, key, kind):
     writer, follower = map(connect, proxies)
+    writer.atomic(items=[put(f"{key}/name", "0"), put(f"{key}/port", 1)], acks="all")
     follower.call(kind, key)
     for number in range(1, 7):
         # The keys at both ends are more than a frame of the replication apart.
