@@ -149,8 +149,10 @@ fn unknown_choice(outer: &ValidationError<'_>, alternatives: &[Vec<Error>]) -> O
 fn name_of(outer: &ValidationError<'_>, index: usize, inner: &Error) -> Option<String> {
     let reference = format!("{}/{index}/$ref", outer.evaluation_path());
     let within = inner.evaluation_path().as_str().strip_prefix(&reference)?;
-    let location = inner.absolute_keyword_location();
-    let location = location.map_or(inner.schema_path().as_str(), |uri| uri.as_str());
+    let location = match inner.absolute_keyword_location() {
+        Some(uri) => uri.as_str(),
+        None => inner.schema_path().as_str(),
+    };
     let name = location.strip_suffix(within)?.trim_end_matches('#').rsplit('/').next()?;
     (!name.is_empty()).then(|| name.to_owned())
 }
