@@ -22,6 +22,8 @@ export default defineConfig({
       output: {
         entryFileNames: "console.js",
         chunkFileNames: "[name].js",
+        // A page that stays open during an upgrade loads files of the next release, whose short names would differ.
+        minifyInternalExports: false,
         assetFileNames: "[name][extname]",
       },
     },

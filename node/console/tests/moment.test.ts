@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { formatMoment, parseMoment } from "../src/changes/moment";
+import { formatMoment, parseMoment } from "../src/timeline/moment";
 
 const NOW = Date.UTC(2026, 2, 1, 12);
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { test } from "vitest";
 import { closeBrowser, open } from "./browser/browser";
+import { deploy } from "./browser/deploy";
 import { clusterFile, startNode } from "./browser/node";
 
 const IMAGES = new URL("../../../docs/images/", import.meta.url).pathname;
@@ -33,13 +34,23 @@ test("pictures", async () => {
     const address = "#/keys/checkout/payment";
     await take("console-value", address, (page) => page.locator(".cm-content").getByText("providers").waitFor());
     await take("console-history", `${address}?tab=history`, async (page) => {
-      await page.getByRole("button", { name: "Compare" }).click();
+      await page.getByRole("button", { name: "Compare with now" }).click();
       await page.locator(".cm-content").last().getByText("providers").waitFor();
     });
     first.kvs("delete", "checkout/limits");
-    await take("console-rollback", "#/keys/checkout?tab=changes", async (page) => {
+    await take("console-rollback", "#/keys/checkout?tab=timeline", async (page) => {
       await page.getByRole("button", { name: "Roll back to before" }).nth(1).click();
       await page.getByText("To restore").waitFor();
+    });
+    first.kvs("user", "create", "ci", "--scope", "read:web", "--scope", "write:web", "--scope", "delete:web");
+    const ci = { url: first.url, token: first.kvs("token", "create", "--user", "ci") };
+    const opening = { id: "d-52e0c41b7a90", message: "Announce the sale", commit: "4be1d07" };
+    await deploy(ci, "web", opening, { banner: '"Spring sale"', cart: '{"limit":20,"apiKey":"a"}' });
+    const carts = { id: "d-7f3a96d2e15c", message: "Larger carts", commit: "a81c3f9" };
+    await deploy(ci, "web", carts, { banner: null, cart: '{"limit":50,"apiKey":"b"}' });
+    await take("console-timeline", "#/keys/web?tab=timeline", async (page) => {
+      await page.setViewportSize({ width: 1200, height: 900 });
+      for (const text of ["Nodes: 3 of 3", "+ .limit: 20", "~ .limit"]) await page.getByText(text).waitFor();
     });
     await take("console-cluster", "#/cluster", async (page) => {
       await page.setViewportSize({ ...viewport, height: 720 });

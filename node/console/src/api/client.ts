@@ -61,6 +61,10 @@ export const encodePath = (path: string) => path.split("/").map(encodeURICompone
 export const keyRoute = (key: string, subResource = "") =>
   ["kv", encodePath(key), subResource].filter((part) => part !== "").join("/");
 
+/** Whether a key is at or below a prefix. */
+export const isWithin = (key: string, prefix: string) =>
+  prefix === "" || key === prefix || key.startsWith(`${prefix}/`);
+
 const SESSION = "kvs-session";
 
 export class Api {

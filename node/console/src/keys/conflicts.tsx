@@ -5,13 +5,15 @@ import { type ApiError, ifThere, keyRoute } from "../api/client";
 import type { Conflict } from "../api/types";
 import { curlPages, kvs } from "../commands";
 import { type Place, placeLink } from "../router";
+import { isSecret } from "../secrets";
 import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, Time } from "../ui/parts";
 import { useResource } from "../ui/resource";
+import { Masked } from "../ui/secret";
 import "./keys.css";
 import { ACTIONS_TITLE, Table } from "../ui/table";
 import { DeleteKey } from "./dialogs";
-import { RestoreVersion } from "./history";
+import { RestoreVersion } from "./restore";
 import { readValue, type Value } from "./value";
 
 /** Conflicts that are shown at first. Each "Show more" doubles them. */
@@ -71,10 +73,10 @@ export function ConflictsPage({ place }: { place: Place }) {
                   </a>
                 </td>
                 <td data-label="Lost">
-                  <Side version={conflict.lost} />
+                  <Side path={conflict.key} version={conflict.lost} />
                 </td>
                 <td data-label="Won">
-                  <Side version={conflict.winner} />
+                  <Side path={conflict.key} version={conflict.winner} />
                 </td>
                 <td class="actions">
                   {pageOfField(conflict) === null && (
@@ -122,16 +124,18 @@ function pageOfField({ key }: Conflict): string | null {
 
 const EXCERPT = 60;
 
-function Side({ version }: { version: Conflict["lost"] }) {
+function Side({ path, version }: { path: string; version: Conflict["lost"] }) {
   const text = version.data === undefined ? version.content_type : JSON.stringify(version.data);
   return (
     <div>
       {version.op === "delete" && "a delete"}
       {!version.op && "a value that is no longer kept"}
       {version.op === "put" && typeof text === "string" && (
-        <code>
-          <Name>{text.length > EXCERPT ? `${text.slice(0, EXCERPT)}…` : text}</Name>
-        </code>
+        <Masked of={path} isSecret={version.data !== undefined && isSecret(path, text)}>
+          <code>
+            <Name>{text.length > EXCERPT ? `${text.slice(0, EXCERPT)}…` : text}</Name>
+          </code>
+        </Masked>
       )}
       <br />
       <span class="soft">

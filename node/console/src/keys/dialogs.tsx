@@ -9,14 +9,22 @@ import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name, Progress } from "../ui/parts";
 import { type Resource, useAction, useResource } from "../ui/resource";
 import type { Stored } from "./key";
+import { ManagedWarning } from "./managed";
 import { putLines } from "./put_lines";
 import { SchemaCheck } from "./schema_check";
 import { deleteEntries, entries, MOST_KEYS, transfer } from "./subtree";
-import { jsonFault } from "./value";
+import { useSyntaxCheck } from "./syntax_check";
+import type { Syntax } from "./value";
 
 const cleanKey = (typed: string) => typed.trim().replace(/^\/+|\/+$/g, "");
 
 const hasDots = (key: string) => key.split("/").some((segment) => segment === "." || segment === "..");
+
+const SYNTAXES: Record<Syntax, { title: string; contentType: string; help: string }> = {
+  json: { title: "JSON", contentType: "application/json", help: 'Text needs quotation marks: "on"' },
+  yaml: { title: "YAML", contentType: "application/yaml", help: "Stored as it is typed, with its comments" },
+  plain: { title: "Plain text", contentType: "text/plain", help: "Stored as it is typed" },
+};
 
 interface NewKeyProps {
   /** The folder that the new key is suggested for. */
@@ -29,11 +37,11 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
   const { identity, notify } = usePage();
   const [key, setKey] = useState(folder === "" ? "" : `${folder}/`);
   const [text, setText] = useState("");
-  const [json, setJson] = useState(true);
+  const [syntax, setSyntax] = useState<Syntax>("json");
   const [ttl, setTtl] = useState("");
-  const contentType = json ? "application/json" : "text/plain";
-  const fault = json && text !== "" ? jsonFault(text) : undefined;
-  const isComplete = cleanKey(key) !== "" && fault === undefined && !(json && text === "");
+  const { title, contentType, help } = SYNTAXES[syntax];
+  const { fault, isPassed } = useSyntaxCheck(syntax, text);
+  const isComplete = cleanKey(key) !== "" && isPassed;
   const create = useAction(async () => {
     const path = cleanKey(key);
     // Browsers resolve these in URLs, so the value would arrive at another key.
@@ -73,16 +81,7 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
           required
         />
       </Field>
-      <Field
-        label="Value"
-        help={
-          fault === undefined
-            ? json
-              ? 'Text needs quotation marks: "on"'
-              : "Stored as it is typed"
-            : `No valid JSON: ${fault}`
-        }
-      >
+      <Field label="Value" help={fault === undefined || text === "" ? help : `No valid ${title}: ${fault}`}>
         <textarea
           class="key"
           rows={6}
@@ -91,20 +90,21 @@ export function NewKey({ folder, onClose, onDone }: NewKeyProps) {
           spellcheck={false}
         />
       </Field>
-      {isComplete && !key.endsWith("/") && !hasDots(cleanKey(key)) && (
+      {fault === undefined && cleanKey(key) !== "" && !key.endsWith("/") && !hasDots(cleanKey(key)) && (
         <SchemaCheck path={cleanKey(key)} contentType={contentType} text={text} />
       )}
       <div class="row">
-        <label>
-          <input type="radio" name="type" checked={json} onChange={() => setJson(true)} /> JSON
-        </label>
-        <label>
-          <input type="radio" name="type" checked={!json} onChange={() => setJson(false)} /> Plain text
-        </label>
+        {(Object.keys(SYNTAXES) as Syntax[]).map((choice) => (
+          <label key={choice}>
+            <input type="radio" name="type" checked={choice === syntax} onChange={() => setSyntax(choice)} />{" "}
+            {SYNTAXES[choice].title}
+          </label>
+        ))}
       </div>
       <Field label="Delete after" help="Such as 90s, 15m, 12h or 30d. Empty: never, or as the folder says.">
         <input value={ttl} onInput={(event) => setTtl(event.currentTarget.value)} autocomplete="off" />
       </Field>
+      <ManagedWarning keys={[cleanKey(key)]} />
       {!hasDots(cleanKey(key)) && <Command lines={lines} />}
     </Dialog>
   );
@@ -131,6 +131,8 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
   const to = cleanKey(typed);
   const all = below.data;
   const isWithin = stored === undefined && to.startsWith(`${path}/`);
+  const sources = all?.map(({ key }) => key) ?? [path];
+  const targets = sources.map((key) => to + key.slice(path.length));
   const route = moves ? "kv/_move" : "kv/_copy";
   const request = { from: path, to, recursive: stored === undefined };
   const copy = useAction(async () => {
@@ -172,6 +174,7 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
           required
         />
       </Field>
+      <ManagedWarning keys={[...(moves ? sources : []), ...(to === path ? [] : targets)]} />
       {copy.running && <Progress done={done} all={all?.length ?? 0} />}
       <Command lines={lines} />
     </Dialog>
@@ -207,6 +210,7 @@ export function DeleteKey({ path, uuid, onClose, onDone }: DeleteProps) {
         <Name>{path}</Name>
       </p>
       <p>Keys below it stay. The history keeps the value for some time, and can restore it.</p>
+      <ManagedWarning keys={[path]} />
       <Command lines={lines} />
     </Dialog>
   );
@@ -273,6 +277,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
           </Field>
         </>
       )}
+      <ManagedWarning keys={[path]} recursive />
       {remove.running && <Progress done={done} all={all?.length ?? 0} />}
       <Command lines={lines} />
     </Dialog>

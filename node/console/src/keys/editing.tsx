@@ -7,26 +7,18 @@ import { Dialog } from "../ui/dialog";
 import { Command, Failure } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import type { Stored } from "./key";
+import { ManagedWarning } from "./managed";
 import { putLines } from "./put_lines";
+import { Review } from "./review";
 import { SchemaCheck } from "./schema_check";
+import { SyntaxFault, useSyntaxCheck } from "./syntax_check";
 import { DifferenceView, TextView } from "./text";
-import {
-  type Form,
-  formOf,
-  isJson,
-  jsonFault,
-  readValue,
-  textOf,
-  ttlUntil,
-  type Value,
-  type Write,
-  writeValue,
-} from "./value";
+import { formOf, readValue, type TextForm, textOf, ttlUntil, type Value, type Write, writeValue } from "./value";
 
 export interface Draft {
   /** The version that is edited. */
   base: Value;
-  form: Form;
+  form: TextForm;
   text: string;
 }
 
@@ -49,12 +41,17 @@ export function Editing({ path, stored, isDeleted, draft, setDraft, leave, onCha
   const { identity, notify } = usePage();
   const { base, form, text } = draft;
   const [theirs, setTheirs] = useState<Theirs>();
-  const json = isJson(base.contentType);
-  const fault = json ? jsonFault(text) : undefined;
-  const isChanged = form.kind === "text" && text !== form.text;
+  const [isReviewing, setReviewing] = useState(false);
+  const { fault, isPassed } = useSyntaxCheck(form.syntax, text, form.text);
+  const isChanged = text !== form.text;
+  const isOvertaken = isDeleted || stored.value.uuid !== base.uuid;
+  const mayReview = isChanged && (isPassed || fault === undefined);
+  // The dialog for a changed value shows a difference, too.
+  const review = () => (isOvertaken ? setTheirs({ value: isDeleted ? null : stored.value }) : setReviewing(true));
   const save = useAction(async () => {
     const write = { contentType: base.contentType, body: textOf(text, form), expires: stored.metadata.expires };
     const result = await writeOver(identity.api, path, { ...write, replaces: base.uuid });
+    setReviewing(false);
     if (result !== undefined) return setTheirs(result);
     notify("Saved");
     leave();
@@ -71,42 +68,49 @@ export function Editing({ path, stored, isDeleted, draft, setDraft, leave, onCha
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.key !== "s" || !(event.ctrlKey || event.metaKey)) return;
     event.preventDefault();
-    if (isChanged && fault === undefined) save.run();
+    // Holding the keys down must not confirm a difference that the user has not seen.
+    if (event.repeat || !mayReview || theirs !== undefined) return;
+    if (!isReviewing) review();
+    else if (isPassed) save.run();
   };
+  const schemaCheck = fault === undefined && (
+    <SchemaCheck path={path} contentType={base.contentType} text={text} form={form} />
+  );
   return (
     <div class="value" onKeyDown={onKeyDown}>
       <div class="row">
-        <button
-          type="button"
-          class="primary"
-          disabled={!isChanged || fault !== undefined || save.running}
-          onClick={save.run}
-        >
-          Save
+        <button type="button" class="primary" disabled={!mayReview || save.running} onClick={review}>
+          Save…
         </button>
         <button type="button" onClick={leave}>
           {isChanged ? "Discard" : "Close"}
         </button>
-        <span class="soft" role="status">
-          {fault !== undefined && <span class="badge bad">No valid JSON</span>} {fault}
-        </span>
+        <SyntaxFault syntax={form.syntax} fault={fault} />
         <Command lines={lines} />
       </div>
+      <ManagedWarning keys={[path]} />
       {isDeleted && theirs === undefined && (
         <p class="advice">This key was deleted while you edited it. You can still save your text.</p>
       )}
-      {!isDeleted && stored.value.uuid !== base.uuid && theirs === undefined && (
+      {!isDeleted && isOvertaken && theirs === undefined && (
         <p class="advice">Somebody else has changed this value since you opened it. When you save, you see both.</p>
       )}
-      <Failure error={save.error} />
+      {!isReviewing && <Failure error={save.error} />}
       <TextView
         version={base.uuid}
         text={text}
-        json={json}
+        syntax={form.syntax}
         label={`Value of ${path}`}
         onChange={(text) => setDraft({ ...draft, text })}
       />
-      {fault === undefined && <SchemaCheck path={path} contentType={base.contentType} text={text} form={form} />}
+      {schemaCheck}
+      {isReviewing && (
+        <Review path={path} draft={draft} save={save} disabled={!isPassed} onClose={() => setReviewing(false)}>
+          <ManagedWarning keys={[path]} />
+          <SyntaxFault syntax={form.syntax} fault={fault} />
+          {schemaCheck}
+        </Review>
+      )}
       {theirs !== undefined && (
         <Merge
           path={path}
@@ -155,7 +159,8 @@ function Merge({ path, theirs, draft, expires, onClose, onSaved, onDiscard }: Me
   const { identity } = usePage();
   const [current, setCurrent] = useState(theirs);
   const [text, setText] = useState(draft.text);
-  const json = isJson(draft.base.contentType);
+  const { syntax } = draft.form;
+  const { fault, isPassed } = useSyntaxCheck(syntax, text, draft.form.text);
   const form = current === null ? undefined : formOf(current);
   const save = useAction(async () => {
     const write = {
@@ -169,24 +174,27 @@ function Merge({ path, theirs, draft, expires, onClose, onSaved, onDiscard }: Me
     if (result === undefined) onSaved();
     else setCurrent(result.value);
   });
-  const isMalformed = json && jsonFault(text) !== undefined;
-  const old = { text: form?.kind === "text" ? form.text : "", json, label: "Their value" };
-  const now = { text, json, label: "Your value", onChange: setText };
+  const old = { text: form?.kind === "text" ? form.text : "", syntax, label: "Their value" };
+  const now = { text, syntax, label: "Your value", onChange: setText };
   return (
     <Dialog
       title={current === null ? "Somebody has deleted this key" : "Somebody has changed this value"}
       onClose={onClose}
       submit="Save mine"
       action={save}
-      disabled={isMalformed}
+      disabled={!isPassed}
       wide
     >
       <p>
         Left is what the node has now{current === null && ", which is nothing"}, right is your text. Take over what you
         need, then save.
       </p>
+      <ManagedWarning keys={[path]} />
       <DifferenceView key={current?.uuid ?? ""} old={old} now={now} />
-      {!isMalformed && <SchemaCheck path={path} contentType={draft.base.contentType} text={text} form={draft.form} />}
+      <SyntaxFault syntax={syntax} fault={fault} />
+      {fault === undefined && (
+        <SchemaCheck path={path} contentType={draft.base.contentType} text={text} form={draft.form} />
+      )}
       <button type="button" class="quiet" onClick={onDiscard}>
         Discard my changes
       </button>

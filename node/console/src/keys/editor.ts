@@ -13,7 +13,7 @@ import {
 import { linter, lintKeymap } from "@codemirror/lint";
 import { MergeView } from "@codemirror/merge";
 import { highlightSelectionMatches, search, searchKeymap } from "@codemirror/search";
-import { EditorState, type Extension } from "@codemirror/state";
+import { EditorState, type Extension, StateEffect } from "@codemirror/state";
 import {
   drawSelection,
   EditorView,
@@ -23,10 +23,11 @@ import {
   lineNumbers,
 } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
+import type { Syntax } from "./value";
 
 export interface TextOptions {
   text: string;
-  json: boolean;
+  syntax: Syntax;
   /** For screen readers. */
   label: string;
   /** Called after each edit. Without it, the text cannot be edited. */
@@ -38,6 +39,8 @@ const colours = HighlightStyle.define([
   { tag: tags.string, color: "light-dark(#17693a, #8fd6a8)" },
   { tag: tags.number, color: "light-dark(#2456c9, #9db9ff)" },
   { tag: [tags.bool, tags.null], color: "light-dark(#8b2ba8, #e0a3f2)" },
+  { tag: [tags.labelName, tags.typeName], color: "light-dark(#8b2ba8, #e0a3f2)" },
+  { tag: tags.comment, color: "var(--soft)", fontStyle: "italic" },
 ]);
 
 const theme = EditorView.theme({
@@ -65,7 +68,7 @@ const theme = EditorView.theme({
   ".cm-specialChar": { color: "var(--danger)" },
 });
 
-const extensions = ({ text, json: isJson, label, onChange }: TextOptions): Extension[] => [
+const extensions = ({ text, syntax, label, onChange }: TextOptions): Extension[] => [
   // Lines keep their ends. Where they differ, single ones are shown as characters.
   EditorState.lineSeparator.of(/\r\n/.test(text) && !/[^\r]\n/.test(text) ? "\r\n" : "\n"),
   EditorState.readOnly.of(onChange === undefined),
@@ -83,17 +86,21 @@ const extensions = ({ text, json: isJson, label, onChange }: TextOptions): Exten
   keymap.of([...defaultKeymap, ...searchKeymap, ...historyKeymap, ...foldKeymap, ...lintKeymap]),
   theme,
   syntaxHighlighting(colours),
-  ...(isJson
-    ? [
-        json(),
-        foldGutter(),
-        codeFolding(),
-        bracketMatching(),
-        indentOnInput(),
-        linter(jsonParseLinter(), { delay: 300 }),
-      ]
-    : []),
+  syntax === "plain" ? [] : [foldGutter(), codeFolding(), bracketMatching(), indentOnInput()],
+  syntax === "json" ? [json(), linter(jsonParseLinter(), { delay: 300 })] : [],
 ];
+
+/** It is loaded from here, so that it shares the editor's code. */
+export const loadYaml = () => import("./yaml");
+
+function addYaml(view: EditorView, { syntax }: TextOptions) {
+  if (syntax !== "yaml") return;
+  loadYaml().then(
+    ({ yamlMode }) => view.dispatch({ effects: StateEffect.appendConfig.of(yamlMode()) }),
+    // The text can be read and edited without colours.
+    () => {},
+  );
+}
 
 /** A root of its own: styles of the editor are then allowed by the page's Content-Security-Policy. */
 function rootIn(parent: HTMLElement) {
@@ -108,6 +115,7 @@ function rootIn(parent: HTMLElement) {
 export function showText(parent: HTMLElement, options: TextOptions): () => void {
   const state = EditorState.create({ doc: options.text, extensions: extensions(options) });
   const view = new EditorView({ state, ...rootIn(parent) });
+  addYaml(view, options);
   // The button that was pressed to edit it is gone, and with it the focus.
   if (options.onChange !== undefined) view.focus();
   return () => view.destroy();
@@ -123,5 +131,7 @@ export function showDifference(parent: HTMLElement, old: TextOptions, now: TextO
     gutter: true,
     ...rootIn(parent),
   });
+  addYaml(view.a, old);
+  addYaml(view.b, now);
   return () => view.destroy();
 }

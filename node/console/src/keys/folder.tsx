@@ -5,9 +5,11 @@ import type { ListItem } from "../api/types";
 import { curlPages, kvs } from "../commands";
 import { may } from "../identity";
 import { placeLink } from "../router";
+import { isSecret } from "../secrets";
 import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
+import { Masked } from "../ui/secret";
 import { CopyKey, DeleteFolder, NewKey } from "./dialogs";
 import { Export } from "./export";
 import { Import } from "./import";
@@ -167,9 +169,7 @@ function Items({ items }: { items: ListItem[] }) {
                 <>
                   <td class="short-value">
                     {values.get(uuid) ? (
-                      <code title={values.get(uuid)}>
-                        <Name>{values.get(uuid) ?? ""}</Name>
-                      </code>
+                      <ShortValue path={key} text={values.get(uuid) ?? ""} />
                     ) : (
                       length !== undefined && (
                         <span class="soft">
@@ -189,3 +189,11 @@ function Items({ items }: { items: ListItem[] }) {
     </div>
   );
 }
+
+const ShortValue = ({ path, text }: { path: string; text: string }) => (
+  <Masked of={path} isSecret={isSecret(path, text)}>
+    <code title={text}>
+      <Name>{text}</Name>
+    </code>
+  </Masked>
+);

@@ -7,6 +7,7 @@ import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name, size } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
+import { ManagedWarning } from "./managed";
 
 /** What the node has found in a file: requests that write it. */
 interface Parsed {
@@ -195,6 +196,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
       {file !== undefined && parsed.loading && <Loading />}
       <Failure error={parsed.error} />
       {found !== null && <Preview parsed={found} rename={rename} />}
+      <ManagedWarning keys={found?.items.map(({ key }) => key) ?? [under]} />
       {write.running && (
         <p role="status">
           <progress value={done} max={found?.items.length ?? 1} aria-label="Progress" />

@@ -1,16 +1,15 @@
-// One key: its value, its history and who may use it; or the keys below it.
+// One key: its value, its timeline and who may use it; or the keys below it.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ifThere, keyRoute } from "../api/client";
 import { watch } from "../api/events";
 import type { Metadata } from "../api/types";
-import { RecentChanges } from "../changes/recent";
 import { placeLink } from "../router";
+import { LazyTimeline } from "../timeline/lazy";
 import { useApi } from "../ui/context";
 import { Failure, Loading } from "../ui/parts";
 import { useResource } from "../ui/resource";
 import { AccessView } from "./access";
 import { FolderView } from "./folder";
-import { HistoryView } from "./history";
 import { useRights } from "./rights";
 import { readAgain, readValue, type Value } from "./value";
 import { ValueView } from "./value_view";
@@ -61,11 +60,12 @@ export function KeyView({ path, tab, onChange }: Props) {
   const tabs = [
     { id: "value", title: "Value", isShown: hasValue },
     { id: "keys", title: "Keys below", isShown: true },
-    { id: "history", title: "History", isShown: path !== "" },
-    { id: "changes", title: "Changes", isShown: true },
+    { id: "timeline", title: "Timeline", isShown: true },
     { id: "access", title: "Access", isShown: path !== "" },
   ].filter((tab) => tab.isShown);
-  const current = (tabs.find(({ id }) => id === tab) ?? tabs[0])?.id;
+  // Links to the tabs of earlier releases lead to the timeline.
+  const wanted = tab === "history" || tab === "changes" ? "timeline" : tab;
+  const current = (tabs.find(({ id }) => id === wanted) ?? tabs[0])?.id;
   return (
     <>
       <nav class="tabs" aria-label="About this key">
@@ -88,8 +88,16 @@ export function KeyView({ path, tab, onChange }: Props) {
         />
       )}
       {current === "keys" && <FolderView path={path} hasValue={hasValue} rights={rights} onChange={changed} />}
-      {current === "history" && <HistoryView path={path} current={stored.data} rights={rights} onChange={changed} />}
-      {current === "changes" && <RecentChanges path={path} onChange={() => changed(path === "" ? "" : `${path}/`)} />}
+      {current === "timeline" && (
+        <LazyTimeline
+          key={tab}
+          path={path}
+          initial={tab === "history" && path !== "" ? "key" : "all"}
+          now={stored.data?.value ?? null}
+          rights={rights}
+          onChange={changed}
+        />
+      )}
       {current === "access" && <AccessView path={path} rights={rights} />}
     </>
   );

@@ -5,7 +5,7 @@ import type { Api } from "../api/client";
 import type { BatchResponse, ListItem } from "../api/types";
 import { useApi } from "../ui/context";
 import { useResource } from "../ui/resource";
-import { decode } from "./value";
+import { decode, fromBase64 } from "./value";
 
 const MAX_BYTES = 120;
 const BATCH = 100;
@@ -35,7 +35,7 @@ async function readTexts(api: Api, keys: string[], signal: AbortSignal) {
   const tree = parseTree(body);
   const textAt = (at: number) => {
     const base64 = items[at]?.data_base64;
-    if (base64) return decode(Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)));
+    if (base64) return decode(fromBase64(base64));
     // JSON is cut from the response, since parsing would change numbers such as 1.10 and long ids.
     const data = tree && findNodeAtLocation(tree, ["items", at, "data"]);
     return data && body.slice(data.offset, data.offset + data.length);

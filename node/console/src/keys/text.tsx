@@ -5,6 +5,8 @@ import type { TextOptions } from "./editor";
 /** Also called before there is a text, so that the first one opens at once, and even if the node is gone by then. */
 export const load = () => import("./editor");
 
+export const loadYaml = async () => (await load()).loadYaml();
+
 /** Shows a text. It is replaced if `version` changes, and not with each edit. */
 export function TextView({ version, ...options }: TextOptions & { version: string }) {
   return <Editor key={version} show={(editor, parent) => editor.showText(parent, options)} fallback={options.text} />;

@@ -5,6 +5,7 @@ import { Dialog, Field } from "../ui/dialog";
 import { Command } from "../ui/parts";
 import { useAction } from "../ui/resource";
 import type { Stored } from "./key";
+import { ManagedWarning } from "./managed";
 import { putLines } from "./put_lines";
 import { ttlUntil, writeValue } from "./value";
 
@@ -51,6 +52,7 @@ export function Upload({ path, stored, onClose, onDone }: Props) {
       <Field label="Content type" help="application/json is checked; any other type is stored as it is.">
         <input value={type} onInput={(event) => setType(event.currentTarget.value.trim())} autocomplete="off" />
       </Field>
+      <ManagedWarning keys={[path]} />
       <Command lines={lines} />
     </Dialog>
   );

@@ -15,7 +15,7 @@ export async function readValue(
   api: Api,
   key: string,
   signal?: AbortSignal,
-  past?: { revision: string } | { at: number },
+  past?: { revision: string } | { at: number; by_timestamp: true },
 ): Promise<Value> {
   return valueIn(await api.send(keyRoute(key), { query: { raw: true, ...past }, signal }));
 }
@@ -70,22 +70,33 @@ export const essence = (contentType: string) => (contentType.split(";")[0] ?? ""
 
 export const isJson = (contentType: string) => /^application\/(json|.*\+json)$/.test(essence(contentType));
 
+export type Syntax = "json" | "yaml" | "plain";
+
+export function syntaxOf(contentType: string): Syntax {
+  if (isJson(contentType)) return "json";
+  return /^(application|text)\/(x-)?yaml$|\+yaml$/.test(essence(contentType)) ? "yaml" : "plain";
+}
+
 /** Images that browsers show without running anything. SVG is not among them: it is text that can have scripts. */
 const IMAGES = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;
 
-export type Form =
-  | { kind: "text"; text: string; json: boolean; layout: "compact" | "spaced" | undefined }
-  | { kind: "image"; type: string }
-  | { kind: "bytes" };
+export interface TextForm {
+  kind: "text";
+  text: string;
+  syntax: Syntax;
+  layout: "compact" | "spaced" | undefined;
+}
+
+export type Form = TextForm | { kind: "image"; type: string } | { kind: "bytes" };
 
 /** What a value is to a reader. Text on one line gets line breaks, which `textOf` removes again. */
 export function formOf({ contentType, bytes }: Pick<Value, "contentType" | "bytes">): Form {
   if (IMAGES.test(essence(contentType))) return { kind: "image", type: essence(contentType) };
   const text = decode(bytes);
   if (text === undefined) return { kind: "bytes" };
-  const json = isJson(contentType);
-  const layout = json ? layoutOf(text) : undefined;
-  return { kind: "text", json, layout, text: layout === undefined ? text : layOut(text, "pretty") };
+  const syntax = syntaxOf(contentType);
+  const layout = syntax === "json" ? layoutOf(text) : undefined;
+  return { kind: "text", syntax, layout, text: layout === undefined ? text : layOut(text, "pretty") };
 }
 
 /** JSON with real line breaks in its strings, such as certificates, for reading; `undefined` if there are none. */
@@ -97,6 +108,8 @@ export function withLineBreaks(json: string): string | undefined {
 /** The text to store after an edit: what was not touched is byte for byte as it was. */
 export const textOf = (edited: string, form: Form) =>
   form.kind === "text" && form.layout !== undefined ? layOut(edited, form.layout) : edited;
+
+export const fromBase64 = (text: string) => Uint8Array.from(atob(text), (byte) => byte.charCodeAt(0));
 
 /** `undefined` if the bytes are not text. */
 export function decode(bytes: Uint8Array): string | undefined {

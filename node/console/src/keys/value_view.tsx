@@ -38,7 +38,10 @@ export function ValueView({ path, stored, isDeleted, rights, onChange, onEditing
   };
   const edit = () => form.kind === "text" && setDraft({ base: value, form, text: form.text });
 
-  const lines = useMemo(() => (form.kind === "text" && form.json ? withLineBreaks(form.text) : undefined), [form]);
+  const lines = useMemo(
+    () => (form.kind === "text" && form.syntax === "json" ? withLineBreaks(form.text) : undefined),
+    [form],
+  );
   const [showsLines, setShowsLines] = useState(false);
   const editButton = useRef<HTMLButtonElement>(null);
   const isEditing = draft !== undefined;
@@ -96,7 +99,7 @@ export function ValueView({ path, stored, isDeleted, rights, onChange, onEditing
         </label>
       )}
       {lines !== undefined && showsLines ? (
-        <TextView key="lines" version={value.uuid} text={lines} json={false} label={`Value of ${path}`} />
+        <TextView key="lines" version={value.uuid} text={lines} syntax="plain" label={`Value of ${path}`} />
       ) : (
         <Content path={path} value={value} form={form} />
       )}
@@ -158,7 +161,7 @@ export function Content({ path, value, form }: { path: string; value: Value; for
   );
   useEffect(() => () => URL.revokeObjectURL(image), [image]);
   if (form.kind === "text") {
-    return <TextView version={value.uuid} text={form.text} json={form.json} label={`Value of ${path}`} />;
+    return <TextView version={value.uuid} text={form.text} syntax={form.syntax} label={`Value of ${path}`} />;
   }
   if (form.kind === "image") return <img class="content" src={image} alt={`Value of ${path}`} />;
   return (

@@ -28,12 +28,12 @@ const PAGES: [hash: string, button?: string][] = [
   ["#/keys/shop/tea", "Rename…"],
   ["#/keys/shop/tea", "Delete…"],
   ["#/keys/shop/tea", "Edit"],
-  ["#/keys/shop/tea?tab=history", "Compare"],
+  ["#/keys/shop/tea?tab=history", "Compare with now"],
   ["#/keys/shop/tea?tab=history", "Restore…"],
   ["#/keys/shop/tea?tab=access"],
-  ["#/keys/shop?tab=changes"],
-  ["#/keys/shop?tab=changes", "Compare"],
-  ["#/keys/shop?tab=changes", "Roll back to before"],
+  ["#/keys/shop?tab=timeline"],
+  ["#/keys/shop?tab=timeline", "Compare"],
+  ["#/keys/shop?tab=timeline", "Roll back to before"],
   ["#/conflicts"],
   ["#/edges"],
   ["#/accounts"],
@@ -91,6 +91,8 @@ test("a key is found, opened and changed by keyboard alone", async () => {
   await expect.poll(() => page.locator(".cm-content:focus").count()).toBe(1);
   await page.keyboard.press("Control+a");
   await page.keyboard.type("7");
+  await page.keyboard.press("Control+s");
+  await page.getByRole("dialog").getByText("+ 7").waitFor();
   await page.keyboard.press("Control+s");
   await page.locator("button:focus", { hasText: "Edit" }).waitFor();
   expect(node.kvs("get", "shop/tea")).toBe("7");

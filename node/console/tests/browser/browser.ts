@@ -108,6 +108,12 @@ export async function write(page: Page, text: string) {
   await page.keyboard.insertText(text);
 }
 
+/** Saves the text of the editor, and confirms the difference. */
+export async function save(page: Page) {
+  await page.getByRole("button", { name: "Save…" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Save", exact: true }).click();
+}
+
 /** Does something that makes the page ask, and answers. */
 export async function answer(page: Page, reply: "accept" | "dismiss", act: () => Promise<void>) {
   await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog[reply]()), act()]);

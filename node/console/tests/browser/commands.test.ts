@@ -55,7 +55,7 @@ test("reading a value, its folder, its history and its conflicts", async () => {
 test("comparing versions, and searching", async () => {
   node.kvs("put", KEY, '{"on":1.60}');
   const page = await open(node, `${address}?tab=history`);
-  await page.getByRole("button", { name: "Compare" }).first().click();
+  await page.getByRole("button", { name: "Compare with now" }).first().click();
   for (const line of await lines(page.getByRole("dialog"))) {
     const output = run(line);
     expect([output.includes("1.50"), output.includes("1.60")]).toEqual([true, true]);

@@ -91,6 +91,17 @@ test("a write that lost is put back by keyboard alone", async () => {
   await close(page);
 });
 
+test("secrets that lost or won are masked", async () => {
+  const lost = await conflict("password", "put");
+  const page = await open(first, "#/conflicts/password");
+  const reveal = page.getByRole("button", { name: "Reveal password" }).first();
+  await reveal.waitFor();
+  expect(await page.content()).not.toContain("of db");
+  await reveal.click();
+  await page.getByText(lost).waitFor();
+  await close(page);
+});
+
 test("a delete that lost can be repeated", async () => {
   await conflict("gone", "delete");
   const page = await open(first, "#/conflicts/gone");

@@ -1,6 +1,6 @@
 // Keys and values of others are text: they run nothing, load nothing and hide nothing.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { close, closeBrowser, open, settled, visit } from "./browser";
+import { close, closeBrowser, open, save, settled, visit } from "./browser";
 import { startNode, type TestNode } from "./node";
 
 const ATTACKS = [
@@ -47,7 +47,7 @@ test("nothing in keys and values runs", async () => {
   for (const place of places) {
     await visit(page, place);
     await page.locator(".cm-content").waitFor();
-    for (const tab of ["History", "Changes", "Access"]) {
+    for (const tab of ["Timeline", "Access"]) {
       await page.locator("section").getByRole("link", { name: tab, exact: true }).click();
       await settled(page);
     }
@@ -71,7 +71,7 @@ test("a line of a megabyte can be read and edited", async () => {
   await page.keyboard.press("Control+End");
   await page.keyboard.press("Backspace");
   await page.keyboard.type('y"');
-  await page.getByRole("button", { name: "Save" }).click();
+  await save(page);
   await page.getByRole("button", { name: "Edit" }).waitFor();
   const value = node.kvs("get", "evil/long");
   expect([value.length, value.slice(-3)]).toEqual([1_000_003, 'xy"']);

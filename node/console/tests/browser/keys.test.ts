@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { answer, close, closeBrowser, open, visit, write } from "./browser";
+import { answer, close, closeBrowser, open, save, visit, write } from "./browser";
 import { startNode, type TestNode } from "./node";
 
 let node: TestNode;
@@ -186,7 +186,7 @@ test("an edit keeps all bytes that were not touched, and the expiry", async () =
   await button(page, "Edit").click();
   await page.locator(".cm-content").getByText("1.10").waitFor();
   await write(page, '{\n  "price": 1.20,\n  "big": 12345678901234567890,\n  "name": "\\u00e4"\n}');
-  await button(page, "Save").click();
+  await save(page);
   await button(page, "Edit").waitFor();
   expect(raw("edit/a")).toBe(text.replace("1.10", "1.20"));
   expect(node.kvs("stat", "edit/a", "--json")).toMatch(/"expires":\d+/);
@@ -199,7 +199,7 @@ test("text that is no JSON cannot be saved", async () => {
   await button(page, "Edit").click();
   await write(page, "{");
   await page.getByText("No valid JSON").waitFor();
-  expect(await button(page, "Save").isDisabled()).toBe(true);
+  expect(await button(page, "Save…").isDisabled()).toBe(true);
   await close(page);
 });
 
@@ -208,11 +208,11 @@ test("going elsewhere does not discard an edit without asking", async () => {
   const page = await open(node, "#/keys/edit/left");
   await button(page, "Edit").click();
   await write(page, "2");
-  const history = page.getByRole("link", { name: "History" });
-  await answer(page, "dismiss", () => history.click());
+  const timeline = page.getByRole("link", { name: "Timeline" });
+  await answer(page, "dismiss", () => timeline.click());
   await page.locator(".cm-content").getByText("2").waitFor();
-  await answer(page, "accept", () => history.click());
-  await page.getByRole("cell", { name: "application/json now" }).waitFor();
+  await answer(page, "accept", () => timeline.click());
+  await page.getByText("current value").waitFor();
   expect(raw("edit/left")).toBe("1");
   await close(page);
 });
@@ -232,7 +232,7 @@ test("whoever saves second sees both texts, and loses none", async () => {
   await write(page, '"mine"');
   node.kvs("put", "edit/both", '"theirs"');
   await page.getByText("Somebody else has changed this value").waitFor();
-  await button(page, "Save").click();
+  await button(page, "Save…").click();
   await page.getByRole("heading", { name: "Somebody has changed this value" }).waitFor();
   await page.getByRole("dialog").getByText('"theirs"').waitFor();
   expect(raw("edit/both")).toBe('"theirs"');
@@ -250,7 +250,7 @@ test("an edit survives when somebody deletes the key", async () => {
   await write(page, '"mine"');
   node.kvs("delete", "edit/gone");
   await page.getByText("This key was deleted while you edited it").waitFor();
-  await button(page, "Save").click();
+  await button(page, "Save…").click();
   await page.getByRole("heading", { name: "Somebody has deleted this key" }).waitFor();
   await button(page, "Save mine").click();
   await button(page, "Edit").waitFor();
@@ -348,23 +348,23 @@ test("a folder is exported in the formats of other programs", async () => {
   node.kvs("put", "out/db/host", '"db1"');
   node.kvs("put", "out/price", "1.10");
   const page = await open(node, "#/keys/out");
-  const save = async (format: RegExp, dialect?: string) => {
+  const exported = async (format: RegExp, dialect?: string) => {
     await button(page, "Export…").click();
     await page.getByRole("radio", { name: format }).check();
     if (dialect !== undefined) await page.getByLabel("Dialect").selectOption(dialect);
     const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
     return readFileSync(await download.path(), "utf8");
   };
-  expect(await save(/^YAML/)).toBe("db:\n  host: db1\nprice: 1.10\n");
-  expect(await save(/^JSON/)).toBe('{\n  "db": {\n    "host": "db1"\n  },\n  "price": 1.10\n}\n');
-  expect(await save(/^\.env/)).toBe("DB_HOST=db1\nPRICE=1.10\n");
+  expect(await exported(/^YAML/)).toBe("db:\n  host: db1\nprice: 1.10\n");
+  expect(await exported(/^JSON/)).toBe('{\n  "db": {\n    "host": "db1"\n  },\n  "price": 1.10\n}\n');
+  expect(await exported(/^\.env/)).toBe("DB_HOST=db1\nPRICE=1.10\n");
   node.kvs("put", "out/db/host", "it's $5", "--text");
-  expect(await save(/^\.env/, "python-dotenv")).toContain(`DB_HOST="it's $5"\n`);
-  expect(await save(/consul/)).toContain('"key": "out/db/host"');
-  expect(await save(/^ZIP/)).toMatch(/^PK.*db\/host/s);
+  expect(await exported(/^\.env/, "python-dotenv")).toContain(`DB_HOST="it's $5"\n`);
+  expect(await exported(/consul/)).toContain('"key": "out/db/host"');
+  expect(await exported(/^ZIP/)).toMatch(/^PK.*db\/host/s);
   writeFileSync(join(node.folder, "logo.png"), Buffer.from([0xff, 0]));
   node.kvs("put", "out/logo", "@logo.png", "--content-type", "image/png");
-  expect(await save(/^YAML/)).toContain("price");
+  expect(await exported(/^YAML/)).toContain("price");
   await page.getByText("out/logo: its value is not text").waitFor();
   await close(page);
 });
@@ -391,8 +391,8 @@ test("an older version is compared and restored", async () => {
   // The audit log has a write up to a second later.
   await expect.poll(() => node.kvs("audit", "list", "--key", "past").match(/socket/g)?.length).toBe(2);
   const page = await open(node, "#/keys/past?tab=history");
-  await page.getByRole("cell", { name: "owner of the node" }).nth(1).waitFor();
-  await button(page, "Compare").click();
+  await page.getByText("by owner of the node").nth(1).waitFor();
+  await button(page, "Compare with now").click();
   await page.getByRole("dialog").getByText("first").waitFor();
   await page.getByRole("dialog").getByText("second").waitFor();
   await button(page, "Close").click();

@@ -21,7 +21,7 @@ function attempt(node: TestNode, line: string, token: string) {
     mkdirSync(bin);
     symlinkSync(PROGRAM, join(bin, "kvs"));
   }
-  const answered = line.replace(/^kvs (delete -r|cluster remove|rollback)/, "$& --yes");
+  const answered = line.replace(/^kvs (delete -r|cluster remove|rollback|deployment undo)/, "$& --yes");
   return spawnSync("sh", ["-c", answered], {
     cwd: node.folder,
     env: { PATH: `${bin}:${process.env.PATH}`, HOME: node.folder, KVS_TOKEN: token },

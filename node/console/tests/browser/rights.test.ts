@@ -34,7 +34,7 @@ test("a reader of a folder sees nothing that hints at the rest", async () => {
   await settled(page);
   const buttons = await page.locator("section").getByRole("button").allTextContents();
   expect(buttons).toEqual(["Download", "Show the command", "Copy version"]);
-  for (const tab of ["Keys below", "History", "Access"]) {
+  for (const tab of ["Keys below", "Timeline", "Access"]) {
     await page.locator("section").getByRole("link", { name: tab, exact: true }).click();
     await settled(page);
   }
@@ -47,7 +47,7 @@ test("a reader of a folder sees nothing that hints at the rest", async () => {
   await visit(page, "#/keys");
   await page.getByRole("link", { name: "shop/" }).waitFor();
   const keys = await page.locator("body").innerText();
-  await page.getByRole("link", { name: "Changes" }).click();
+  await page.getByRole("link", { name: "Timeline" }).click();
   await page.getByRole("link", { name: "shop/tea" }).waitFor();
   const changes = await page.locator("body").innerText();
   expect(keys + changes).not.toMatch(/bank|secret|Roll back/);

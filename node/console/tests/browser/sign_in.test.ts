@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { Provider } from "oidc-provider";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { close, closeBrowser, open } from "./browser";
+import { close, closeBrowser, open, save } from "./browser";
 import { environmentOf, PROGRAM, startNode, type TestNode } from "./node";
 
 let node: TestNode;
@@ -76,7 +76,7 @@ test("an edit survives a token that expires meanwhile", async () => {
   // The node has ended the stream of changes, so the page asks without a click.
   await page.getByLabel("Token").fill(node.token);
   await page.keyboard.press("Enter");
-  await page.getByRole("button", { name: "Save" }).click();
+  await save(page);
   await page.getByRole("button", { name: "Edit", exact: true }).waitFor();
   expect(node.kvs("get", "edited")).toBe('"mine"');
   await close(page);

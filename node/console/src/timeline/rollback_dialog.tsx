@@ -1,5 +1,6 @@
 // Rolling a prefix back: the choice of a time, the preview, and the result.
 import { useEffect, useState } from "preact/hooks";
+import { ManagedWarning } from "../keys/managed";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, count, Failure, Name, Progress } from "../ui/parts";
@@ -68,6 +69,7 @@ export function RollbackDialog({ path, initial, onClose, onChange, onUndo }: Pro
         )}{" "}
         get the values that they had at this time. Keys that were created later are deleted.
       </p>
+      <ManagedWarning keys={[path]} recursive />
       <fieldset class="rollback-target" disabled={perform.running}>
         <MomentField label="Time" at={to} onChange={setTo} />
         <label class="choice">

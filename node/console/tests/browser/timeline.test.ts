@@ -1,4 +1,4 @@
-// Finding a mistake among the recent changes, and rolling it back.
+// Finding a mistake among the plain writes of the timeline, and rolling it back.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
@@ -49,7 +49,7 @@ const report = (page: Page) => page.getByRole("dialog").locator("summary, li cod
 const finished = (page: Page, name = "Rolled back") => page.getByRole("heading", { name, exact: true }).waitFor();
 
 async function preview(folder: string, time: number | string): Promise<Page> {
-  const page = await open(node, `#/keys/${folder}?tab=changes`);
+  const page = await open(node, `#/keys/${folder}?tab=timeline`);
   await click(page, "Roll back to a time");
   await page.getByRole("dialog").getByLabel("Time").fill(String(time));
   await page.locator(".rollback-report").waitFor({ state: "attached" });
@@ -58,7 +58,7 @@ async function preview(folder: string, time: number | string): Promise<Page> {
 
 /** Returns the captions and the texts of both sides. */
 async function differenceIn(page: Page, row: number): Promise<string[]> {
-  await page.getByRole("button", { name: "Compare" }).nth(row).click();
+  await page.getByRole("button", { name: "Compare", exact: true }).nth(row).click();
   await page.locator(".cm-content").last().waitFor();
   const texts = await page.locator(".sides span").allTextContents();
   texts.push(...(await page.locator(".cm-content").allTextContents()));
@@ -69,14 +69,14 @@ async function differenceIn(page: Page, row: number): Promise<string[]> {
 test("changes are listed newest first, with their authors and differences", async () => {
   const before = makeMistake("list");
   const page = await open(node, "#/keys");
-  await page.getByRole("link", { name: "Changes" }).click();
-  const rows = () => page.locator("tbody tr", { hasText: "list/" }).allTextContents();
+  await page.getByRole("link", { name: "Timeline" }).click();
+  const rows = () => page.locator(".entry", { hasText: "list/" }).allTextContents();
   const expected = [
-    /<b>newWritten.*Unknown/,
-    /deletedDeleted/,
-    /changedWritten.*ann/,
-    /deletedWritten/,
-    /changedWritten/,
+    /<b>new written.*unknown author.*\+ 3$/,
+    /deleted deleted.*− 2$/,
+    /changed written.*by ann.*~ 1 → 10$/,
+    /deleted written.*\+ 2$/,
+    /changed written.*\+ 1$/,
   ];
   await expect.poll(rows).toEqual(expected.map((row) => expect.stringMatching(row)));
   expect(await differenceIn(page, 0)).toEqual(["Before: no value", "After: 1 byte, application/json", "", "3"]);
@@ -85,10 +85,10 @@ test("changes are listed newest first, with their authors and differences", asyn
   node.kvs("put", "list/later", "1");
   await click(page, "Refresh");
   await expect.poll(rows).toHaveLength(6);
-  for (const line of await lines(page.locator(".changes"))) expect(run(node, line)).toContain("list/later");
-  await page.getByLabel("Show changes up to").fill(new Date(before).toISOString());
+  for (const line of await lines(page.locator(".toolbar"))) expect(run(node, line)).toContain("list/later");
+  await page.getByLabel("Up to").fill(new Date(before).toISOString());
   await expect.poll(rows).toHaveLength(2);
-  const [line = ""] = await lines(page.locator(".changes"));
+  const [line = ""] = await lines(page.locator(".toolbar"));
   expect(run(node, line).match(/"list\//g)).toHaveLength(2);
   await close(page);
 });
@@ -96,7 +96,7 @@ test("changes are listed newest first, with their authors and differences", asyn
 test("a mistake is rolled back after a preview, and the rollback is undone", async () => {
   makeMistake("shop");
   const page = await open(node, "#/keys/shop?tab=changes", { timezoneId: "Asia/Kolkata" });
-  await page.getByRole("row", { name: "ann" }).getByRole("button", { name: "Roll back" }).click();
+  await page.locator(".entry", { hasText: "by ann" }).getByRole("button", { name: "Roll back" }).click();
   await expect
     .poll(() => report(page))
     .toEqual([
@@ -113,7 +113,7 @@ test("a mistake is rolled back after a preview, and the rollback is undone", asy
   await click(page, "Roll back 3 keys");
   await finished(page);
   expect(await contentOf("shop")).toEqual(GOOD);
-  await expect.poll(() => page.locator("tbody tr").count()).toBe(8);
+  await expect.poll(() => page.locator(".entry").count()).toBe(8);
   await click(page, "Undo");
   await click(page, "Roll back 3 keys");
   await finished(page);
@@ -217,9 +217,55 @@ test("the tree shows restored keys in folders far below", async () => {
   const page = await open(node, "#/keys/deep/er/changed");
   await page.getByRole("treeitem", { name: "<b>new" }).waitFor();
   await visit(page, "#/keys/deep?tab=changes");
-  await page.getByRole("row", { name: "ann" }).getByRole("button", { name: "Roll back" }).click();
+  await page.locator(".entry", { hasText: "by ann" }).getByRole("button", { name: "Roll back" }).click();
   await click(page, "Roll back 3 keys");
   await click(page, "Close");
   await page.getByRole("treeitem", { name: "deleted" }).waitFor();
+  await close(page);
+});
+
+test("an import is one entry with its values, which is rolled back as a whole", async () => {
+  const keys = Array.from({ length: 37 }, (_, at) => `{"key":"burst/${at}","data":{"size":${at}}}`);
+  writeFileSync(join(node.folder, "burst.ndjson"), keys.join("\n"));
+  node.kvs("import", "burst.ndjson", "--server", node.url, "--token", ann);
+  const page = await open(node, "#/keys/burst?tab=timeline");
+  await page.getByRole("heading", { name: "37 changes in a row" }).waitFor();
+  expect(await page.locator(".entry").count()).toBe(1);
+  await page.getByText("by ann").waitFor();
+  await expect.poll(() => page.locator(".field-list li").count()).toBe(5);
+  await click(page, "Show 32 more changes");
+  await page.getByRole("link", { name: "burst/0", exact: true }).scrollIntoViewIfNeeded();
+  await page.getByText("+ .size: 0", { exact: true }).waitFor();
+  await click(page, "Roll back to before this");
+  await click(page, "Roll back 37 keys");
+  await finished(page);
+  expect(await contentOf("burst")).toEqual({});
+  await close(page);
+});
+
+test("links to the former tabs show what they did, and a lone key follows its changes", async () => {
+  node.kvs("put", "both", "1");
+  node.kvs("put", "both/below", "2");
+  const page = await open(node, "#/keys/both?tab=changes");
+  const keys = () => page.locator(".entry .what a").allTextContents();
+  await expect.poll(keys).toEqual(["both/below", "both"]);
+  await visit(page, "#/keys/both?tab=history");
+  await expect.poll(keys).toEqual(["both"]);
+  expect(await page.locator(".tabs [aria-current]").textContent()).toBe("Timeline");
+  node.kvs("put", "both", "3");
+  await page.getByText("~ 1 → 3").waitFor();
+  await page.getByText("replaced by a later write").waitFor();
+  await close(page);
+});
+
+test("a long timeline is shown step by step", async () => {
+  node.kvs("retention", "set", "long", "1d");
+  const headers = { authorization: `Bearer ${node.token}`, "content-type": "application/json" };
+  for (let at = 0; at < 35; at += 1) await fetch(`${node.url}/kv/long/key`, { method: "PUT", headers, body: `${at}` });
+  const page = await open(node, "#/keys/long?tab=timeline");
+  await expect.poll(() => page.locator(".entry").count()).toBe(30);
+  await click(page, "Load more");
+  await expect.poll(() => page.locator(".entry").count()).toBe(35);
+  expect(await page.getByRole("button", { name: "Load more" }).count()).toBe(0);
   await close(page);
 });

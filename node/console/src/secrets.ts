@@ -1,0 +1,39 @@
+// Guesses which values are secrets. Masking them protects against onlookers and screen shares; it is no access control.
+
+/** These count anywhere in a name, as in `PGPASSWORD`. The command line has the same lists in `secrets.rs`. */
+const PARTS = /passw(or)?d|passphrase|secret(?!ar)|credential|(api|private|access)key|connectionstring/;
+/** These count only as whole words, so that `bypass` and `tokenizer` do not. */
+const WORDS = /^(pass|pwd|pw|dsn|bearer|authorization|tokens|.*token)$/;
+/** Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`. */
+const OPEN_KEYS = /^(public|pub|primary|foreign|sort|partition|cache|routing)$/;
+
+/** Whether the name of a key's segment, a field or a variable suggests a secret. */
+export function isSecretName(name: string): boolean {
+  const words =
+    name
+      .replace(/([a-z\d])([A-Z])/g, "$1 $2")
+      .toLowerCase()
+      .match(/[a-z]+/g) ?? [];
+  if (PARTS.test(words.join("")) || words.some((word) => WORDS.test(word))) return true;
+  return words.length > 1 && words.at(-1) === "key" && !OPEN_KEYS.test(words.at(-2) ?? "");
+}
+
+/** Everything in a folder such as `secrets` counts, too. */
+export const isSecretKey = (key: string) => key.split("/").some(isSecretName);
+
+/** A word, and the sign that makes it a name in JSON, YAML, TOML, XML or a file of variables. */
+const NAMES = /([\w.-]+)([\\"']*\s*[:=\]>])?/g;
+const URL_WITH_PASSWORD = /:\/\/[^\s/:@]*:[^\s/@]+@/;
+
+/** Whether a text of any format has a field with such a name, a private key, or a URL with a password. */
+export function containsSecret(text: string): boolean {
+  let previous = "";
+  for (const [, word = "", sign] of text.matchAll(NAMES)) {
+    // Kubernetes writes variables as `name: DB_PASSWORD`, with the value in another field.
+    if ((sign !== undefined || previous === "name") && isSecretName(word)) return true;
+    previous = word;
+  }
+  return text.includes("PRIVATE KEY-----") || URL_WITH_PASSWORD.test(text);
+}
+
+export const isSecret = (key: string, text: string) => isSecretKey(key) || containsSecret(text);

@@ -1,0 +1,103 @@
+// Which nodes, sites and edges have a deployment, and whether the keys still equal it.
+import { useRef } from "preact/hooks";
+import { keyRoute } from "../api/client";
+import type { Delivery, Deployment } from "../api/types";
+import { useApi, usePage } from "../ui/context";
+import { Dialog } from "../ui/dialog";
+import { Command, count, Failure, Loading, Name } from "../ui/parts";
+import { useRefresh, useResource } from "../ui/resource";
+import { readLines } from "./deployment";
+import { idOf } from "./entries";
+import { ShortList } from "./parts";
+import { type Group, groupsOf } from "./places";
+
+/** Nodes write their receipts at most this often, in milliseconds. */
+const REFRESH = 2_000;
+
+/** Follows the delivery until it is complete. */
+function useDelivery(deployment: Deployment) {
+  const api = useApi();
+  const { prefix, id, current } = deployment;
+  // Verifying reads all keys of the prefix, so it happens once each time that the timeline is loaded.
+  const verified = useRef<{ deployment: Deployment; drifted: boolean }>(undefined);
+  const isDue = current && verified.current?.deployment !== deployment;
+  const resource = useResource(idOf(deployment), async (signal) => {
+    const query = { id, verify: isDue || undefined };
+    const delivery: Delivery = await api.json(keyRoute(prefix, "_delivery"), { query, signal });
+    if (isDue) verified.current = { deployment, drifted: delivery.drifted === true };
+    return { groups: groupsOf(delivery), drifted: delivery.current === id && verified.current?.drifted === true };
+  });
+  const isPending = isDue || resource.data?.groups.some(({ lacking }) => lacking.length > 0);
+  useRefresh({ ...resource, reload: () => isPending && resource.reload() }, REFRESH);
+  return resource;
+}
+
+const Tally = ({ title, total, lacking }: Group) => (
+  <span class={lacking.length === 0 ? "badge good" : "badge warn"}>
+    <Name>{title}</Name>: {(total - lacking.length).toLocaleString("en")} of {total.toLocaleString("en")}
+  </span>
+);
+
+const NAMED = 3;
+
+export function DeliverySummary(props: { deployment: Deployment; onRestore: (() => void) | undefined }) {
+  const { data, error } = useDelivery(props.deployment);
+  if (error !== undefined) return <p class="soft">The delivery is not known. {error.message}</p>;
+  if (data === undefined) return <p class="soft">Loading…</p>;
+  const lacking = data.groups.flatMap((group) => group.lacking).map(({ name }) => name);
+  const others = lacking.length > NAMED ? ` and ${count(lacking.length - NAMED, "other")}` : "";
+  return (
+    <>
+      <p class="row delivery">
+        <span class="soft">Delivery</span>
+        {data.groups.map((group) => (
+          <Tally key={group.title} {...group} />
+        ))}
+        {lacking.length > 0 && <Name>{`Not confirmed by ${lacking.slice(0, NAMED).join(", ")}${others}`}</Name>}
+      </p>
+      {data.drifted && (
+        <p class="advice">
+          {DRIFTED}{" "}
+          {props.onRestore && (
+            <button type="button" class="quiet" onClick={props.onRestore}>
+              Return to this…
+            </button>
+          )}
+        </p>
+      )}
+    </>
+  );
+}
+
+const DRIFTED = "The prefix has drifted: its keys on this node differ from this deployment.";
+
+export function DeliveryDialog({ deployment, onClose }: { deployment: Deployment; onClose: () => void }) {
+  const { identity } = usePage();
+  const { data, error } = useDelivery(deployment);
+  return (
+    <Dialog title={`Delivery of ${deployment.id}`} onClose={onClose}>
+      <p class="soft">A node or edge counts once it has confirmed this deployment or a later one.</p>
+      <Failure error={error} />
+      {data === undefined && error === undefined && <Loading />}
+      {data?.drifted && <p class="advice">{DRIFTED}</p>}
+      {data?.groups.map((group) => (
+        <div key={group.title} class="delivery-group">
+          <Tally {...group} />
+          <ShortList
+            items={group.lacking}
+            noun="name"
+            row={({ name, remark }) => (
+              <li key={name}>
+                <strong>
+                  <Name>{name}</Name>
+                </strong>
+                : <Name>{remark}</Name>
+              </li>
+            )}
+          />
+        </div>
+      ))}
+      <Command lines={() => readLines(identity, deployment, "status")} />
+    </Dialog>
+  );
+}

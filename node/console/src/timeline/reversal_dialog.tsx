@@ -1,0 +1,134 @@
+// Rolling a deployment back, or returning to one: the preview and the confirmation.
+import { useRef } from "preact/hooks";
+import { ApiError, keyRoute } from "../api/client";
+import type { Deployment } from "../api/types";
+import { usePage } from "../ui/context";
+import { Dialog } from "../ui/dialog";
+import { Command, count, Failure, Loading, Name } from "../ui/parts";
+import { useAction, useResource } from "../ui/resource";
+import { type Plan, preview, type Reversal, reversalLines, reversalRequest } from "./deployment";
+import { ChangeList } from "./deployment_entry";
+import { idOf } from "./entries";
+import { ShortList } from "./parts";
+import { adviceOn, outcomeOf, reasonOf } from "./refusals";
+
+interface Props {
+  reversal: Reversal;
+  deployment: Deployment;
+  onClose: () => void;
+  /** Called once keys may have changed. */
+  onChange: () => void;
+}
+
+const WORDS: Record<Reversal, { title: string; effect: string }> = {
+  undo: { title: "Roll back", effect: "The keys that it changed get their earlier values, and other keys stay." },
+  restore: { title: "Return to", effect: "All keys of the prefix become what they were right after it." },
+};
+
+export function ReversalDialog(props: Props) {
+  const { reversal, deployment, onClose } = props;
+  const { identity } = usePage();
+  const { plan, error, perform } = useReversal(props);
+  const isPossible = plan !== undefined && plan.refusals.length === 0;
+  const keys = plan?.changes.length ?? 0;
+  return (
+    <Dialog
+      title={`${WORDS[reversal].title} ${deployment.id}?`}
+      onClose={onClose}
+      submit={isPossible && keys > 0 ? `Roll back ${count(keys, "key")}` : "Roll back"}
+      action={perform}
+      disabled={!isPossible}
+      danger
+    >
+      <p>
+        <strong>
+          <Name>{deployment.message}</Name>
+        </strong>{" "}
+        in{" "}
+        <code>
+          <Name>{deployment.prefix}</Name>
+        </code>
+      </p>
+      <p>{WORDS[reversal].effect} This is a new deployment, which the node writes whole or not at all.</p>
+      <Failure error={error}>{error && <p>{adviceOn(error)}</p>}</Failure>
+      {plan === undefined && error === undefined && <Loading />}
+      {plan !== undefined && <Preview plan={plan} />}
+      {isPossible && (
+        <p class="advice">
+          Your files stay as they are. Revert the change there too, or the next <code>kvs apply</code> brings it back.
+        </p>
+      )}
+      {plan !== undefined && <Command lines={() => reversalLines(identity, deployment, plan.request)} />}
+      {perform.error !== undefined && (
+        <p class="advice">
+          {outcomeOf(perform.error)} {adviceOn(perform.error)}
+        </p>
+      )}
+    </Dialog>
+  );
+}
+
+function useReversal({ reversal, deployment, onClose, onChange }: Props) {
+  const { identity, notify } = usePage();
+  const { api } = identity;
+  const { prefix } = deployment;
+  const { data, error, loading, reload } = useResource(idOf(deployment), async (signal) =>
+    preview(api, prefix, await reversalRequest(api, reversal, deployment, signal), signal),
+  );
+  const plan = loading || error !== undefined ? undefined : data;
+  const sent = useRef<Plan>(undefined);
+  const perform = useAction(async () => {
+    if (plan === undefined) return;
+    try {
+      // A restore overwrites whatever is there, so it must still be what the user has seen.
+      if (reversal === "restore" && sent.current !== plan)
+        checkUnchanged(plan, await preview(api, prefix, plan.request));
+      sent.current = plan;
+      await api.send(keyRoute(prefix, "_deployments"), { method: "POST", json: plan.request });
+    } catch (error) {
+      // After an outage the request keeps its id, since the node may have written it.
+      if (error instanceof ApiError && !error.isTemporary && error.status !== 202) reload();
+      throw error;
+    } finally {
+      onChange();
+    }
+    notify(`Rolled back by ${plan.request.id}`);
+    onClose();
+  });
+  return { plan, error, perform };
+}
+
+function checkUnchanged(seen: Plan, now: Plan) {
+  const versions = ({ changes }: Plan) => JSON.stringify(changes.map(({ key, before }) => [key, before?.uuid]));
+  if (versions(seen) !== versions(now)) {
+    throw ApiError.own("Keys have changed since the preview", "Look at the new preview, and then decide again.");
+  }
+}
+
+function Preview({ plan: { changes, refusals } }: { plan: Plan }) {
+  const advice = new Set(refusals.flatMap(({ problem }) => adviceOn(problem) ?? []));
+  return (
+    <>
+      {refusals.length > 0 && (
+        <div class="failure" role="alert">
+          <strong>Nothing can be rolled back, because of {count(refusals.length, "key")}</strong>
+          <ShortList
+            items={refusals}
+            noun="key"
+            row={({ key, problem }) => (
+              <li key={key}>
+                <code>
+                  <Name>{key}</Name>
+                </code>
+                : <Name>{reasonOf(problem)}</Name>
+              </li>
+            )}
+          />
+          <p>{[...advice].join(" ")}</p>
+        </div>
+      )}
+      {changes.length === 0 && refusals.length === 0 && <p role="status">No key would change.</p>}
+      <ChangeList changes={changes} />
+    </>
+  );
+}
