@@ -23,9 +23,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
-    CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, diff,
-    edit, env, erase, export, failure, get, history, import, list, member, metadata, output, put,
-    render, retention, rollback, schema, session, site, status, systemd, token, ui, watch,
+    CommandResult, accounts, background, bench, block_on, config, conflicts, copy, delete, deploy,
+    diff, edit, env, erase, export, failure, get, history, import, list, member, metadata, output,
+    put, render, retention, rollback, schema, session, site, status, systemd, token, ui, watch,
 };
 use kvs_system::config::Environment;
 
@@ -104,6 +104,11 @@ enum Command {
     User(accounts::Users),
     Group(accounts::Groups),
     Token(token::Tokens),
+    Plan(deploy::Plan),
+    #[command(alias = "deploy")]
+    Apply(deploy::Apply),
+    #[command(alias = "deployments")]
+    Deployment(deploy::Deployments),
     Export(export::Export),
     Import(import::Import),
     Backup(backup::Backup),
@@ -194,6 +199,9 @@ impl Command {
             Self::User(user) => block_on(user.run(&environment)),
             Self::Group(group) => block_on(group.run(&environment)),
             Self::Token(token) => block_on(token.run(&environment)),
+            Self::Plan(plan) => block_on(plan.run(&environment)),
+            Self::Apply(apply) => block_on(apply.run(&environment)),
+            Self::Deployment(deployment) => block_on(deployment.run(&environment)),
             Self::Export(export) => block_on(export.run(&environment)),
             Self::Import(import) => block_on(import.run(&environment)),
             Self::Backup(backup) => backup.run(&environment),

@@ -1,5 +1,7 @@
 //! `kvs diff`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use kvs_client::{Client, Stored, Value};
 use kvs_system::config::Environment;
@@ -7,28 +9,33 @@ use kvs_system::text::escaped_lines;
 use serde::Serialize;
 use similar::TextDiff;
 
+use crate::deploy::{self, KeyChange, RevealOptions};
+use crate::difference::is_same;
 use crate::history::version_or_previous;
 use crate::id_prefix::IdPrefix;
 use crate::past::{self, Time};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output};
+use crate::{CommandResult, Failure, format, hidden, output};
 
-/// Compare a value with an earlier version or another key.
+/// Compare a value with an earlier version or another key, or two prefixes.
 ///
 /// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
 /// values are equal.
+///
+/// Two prefixes are compared by key and by field. Values whose names look like secrets are hidden then.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs diff home/room/lamp                        the last change
   kvs diff home/room/lamp --revision 3f2b9c01    all changes since that version
   kvs diff home --at '10m ago'                   all changes at and below a key since then
-  kvs diff home/room/lamp home/hall/lamp         two keys")]
+  kvs diff home/room/lamp home/hall/lamp         two keys
+  kvs diff shop/main shop/canary                 two prefixes")]
 pub struct Diff {
     /// Key, such as home/room/lamp
     key: String,
 
-    /// Another key to compare with
+    /// Another key or prefix to compare with
     #[arg(conflicts_with = "revision")]
     other: Option<String>,
 
@@ -40,6 +47,13 @@ pub struct Diff {
     #[arg(long, value_name = "TIME", conflicts_with_all = ["other", "revision"])]
     at: Option<Time>,
 
+    /// Also compare all keys below the two keys, which is the default if one of them has no value
+    #[arg(long, short, requires = "other")]
+    recursive: bool,
+
+    #[command(flatten)]
+    reveal: RevealOptions,
+
     #[command(flatten)]
     remote: Remote,
 }
@@ -48,6 +62,16 @@ impl Diff {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.fixed_client(environment).await?;
         let key = &self.key;
+        if let Some(other) = &self.other
+            && self.compare_prefixes(&client, other).await?
+        {
+            return Ok(());
+        }
+        if self.reveal.is_given() {
+            return Err(Failure::usage(
+                "--no-values and --show-secrets need two prefixes, or two keys and --recursive",
+            ));
+        }
         if let Some(at) = self.at {
             let print = async |key: &str| self.print_since(&client, key, at).await;
             return past::each_known_difference(&client, key.trim_end_matches('/'), at, print)
@@ -66,6 +90,46 @@ impl Diff {
             return output::json(&serde_json::json!({ "equal": before.text == after.text }));
         }
         print_diff(&before, &after)
+    }
+
+    /// Returns false if the arguments are rather two keys, of which one may be missing.
+    async fn compare_prefixes(&self, client: &Client, other: &str) -> Result<bool, Failure> {
+        let [first, second] = [self.key.as_str(), other].map(|prefix| prefix.trim_end_matches('/'));
+        let has_value = async |key: &str| {
+            Ok::<_, Failure>(!key.is_empty() && client.head(key).await?.is_some())
+        };
+        if !self.recursive && has_value(first).await? && has_value(second).await? {
+            return Ok(false);
+        }
+        let sides = [
+            (first, deploy::values(client, first).await?),
+            (second, deploy::values(client, second).await?),
+        ];
+        // A misspelt prefix must not look as if all its keys were missing.
+        if let Some((prefix, _)) = sides.iter().find(|(_, values)| values.is_empty()) {
+            let reason =
+                format!("there is no key at or below {} that you may read", format::prefix(prefix));
+            return if self.recursive { Err(Failure::new(reason)) } else { Ok(false) };
+        }
+        let names = sides.iter().flat_map(|(prefix, values)| {
+            values.keys().filter_map(|key| deploy::name_below(prefix, key))
+        });
+        for name in names.collect::<BTreeSet<_>>() {
+            let values = sides.each_ref().map(|(prefix, values)| {
+                values.get(&deploy::below(prefix, name)).map(|item| &item.value)
+            });
+            if !matches!(values, [Some(one), Some(other)] if is_same(one, other)) {
+                let reveal = self.reveal.reveal().within(first);
+                KeyChange::new(second, &deploy::below(second, name), values, reveal)
+                    .print(self.remote.json)?;
+            }
+        }
+        for prefix in [first, second] {
+            if client.has_hidden(prefix).await? == Some(true) {
+                return Err(Failure::new(hidden::describe(prefix, "compared")));
+            }
+        }
+        Ok(true)
     }
 
     async fn print_since(&self, client: &Client, key: &str, Time(at): Time) -> CommandResult {

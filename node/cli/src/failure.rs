@@ -1,6 +1,7 @@
 //! Errors of commands: the message on standard error and the exit code.
 
 use std::error::Error;
+use std::fmt;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
@@ -67,16 +68,29 @@ impl Failure {
         }
     }
 
+    pub(crate) const fn code(&self) -> u8 {
+        match self {
+            Self::OutputClosed => 0,
+            Self::Printed { code } | Self::Reason { code, .. } => *code,
+        }
+    }
+
     /// Prints the reason and returns the exit code.
     pub fn report(self) -> ExitCode {
+        if let Self::Reason { text, .. } = &self {
+            // If standard error is closed, the exit code must do.
+            let _ = writeln!(io::stderr(), "kvs: {}", escaped_lines(text));
+        }
+        self.code().into()
+    }
+}
+
+/// The reason, as a part of another message.
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OutputClosed => ExitCode::SUCCESS,
-            Self::Printed { code } => code.into(),
-            Self::Reason { text, code } => {
-                // If standard error is closed, the exit code must do.
-                let _ = writeln!(io::stderr(), "kvs: {}", escaped_lines(&text));
-                code.into()
-            }
+            Self::Reason { text, .. } => f.write_str(text),
+            Self::OutputClosed | Self::Printed { .. } => Ok(()),
         }
     }
 }

@@ -36,6 +36,7 @@ pub mod rollback;
 pub mod schema;
 pub mod watch;
 
+pub mod deploy;
 pub mod export;
 pub mod import;
 

@@ -1,5 +1,6 @@
 //! Signals for long-running commands, and processes that they start.
 
+mod script;
 mod table;
 mod tree;
 
@@ -13,6 +14,7 @@ use std::task::Poll;
 use rustix::process::{Signal, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
+pub(crate) use self::script::Script;
 pub(crate) use self::tree::{Children, Tree};
 use crate::Failure;
 

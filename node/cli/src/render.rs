@@ -4,7 +4,6 @@ mod candidate;
 mod delivery;
 pub mod output;
 mod runner;
-mod script;
 mod template;
 mod temporary;
 

@@ -1,6 +1,7 @@
 //! `kvs rollback`.
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 
 use clap::Args;
 use kvs_client::full::ProblemCode;
@@ -12,6 +13,7 @@ use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
 use crate::acks::AckOptions;
+use crate::deploy::{self, RevealOptions, Revert, WaitOptions, Writer};
 use crate::format::{self, counted, shell_word};
 use crate::past::{self, Time};
 use crate::remote::Remote;
@@ -23,7 +25,7 @@ const FORMAT_WITH_LINEAGE: u8 = 4;
 /// The problems during which the timestamps of a node are not dates.
 const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::TimestampsAhead];
 
-/// Return a key and all keys below it to an earlier time, or to a backup.
+/// Return a key and all keys below it to an earlier time, a deployment or a backup.
 ///
 /// Shows what it would change, restore and delete, and asks. Writes values with their types, flags and expiries as new
 /// versions, so a rollback can itself be rolled back. After an interruption, run the command that it has printed.
@@ -31,20 +33,24 @@ const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::Time
 /// Leaves alone and names the keys that are written meanwhile, whose past the node does not know, or that you may not
 /// change; the exit code is then 1. Keys that you may not read are neither changed nor named. If there are any within your
 /// scopes, the exit code is 1 too.
+///
+/// A rollback to a deployment is itself a deployment: it writes all differences or none, and has the exit codes of
+/// `kvs apply`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs rollback shop --to '10m ago'
   kvs rollback shop --to 2026-01-31T12:00:00Z --dry-run
+  kvs rollback shop --to d-52e0 --wait     an id from kvs deployment list
   kvs rollback shop --from-backup NAME     a name from kvs backup list")]
 pub struct Rollback {
     /// Key to roll back with all keys below it, or / for all keys
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     prefix: String,
 
-    /// Time to return to, such as '10m ago' or 2026-01-31T12:00:00Z
-    #[arg(long, alias = "at", value_name = "TIME", required_unless_present = "from_backup")]
-    to: Option<Time>,
+    /// Time to return to, such as '10m ago' or 2026-01-31T12:00:00Z, or the id of a deployment
+    #[arg(long, alias = "at", value_name = "TIME|ID", required_unless_present = "from_backup")]
+    to: Option<Destination>,
 
     /// Take --to as a timestamp from `kvs history`, if a wrong clock has misdated writes
     #[arg(long, requires = "to")]
@@ -72,8 +78,47 @@ pub struct Rollback {
     #[command(flatten)]
     acks: AckOptions,
 
+    #[command(flatten, next_help_heading = "To a deployment")]
+    deployment: DeploymentOptions,
+
     #[command(flatten)]
     remote: Remote,
+}
+
+#[derive(Clone, Debug)]
+enum Destination {
+    Time(Time),
+    /// Ids are free to look like a misspelt time, so this keeps the reason why it is none.
+    Deployment {
+        id: String,
+        time_error: &'static str,
+    },
+}
+
+impl FromStr for Destination {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse() {
+            Err(time_error) if deploy::is_id(text) => {
+                Ok(Self::Deployment { id: text.to_owned(), time_error })
+            }
+            time => time.map(Self::Time),
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+struct DeploymentOptions {
+    /// Reason, for the list of deployments
+    #[arg(long, short)]
+    message: Option<String>,
+
+    #[command(flatten)]
+    reveal: RevealOptions,
+
+    #[command(flatten)]
+    wait: WaitOptions,
 }
 
 #[derive(Debug, Args)]
@@ -90,6 +135,15 @@ struct MetadataOptions {
 impl Rollback {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.acks.apply(self.remote.fixed_client(environment).await?);
+        if let Some(Destination::Deployment { id, time_error }) = &self.to {
+            return self.restore_deployment(&client, id, time_error).await;
+        }
+        let DeploymentOptions { message, reveal, wait } = &self.deployment;
+        if message.is_some() || reveal.is_given() || wait.wait.is_some() {
+            return Err(Failure::usage(
+                "--message, --no-values, --show-secrets and --wait need the id of a deployment",
+            ));
+        }
         let (target, option) = self.target();
         let mut options = RollbackOptions::preview(target);
         options.by_timestamp = self.by_timestamp;
@@ -147,6 +201,37 @@ impl Rollback {
         done.check(&client, self.path()).await
     }
 
+    async fn restore_deployment(
+        &self,
+        client: &Client,
+        id: &str,
+        time_error: &str,
+    ) -> CommandResult {
+        let DeploymentOptions { message, reveal, wait } = &self.deployment;
+        let writer = Writer { client, remote: &self.remote, options: *wait };
+        let deployment = if id.starts_with("d-") {
+            writer.find(self.path(), Some(id)).await?
+        } else {
+            let found = writer.search(self.path(), id).await.ok().flatten();
+            found.ok_or_else(|| {
+                Failure::usage(format!("found no deployment {id}, and it is no time; {time_error}"))
+            })?
+        };
+        if self.by_timestamp
+            || self.with.metadata
+            || self.until.is_some()
+            || !self.acks.to_options().is_empty()
+        {
+            return Err(Failure::usage(
+                "--by-timestamp, --metadata, --until, --acks and --sites need a time or a backup; --wait waits for a deployment",
+            ));
+        }
+        let (reveal, message) = (reveal.reveal(), message.as_deref());
+        Revert { writer, reveal, message, dry_run: self.dry_run, yes: self.yes }
+            .restore(&deployment)
+            .await
+    }
+
     /// A misspelt prefix must not look as if it was as it should be.
     async fn check_prefix(&self, client: &Client) -> CommandResult {
         let one = PageOptions { limit: Some(1), after: None };
@@ -165,7 +250,7 @@ impl Rollback {
 
     /// With the option that selects it for good.
     fn target(&self) -> (RollbackTarget, String) {
-        if let Some(Time(time)) = self.to {
+        if let Some(Destination::Time(Time(time))) = self.to {
             return (RollbackTarget::Time(time), format!("--to {}", format::utc(time)));
         }
         let name = self.from_backup.as_deref().unwrap_or_default();

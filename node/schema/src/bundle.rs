@@ -45,15 +45,24 @@ pub enum BundleError {
 /// The result depends only on the names and contents of the files, not on their folder. JSON that needs no other file
 /// stays as it is, and can still be invalid.
 pub fn bundle(file: &Path) -> Result<Box<RawValue>, BundleError> {
+    Ok(bundle_with_files(file)?.0)
+}
+
+/// As [`bundle`], with the paths of all files that were read.
+pub fn bundle_with_files(file: &Path) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
     let text = text::read(file).map_err(|error| BundleError::Read { file: file.into(), error })?;
-    bundle_text(file, &text)
+    embed(file, &text)
 }
 
 /// As [`bundle`], for a file that has been read.
 pub fn bundle_text(file: &Path, text: &str) -> Result<Box<RawValue>, BundleError> {
+    Ok(embed(file, text)?.0)
+}
+
+fn embed(file: &Path, text: &str) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
     let json = to_json(file, text)?;
     if !matches!(Schema::compile(json.get().as_bytes()), Err(InvalidSchema::Reference(_))) {
-        return Ok(json);
+        return Ok((json, vec![file.to_owned()]));
     }
     let invalid = |error| BundleError::Invalid { file: file.into(), error };
     let mut files = Files::default();
@@ -65,10 +74,11 @@ pub fn bundle_text(file: &Path, text: &str) -> Result<Box<RawValue>, BundleError
         }
         schemas.push(schema);
     }
+    let paths = files.found.iter().map(|found| found.path.clone()).collect();
     let bundled = to_raw_value(&files.join(schemas))
         .map_err(|error| invalid(InvalidSchema::Json(error.to_string())))?;
     Schema::compile(bundled.get().as_bytes()).map_err(invalid)?;
-    Ok(bundled)
+    Ok((bundled, paths))
 }
 
 fn to_json(file: &Path, text: &str) -> Result<Box<RawValue>, BundleError> {

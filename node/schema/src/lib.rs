@@ -26,7 +26,7 @@ use thiserror::Error;
 
 use self::alternatives::Discriminators;
 use self::budget::{Effort, Exceeded};
-pub use self::bundle::{BundleError, bundle, bundle_text};
+pub use self::bundle::{BundleError, bundle, bundle_text, bundle_with_files};
 use self::document::{parse_as, parse_json};
 pub use self::key_pattern::KeyPattern;
 use self::metered::{Metered, MeteredJson};

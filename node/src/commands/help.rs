@@ -3,12 +3,13 @@
 use clap::Command;
 
 /// The headings of `kvs --help`, with the commands below each.
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a node", &["start", "stop", "restart", "reload", "status", "run"]),
     (
         "Read and write keys",
         &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "stat", "watch", "ui"],
     ),
+    ("Deploy configuration", &["plan", "apply", "deployment"]),
     (
         "Prevent and undo mistakes",
         &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts", "erase"],

@@ -8,6 +8,7 @@ mod certificates;
 mod client;
 mod cluster;
 mod daemon;
+mod deploy;
 #[cfg(target_os = "linux")]
 mod edge_memory;
 mod edges;

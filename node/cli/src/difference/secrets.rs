@@ -19,7 +19,7 @@ pub enum Reveal {
 
 impl Reveal {
     /// What is shown of a key or field with this name, and of all below it.
-    pub(super) fn within(self, name: &str) -> Self {
+    pub(crate) fn within(self, name: &str) -> Self {
         if self == Self::ExceptSecrets && looks_secret(name) { Self::Nothing } else { self }
     }
 

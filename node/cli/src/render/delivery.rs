@@ -1,6 +1,7 @@
 //! Puts rendered texts into effect: checks them, writes their files and reloads the program. A change is pending, and is
 //! tried again, until all of that has succeeded.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -16,12 +17,18 @@ use super::Texts;
 use super::candidate::{self, Candidate};
 use super::output::resolve;
 use super::runner::{Patience, Runner, fixed_limit};
-use super::script::{CANDIDATE, FILE, Paths, Script};
+use crate::process::Script;
 use crate::{CommandResult, Failure, output as out};
 
 /// The pause before the first retry. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The variable with the path of the new content. With `_1`, `_2` and so on, it has that of each template.
+const CANDIDATE: &str = "KVS_CANDIDATE";
+/// The variable with the path of the file that the candidate is to replace.
+const FILE: &str = "KVS_FILE";
+
+type Paths = BTreeMap<String, PathBuf>;
 
 #[derive(Debug, Args)]
 pub(super) struct DeliveryOptions {
@@ -87,7 +94,9 @@ impl<'a> Delivery<'a> {
         if options.check.is_some() && files.contains(&None) {
             return Err(Failure::usage("--check needs a file for each template: TEMPLATE:FILE"));
         }
-        let script = |option, text: Option<&str>| text.map(|text| Script::new(option, text));
+        let script = |option, text: Option<&str>| {
+            text.map(|text| Script::new(option, text, &[CANDIDATE, FILE]))
+        };
         files.iter().flatten().for_each(|file| candidate::remove_stale(file));
         let is_pending = files.iter().flatten().any(|file| candidate::may_need_reload(file));
         Ok(Self {

@@ -8,8 +8,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
 
-use super::script::Script;
-use crate::process::{Children, Tree};
+use crate::process::{Children, Script, Tree};
 use crate::{CommandResult, Failure, output};
 
 /// The time between SIGTERM and SIGKILL.
@@ -148,7 +147,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_command_is_ended_early_only_for_a_newer_change_and_then_gets_more_time() {
-        let (script, first) = (Script::new("--exec", "a").unwrap(), Duration::from_millis(5));
+        let (script, first) = (Script::new("--exec", "a", &[]).unwrap(), Duration::from_millis(5));
         let mut patience = Patience(first);
         let once = patience.limit(&script, None::<Pending<()>>);
         assert!(timeout(first * IDLE_FACTOR * 4, once).await.is_err());

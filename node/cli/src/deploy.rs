@@ -1,0 +1,218 @@
+//! `kvs plan` and `kvs apply`.
+//!
+//! 1. `source` reads the files and their `manifest` into a `target`, and `state` reads what the node has.
+//! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds those of the
+//!    node and of `git`.
+//! 3. `rollout` writes each `stage`, waits for its `delivery`, runs the `check`, and undoes all stages if that fails.
+//!
+//! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`.
+
+mod changes;
+mod check;
+mod delivery;
+mod exit;
+mod git;
+mod interruption;
+mod lookup;
+mod manifest;
+mod plan;
+mod plan_file;
+mod plan_output;
+mod progress;
+mod records;
+mod refusals;
+mod revert;
+mod review;
+mod rollout;
+mod settings;
+mod source;
+mod stage;
+mod state;
+mod status;
+mod target;
+mod writer;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use kvs_client::Client;
+use kvs_system::config::Environment;
+
+pub(crate) use self::changes::{KeyChange, RevealOptions};
+use self::check::CheckOptions;
+pub(crate) use self::delivery::WaitOptions;
+use self::git::Git;
+use self::interruption::Interruption;
+pub(crate) use self::lookup::is_id;
+pub use self::records::Deployments;
+use self::refusals::Allowed;
+pub(crate) use self::revert::Revert;
+use self::review::{Origin, Review};
+use self::rollout::Rollout;
+use self::source::SourceOptions;
+use self::state::Caller;
+pub(crate) use self::state::values;
+use self::target::Target;
+pub(crate) use self::target::{below, name_below};
+pub(crate) use self::writer::Writer;
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output, terminal};
+
+/// Show what `kvs apply` would change.
+///
+/// Fails if the apply would be refused. With a token that may only read, it checks everything but the permissions to write
+/// and the node's own limits. Values whose names look like secrets are hidden.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs plan config --under shop
+  kvs plan config --no-values --exit-code     the stages of config/kvs-apply.yaml
+  kvs plan config --out reviewed.plan         for `kvs apply reviewed.plan`")]
+pub struct Plan {
+    /// Folder or file with the values
+    folder: PathBuf,
+
+    /// Exit with 4 if there are differences
+    #[arg(long)]
+    exit_code: bool,
+
+    /// Save the plan for `kvs apply FILE`. The file has all new values, also secrets
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Make a prefix equal to a folder, with all changes or none.
+///
+/// Shows the differences and asks. Keys without a file are deleted. Files are read as by `kvs import`, but an invalid one
+/// stops everything. The file kvs-apply.yaml in the folder can name stages, schemas, modes and a retention period.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs apply config --under shop -m 'Larger carts'
+  kvs apply config --yes --check ./healthy --for 10m
+  kvs apply reviewed.plan --yes --wait=90%
+
+Exit codes: 0 success, 1 refused, 2 wrong usage, 3 no node at the address, 5 written but not confirmed at --timeout, \
+6 check failed and all stages undone, 7 undo failed or outcome unknown.")]
+pub struct Apply {
+    /// Folder or file with the values, or a file from `kvs plan --out`
+    folder: PathBuf,
+
+    /// Reason, for the list of deployments [default: the subject of the commit]
+    #[arg(long, short)]
+    message: Option<String>,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    wait: WaitOptions,
+
+    #[command(flatten)]
+    common: Common,
+
+    #[command(flatten)]
+    check: CheckOptions,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    #[command(flatten)]
+    reveal: RevealOptions,
+
+    #[command(flatten)]
+    source: SourceOptions,
+
+    #[command(flatten)]
+    allowed: Allowed,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Plan {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let (target, origin) = self.common.read(&self.folder)?;
+        let client = self.common.remote.fixed_client(environment).await?;
+        let review = self.common.review(&client, (&target, &origin), None).await?;
+        let states = review.read_states().await?;
+        let plans = review.plans(&states);
+        self.common.print(&plans)?;
+        review.approve(&plans, None).await?;
+        if let Some(file) = &self.out {
+            plan_file::write(file, &target, &plans)?;
+        }
+        let differs = self.exit_code && !plans.iter().all(plan::Plan::is_empty);
+        if differs { Err(Failure::Printed { code: exit::DIFFERS }) } else { Ok(()) }
+    }
+}
+
+impl Apply {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        let (check, remote) = (self.check.check()?, &self.common.remote);
+        let (target, origin) = self.common.read(&self.folder)?;
+        let message = self.message.as_deref().or(target.subject.as_deref()).unwrap_or_default();
+        let client = remote.fixed_client(environment).await?;
+        let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
+        let states = review.read_states().await?;
+        let plans = &review.plans(&states);
+        self.common.print(plans)?;
+        review.approve(plans, check.as_ref()).await?;
+        if !plans.iter().all(plan::Plan::is_empty) {
+            terminal::confirm(self.yes, "Apply?")?;
+        } else if check.is_some() && plans.iter().any(|plan| plan.unchecked().is_some()) {
+            terminal::confirm(
+                self.yes,
+                "Repeat the unfinished check, and undo its rollout if it fails?",
+            )?;
+        }
+        let writer = Writer { client: &client, remote, options: self.wait };
+        let (commit, check) = (target.commit.as_deref(), check.as_ref());
+        Interruption::during(async |interruption| {
+            Rollout { writer, plans, message, commit, check, interruption }.run().await
+        })
+        .await
+    }
+}
+
+impl Common {
+    fn read(&self, path: &Path) -> Result<(Target, Origin), Failure> {
+        if !plan_file::is_at(path) {
+            let git = Git::find(path);
+            return Ok((self.source.read(path, &git)?, Origin::Files(git)));
+        }
+        if self.source.is_given() {
+            return Err(Failure::usage(
+                "a plan file has its prefixes, values and commit; omit the options for them",
+            ));
+        }
+        let file = plan_file::read(path)?;
+        Ok((file.target, Origin::PlanFile(file.fingerprints)))
+    }
+
+    async fn review<'a>(
+        &'a self,
+        client: &'a Client,
+        (target, origin): (&'a Target, &'a Origin),
+        message: Option<&'a str>,
+    ) -> Result<Review<'a>, Failure> {
+        let caller = Caller::read(client).await?;
+        Ok(Review {
+            client,
+            remote: &self.remote,
+            target,
+            origin,
+            caller,
+            allowed: self.allowed,
+            message,
+        })
+    }
+
+    fn print(&self, plans: &[plan::Plan<'_>]) -> CommandResult {
+        output::even_if_closed(plan_output::print(plans, self.reveal.reveal(), self.remote.json))
+    }
+}

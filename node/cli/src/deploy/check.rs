@@ -1,0 +1,122 @@
+//! The command of `--check`, which decides whether a stage stays.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::process::Stdio;
+use std::time::Duration;
+
+use clap::Args;
+use kvs_client::Deployment;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::interruption::Interruption;
+use crate::Failure;
+use crate::process::{Children, Script, Tree};
+
+const PREFIX: &str = "KVS_PREFIX";
+const DEPLOYMENT: &str = "KVS_DEPLOYMENT";
+/// The time between SIGTERM and SIGKILL. A CI system that cancels a job leaves only seconds for the undo after it.
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Checks")]
+pub(super) struct CheckOptions {
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help = "\
+        Run this in a shell, with KVS_PREFIX set, once a stage is delivered. If it fails, all stages are undone. Implies --wait")]
+    check: Option<String>,
+
+    /// Repeat the check of each stage for this time [default: run it once]
+    #[arg(long = "for", value_name = "DURATION", requires = "check")]
+    period: Option<kvs_config::Duration>,
+
+    /// Time between the starts of two runs of the check
+    #[arg(long, value_name = "DURATION", default_value = "10s", requires = "check")]
+    check_interval: kvs_config::Duration,
+
+    /// End a run of the check after this time, which counts as a failure
+    #[arg(long, value_name = "DURATION", default_value = "1m", requires = "check")]
+    check_timeout: kvs_config::Duration,
+}
+
+/// An unset variable in a pipeline must not become a check that always passes.
+fn parse_command(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
+}
+
+impl CheckOptions {
+    pub(super) fn check(&self) -> Result<Option<Check>, Failure> {
+        let Some(text) = &self.check else { return Ok(None) };
+        if self.check_timeout.as_millis() == 0 {
+            return Err(Failure::usage("--check-timeout must be longer than 0s"));
+        }
+        Ok(Some(Check {
+            script: Script::new("--check", text, &[PREFIX, DEPLOYMENT])?,
+            period: self.period.unwrap_or_default().into(),
+            interval: self.check_interval.into(),
+            timeout: self.check_timeout,
+        }))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Check {
+    script: Script,
+    period: Duration,
+    interval: Duration,
+    timeout: kvs_config::Duration,
+}
+
+impl Check {
+    /// The longest time that the check of one stage takes.
+    pub(super) fn longest(&self) -> Duration {
+        self.period + Duration::from(self.timeout)
+    }
+
+    /// Runs the command at once, in intervals, and at the end of the period. Returns why it has failed.
+    pub(super) async fn repeat(
+        &self,
+        deployment: &Deployment,
+        interruption: &Interruption,
+    ) -> Result<(), String> {
+        let mut children = Children::new().map_err(|error| self.unstarted(&error))?;
+        let end = Instant::now() + self.period;
+        loop {
+            let start = Instant::now();
+            self.run(deployment, &mut children, interruption).await?;
+            if Instant::now() >= end {
+                return Ok(());
+            }
+            interruption.unless(sleep_until(end.min(start + self.interval))).await?;
+        }
+    }
+
+    /// All processes of the command end with it, also those that it leaves in the background.
+    async fn run(
+        &self,
+        deployment: &Deployment,
+        children: &mut Children,
+        interruption: &Interruption,
+    ) -> Result<(), String> {
+        let variables = [(PREFIX, &deployment.prefix), (DEPLOYMENT, &deployment.id)];
+        let variables = BTreeMap::from(variables.map(|(name, value)| (name.to_owned(), value)));
+        let mut command = self.script.command(&variables);
+        // Standard output is left to the lines that programs read.
+        command.stdin(Stdio::null()).stdout(io::stderr());
+        let mut tree = Tree::spawn(&mut command, false).map_err(|error| self.unstarted(&error))?;
+        let ending = async {
+            tokio::select! {
+                biased;
+                code = tree.wait(children) => (code != 0).then(|| format!("failed with exit code {code}")),
+                () = sleep(self.timeout.into()) => Some(format!("was ended after the --check-timeout of {}", self.timeout)),
+            }
+        };
+        let failure = interruption.unless(ending).await;
+        tree.terminate(KILL_TIMEOUT);
+        tree.wait_for_all(children).await;
+        failure?.map_or(Ok(()), |event| Err(self.script.describe(&event)))
+    }
+
+    fn unstarted(&self, error: &io::Error) -> String {
+        self.script.describe(&format!("cannot be started ({error})"))
+    }
+}

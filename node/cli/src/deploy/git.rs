@@ -1,0 +1,156 @@
+//! The commit of a folder, and whether it follows the deployed one.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+/// The end of the commit of files that differ from it.
+const DIRTY: &str = "-dirty";
+/// The digits of a commit that a person needs to tell it from others.
+const SHORT: usize = 7;
+/// So many characters always fit into the message of a deployment.
+const MAX_SUBJECT: usize = 250;
+const FLAG: &str = "--allow-any-commit";
+
+#[derive(Debug)]
+pub(super) enum Git {
+    WorkTree {
+        folder: PathBuf,
+        head: String,
+    },
+    /// Git finds no commit for the folder, for this reason.
+    Outside(String),
+    NotInstalled,
+}
+
+/// Whether a commit may replace the deployed one.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Order {
+    Follows,
+    /// Nothing here can tell. The text is a notice.
+    Unknown(String),
+    Refused(String),
+}
+
+impl Git {
+    pub(super) fn find(path: &Path) -> Self {
+        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let folder = if path.is_dir() { path } else { parent.unwrap_or(Path::new(".")) };
+        match run(folder, ["rev-parse", "--verify", "HEAD"]) {
+            Some(output) if output.status.success() => {
+                Self::WorkTree { folder: folder.to_owned(), head: first_line(&output.stdout) }
+            }
+            Some(output) => Self::Outside(first_line(&output.stderr)),
+            None => Self::NotInstalled,
+        }
+    }
+
+    /// The commit that is checked out, with a mark if the files at `path` differ from it.
+    pub(super) fn commit(&self, path: &Path) -> Option<String> {
+        let Self::WorkTree { folder, head } = self else { return None };
+        let name = path.file_name().filter(|_| !path.is_dir()).unwrap_or(OsStr::new("."));
+        // Ignored files are deployed like all others, unless they are hidden.
+        let options =
+            ["status", "--porcelain", "--untracked-files=all", "--ignored", "--"].map(OsStr::new);
+        let paths =
+            [name, OsStr::new(":(exclude,glob)**/.*"), OsStr::new(":(exclude,glob)**/.*/**")];
+        let status = run(folder, options.into_iter().chain(paths));
+        let is_clean =
+            status.is_some_and(|status| status.status.success() && status.stdout.is_empty());
+        Some(if is_clean { head.clone() } else { format!("{head}{DIRTY}") })
+    }
+
+    /// The first line of the message of a commit whose files are unchanged.
+    pub(super) fn subject(&self, commit: &str) -> Option<String> {
+        let Self::WorkTree { folder, .. } = self else { return None };
+        let arguments = is_hash(commit).then_some([
+            "log",
+            "-1",
+            "--no-show-signature",
+            "--format=%s",
+            commit,
+            "--",
+        ])?;
+        let output = run(folder, arguments).filter(|output| output.status.success())?;
+        Some(first_line(&output.stdout).chars().take(MAX_SUBJECT).collect())
+    }
+
+    pub(super) fn order(&self, prefix: &str, deployed: &str, commit: Option<&str>) -> Order {
+        let (old, new) = (without_mark(deployed), commit.map(without_mark));
+        let has = format!("{prefix} has the commit {}", short(old));
+        match (self, new) {
+            _ if new == Some(old) => Order::Follows,
+            (Self::WorkTree { folder, .. }, Some(new)) => order_in(folder, &has, old, new),
+            (Self::Outside(reason), None) => Order::Refused(format!(
+                "{has}, and Git finds none for these files ({reason}); apply them from their work tree, or add \
+                 --commit or {FLAG}"
+            )),
+            _ => Order::Unknown(format!(
+                "{has}; without Git and its history, it is unknown whether these files are newer"
+            )),
+        }
+    }
+}
+
+fn order_in(folder: &Path, has: &str, old: &str, new: &str) -> Order {
+    let git = |arguments: &[&str]| run(folder, arguments).filter(|output| output.status.success());
+    // The deployed commit is a text from the node, which must not become an option.
+    let is_ancestor = |one, other| {
+        is_hash(one)
+            && is_hash(other)
+            && git(&["merge-base", "--is-ancestor", one, other]).is_some()
+    };
+    if is_ancestor(old, new) {
+        return Order::Follows;
+    }
+    let shallow = git(&["rev-parse", "--is-shallow-repository"]);
+    let ours = short(new);
+    Order::Refused(if is_ancestor(new, old) {
+        format!("{has}, which is newer than {ours}; apply the latest commit, or add {FLAG}")
+    } else if shallow.is_some_and(|output| first_line(&output.stdout) == "true") {
+        format!(
+            "{has}, and this clone is too shallow to show that {ours} follows it; run `git fetch --unshallow`, or give \
+             actions/checkout the input `fetch-depth: 0`"
+        )
+    } else {
+        format!("{has}, and {ours} does not follow it; fetch and merge that commit, or add {FLAG}")
+    })
+}
+
+/// `None` if there is no such program.
+fn run(folder: &Path, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Option<Output> {
+    let mut git = Command::new("git");
+    git.arg("--no-optional-locks")
+        .arg("-C")
+        .arg(folder)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .output()
+        .ok()
+}
+
+fn first_line(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
+}
+
+fn without_mark(commit: &str) -> &str {
+    commit.strip_suffix(DIRTY).unwrap_or(commit)
+}
+
+fn is_hash(text: &str) -> bool {
+    (SHORT..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// The value of `--commit`.
+pub(super) fn parse_commit(text: &str) -> Result<String, &'static str> {
+    let hash = Some(text.to_lowercase()).filter(|text| is_hash(without_mark(text)));
+    hash.ok_or("a commit is 7 to 64 hexadecimal digits, as `git rev-parse HEAD` prints them")
+}
+
+pub(super) fn short(commit: &str) -> String {
+    let hash = without_mark(commit);
+    match hash.get(..SHORT).filter(|_| is_hash(hash)) {
+        Some(start) => commit.replacen(hash, start, 1),
+        None => commit.to_owned(),
+    }
+}

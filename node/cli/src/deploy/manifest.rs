@@ -1,0 +1,272 @@
+//! The file `kvs-apply.yaml`, which describes the stages and settings of a folder.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use kvs_config::Duration;
+use kvs_formats::import::{Decimal, Format, Rename};
+use kvs_types::Key;
+use serde::{Deserialize, Deserializer};
+use serde_saphyr::{Spanned, UserMessageFormatter};
+
+use super::target::{Mode, Retention, name_below, parse_prefix};
+use crate::import::folder::ReadOptions;
+
+pub(super) const NAME: &str = "kvs-apply.yaml";
+/// The shortest retention period that a node accepts.
+const MIN_PERIOD: Duration = Duration::seconds(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Manifest {
+    pub(super) stages: Vec<StageEntry>,
+    /// The files of schemas, by their patterns below each prefix.
+    pub(super) schemas: BTreeMap<String, PathBuf>,
+    /// By their keys below each prefix.
+    pub(super) modes: BTreeMap<String, Mode>,
+    pub(super) retention: Retention,
+    pub(super) options: ReadOptions,
+    pub(super) keeps_crlf: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StageEntry {
+    pub(super) prefix: String,
+    /// Folders and files below the folder. Later ones replace the keys of earlier ones.
+    pub(super) from: Vec<PathBuf>,
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {reason}")]
+pub(super) struct Invalid {
+    line: u64,
+    reason: String,
+}
+
+type Text = Spanned<String>;
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Fields {
+    stages: Vec<StageFields>,
+    #[serde(deserialize_with = "entries")]
+    schemas: Vec<(Text, Text)>,
+    #[serde(deserialize_with = "entries")]
+    modes: Vec<(Text, Text)>,
+    retention: Option<Text>,
+    read: ReadFields,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StageFields {
+    prefix: Text,
+    from: Option<Vec<Text>>,
+}
+
+/// `--follow-links` has no field. A pull request must not be able to read other files of the machine.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ReadFields {
+    from: Option<Text>,
+    parse: bool,
+    split: bool,
+    key: Option<String>,
+    decimal: Option<Text>,
+    rename: Vec<Text>,
+    keep_crlf: bool,
+}
+
+pub(super) fn parse(text: &str) -> Result<Manifest, Invalid> {
+    let options = serde_saphyr::options! { with_snippet: false };
+    let fields: Option<Fields> =
+        serde_saphyr::from_str_with_options(text, options).map_err(|error| Invalid {
+            line: error.location().map_or(1, |location| location.line()),
+            reason: without_place(&error.render_with_formatter(&UserMessageFormatter)),
+        })?;
+    let Fields { stages, schemas, modes, retention, read } = fields.unwrap_or_default();
+    Ok(Manifest {
+        stages: stage_entries(stages)?,
+        schemas: by_name(&schemas, |file| Ok(file.into()))?,
+        modes: modes_by_key(&modes)?,
+        retention: retention
+            .map_or(Ok(Retention::Default), |text| convert(&text, parse_retention))?,
+        keeps_crlf: read.keep_crlf,
+        options: read.into_options()?,
+    })
+}
+
+fn without_place(message: &str) -> String {
+    message.rsplit_once(" at line ").map_or(message, |(reason, _)| reason).to_owned()
+}
+
+fn stage_entries(stages: Vec<StageFields>) -> Result<Vec<StageEntry>, Invalid> {
+    let mut entries: Vec<StageEntry> = Vec::new();
+    for StageFields { prefix, from } in stages {
+        let prefix = convert(&prefix, |text| {
+            let prefix = parse_prefix(text)?;
+            let overlaps = |other: &&String| {
+                name_below(other, &prefix).or(name_below(&prefix, other)).is_some()
+            };
+            match entries.iter().map(|entry| &entry.prefix).find(overlaps) {
+                Some(other) => Err(format!(
+                    "it overlaps the stage {other}, and each key can belong to only one"
+                )),
+                None => Ok(prefix),
+            }
+        })?;
+        let from = from.map(|paths| paths.iter().map(|path| convert(path, parse_path)).collect());
+        entries
+            .push(StageEntry { prefix, from: from.unwrap_or_else(|| Ok(vec![PathBuf::new()]))? });
+    }
+    Ok(entries)
+}
+
+fn modes_by_key(modes: &[(Text, Text)]) -> Result<BTreeMap<String, Mode>, Invalid> {
+    for (key, _) in modes.iter().filter(|(key, _)| key.value.contains('*')) {
+        convert(key, |_| {
+            Err::<(), _>("a mode is for a key and all keys below it, not for a pattern".to_owned())
+        })?;
+    }
+    by_name(modes, |mode| Mode::try_from(mode.to_owned()).map_err(|error| error.to_string()))
+}
+
+fn by_name<T>(
+    entries: &[(Text, Text)],
+    parse: impl Fn(&str) -> Result<T, String>,
+) -> Result<BTreeMap<String, T>, Invalid> {
+    entries
+        .iter()
+        .map(|(name, value)| Ok((convert(name, parse_name)?, convert(value, &parse)?)))
+        .collect()
+}
+
+impl ReadFields {
+    fn into_options(self) -> Result<ReadOptions, Invalid> {
+        let one_of = |names: &[&str]| format!("write one of {}", names.join(", "));
+        let format =
+            |name: &str| Format::named(name).ok_or_else(|| one_of(&Format::ALL.map(Format::name)));
+        let decimal = |name: &str| {
+            Decimal::named(name).ok_or_else(|| one_of(&Decimal::ALL.map(Decimal::name)))
+        };
+        let rename = |text: &str| text.parse::<Rename>().map_err(|error| error.to_string());
+        Ok(ReadOptions {
+            from: self.from.map(|text| convert(&text, format)).transpose()?,
+            parse: self.parse,
+            split: self.split,
+            key: self.key,
+            decimal: self.decimal.map(|text| convert(&text, decimal)).transpose()?,
+            rename: self
+                .rename
+                .iter()
+                .map(|text| convert(text, rename))
+                .collect::<Result<_, _>>()?,
+            follow_links: false,
+        })
+    }
+}
+
+fn convert<T>(text: &Text, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<T, Invalid> {
+    parse(&text.value).map_err(|reason| Invalid {
+        line: text.defined.line(),
+        reason: format!("{}: {reason}", text.value),
+    })
+}
+
+/// A key or pattern below the prefix. A dot stands for the prefix itself.
+fn parse_name(text: &str) -> Result<String, String> {
+    match text.trim_end_matches('/') {
+        "." => Ok(String::new()),
+        name => Key::client(name).map(|_| name.to_owned()).map_err(|error| error.to_string()),
+    }
+}
+
+fn parse_path(text: &str) -> Result<PathBuf, String> {
+    let parts = Path::new(text).components().filter(|part| *part != Component::CurDir);
+    let is_below = parts.clone().all(|part| matches!(part, Component::Normal(_)));
+    is_below
+        .then(|| parts.collect())
+        .ok_or_else(|| format!("write a path below the folder of {NAME}"))
+}
+
+fn parse_retention(text: &str) -> Result<Retention, String> {
+    match text.parse() {
+        Ok(period) if period >= MIN_PERIOD => Ok(Retention::Period(period)),
+        _ if text == "unchanged" => Ok(Retention::Unchanged),
+        _ => Err("write a period such as 30d, or `unchanged`".to_owned()),
+    }
+}
+
+/// Reads a mapping, and keeps the lines of its keys.
+fn entries<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<(Text, Text)>, D::Error> {
+    struct Mapping;
+
+    impl<'de> serde::de::Visitor<'de> for Mapping {
+        type Value = Vec<(Text, Text)>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a mapping")
+        }
+
+        fn visit_map<A: serde::de::MapAccess<'de>>(
+            self,
+            mut map: A,
+        ) -> Result<Self::Value, A::Error> {
+            std::iter::from_fn(|| map.next_entry().transpose()).collect()
+        }
+    }
+    from.deserialize_map(Mapping)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    #[test]
+    fn names_and_paths_are_relative_to_the_prefix_and_the_folder() {
+        let text = "stages:\n- {prefix: /a/b/, from: [./base/, .]}\n- prefix: a/bc\nschemas: {.: all.json, '*/x': x.json}\n";
+        let manifest = parse(text).unwrap();
+        let entry = |prefix: &str, from: &[&str]| StageEntry {
+            prefix: prefix.into(),
+            from: from.iter().map(PathBuf::from).collect(),
+        };
+        assert_eq!(manifest.stages, [entry("a/b", &["base", ""]), entry("a/bc", &[""])]);
+        assert_eq!(Vec::from_iter(manifest.schemas.keys()), ["", "*/x"]);
+        assert_eq!(parse("# Nothing yet.\n").unwrap().retention, Retention::Default);
+    }
+
+    #[test]
+    fn each_mistake_has_its_line() {
+        for (text, word) in [
+            ("retention: 1d\nstage: []", "stage"),
+            ("stages:\n- {prefix: a, form: [b]}", "form"),
+            ("read:\n  follow_links: true", "follow_links"),
+            ("read:\n  from: xml", "yaml"),
+            ("stages:\n- prefix: /", "all keys"),
+            ("stages: [{prefix: a/b},\n  {prefix: a}]", "overlaps"),
+            ("stages:\n- {prefix: a, from: [../b]}", "below the folder"),
+            ("\nretention: 30", "30d"),
+            ("modes:\n  a: 600", "cdwr"),
+            ("modes:\n  'a/*': cdwr--------", "pattern"),
+            ("schemas:\n  _a: a.json", "_a"),
+            ("schemas: {a: a.json,\n  a: b.json}", "duplicate"),
+        ] {
+            let Invalid { line, reason } = parse(text).unwrap_err();
+            assert!(line == 2 && reason.contains(word), "{text}: line {line}: {reason}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn no_stage_reads_outside_the_folder(path in "(\\.\\.|\\.|/|a|é){0,6}", rest in "[-:{}\\[\\]&*a \n]{0,4}") {
+            let stages = parse(&format!("stages: [{{prefix: a, from: ['{path}']}}]\n{rest}")).map(|manifest| manifest.stages);
+            for path in stages.unwrap_or_default().iter().flat_map(|stage| &stage.from) {
+                prop_assert!(path.is_relative() && path.iter().all(|part| part != ".."), "{path:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! What makes a prefix equal to its stage. There is no I/O here.
+
+use kvs_client::{BatchItem, Deployment, DeploymentState, TreeItem, Value};
+use kvs_config::Duration;
+use kvs_types::Mode;
+use kvs_types::json::compact;
+use serde_json::value::RawValue;
+
+use super::state::{KeyMode, State};
+use super::target::{Retention, Stage};
+use crate::difference::is_same;
+
+/// The message of the deployment without changes whose receipts prove that nodes have narrower modes.
+pub(super) const BARRIER_MESSAGE: &str = "Narrow modes before the values are written";
+
+#[derive(Debug)]
+pub(super) struct Plan<'a> {
+    pub(super) stage: &'a Stage,
+    pub(super) state: &'a State,
+    /// In the order of their keys.
+    pub(super) changes: Vec<Change<'a>>,
+    pub(super) schemas: Vec<SchemaChange<'a>>,
+    pub(super) modes: Vec<ModeChange<'a>>,
+    pub(super) retention: Option<RetentionChange>,
+}
+
+#[derive(Debug)]
+pub(super) struct Change<'a> {
+    pub(super) key: &'a str,
+    pub(super) before: Option<&'a TreeItem>,
+    pub(super) after: Option<&'a Value>,
+}
+
+#[derive(Debug)]
+pub(super) struct SchemaChange<'a> {
+    pub(super) pattern: &'a str,
+    pub(super) before: Option<&'a RawValue>,
+    pub(super) after: &'a RawValue,
+}
+
+#[derive(Debug)]
+pub(super) struct ModeChange<'a> {
+    pub(super) key: &'a str,
+    pub(super) before: KeyMode,
+    pub(super) after: Mode,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RetentionChange {
+    pub(super) before: Option<Duration>,
+    pub(super) after: Duration,
+    /// Whether nobody has asked for it, so that the deployment also succeeds without it.
+    pub(super) is_default: bool,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(stage: &'a Stage, retention: Retention, state: &'a State) -> Self {
+        let mut plan = Self {
+            stage,
+            state,
+            changes: changes(stage, state),
+            schemas: schema_changes(stage, state),
+            modes: mode_changes(stage, state),
+            retention: None,
+        };
+        plan.retention = plan.retention_change(retention);
+        plan
+    }
+
+    pub(super) fn prefix(&self) -> &'a str {
+        &self.stage.prefix
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.is_written() && self.modes.is_empty() && self.retention.is_none()
+    }
+
+    /// Whether a direct write was taken over into the files. Without a new deployment, its drift would be reported for good.
+    pub(super) const fn adopts_drift(&self) -> bool {
+        self.changes.is_empty() && self.state.has_drifted
+    }
+
+    /// Whether nothing is left of what precedes a check.
+    pub(super) fn is_written(&self) -> bool {
+        self.changes.is_empty()
+            && !self.state.has_drifted
+            && self.schemas.is_empty()
+            && self.modes.iter().all(|change| change.narrowed().is_none())
+            && self.retention.is_none_or(RetentionChange::shortens)
+    }
+
+    /// The deployment that has written these values, if its check has not ended or has failed without an undo.
+    pub(super) fn unchecked(&self) -> Option<&'a Deployment> {
+        self.state.current.as_ref().filter(|current| {
+            self.is_written()
+                && matches!(current.state, DeploymentState::Checking | DeploymentState::Failed)
+        })
+    }
+
+    /// The deployment that an earlier run has awaited in vain, if nodes may still lack the modes of the stage.
+    pub(super) fn open_barrier(&self) -> Option<&'a Deployment> {
+        let current = self.state.current.as_ref();
+        current.filter(|current| current.message == BARRIER_MESSAGE && !self.stage.modes.is_empty())
+    }
+
+    /// The writes, each on the condition that its key is as it was planned.
+    pub(super) fn items(&self) -> Vec<BatchItem> {
+        self.changes.iter().map(Change::item).collect()
+    }
+
+    fn retention_change(&self, wanted: Retention) -> Option<RetentionChange> {
+        let before = self.state.retentions.get(self.prefix()).copied();
+        let longest = self.state.retentions.values().max().copied();
+        match wanted {
+            // The default alone is no reason for a deployment.
+            Retention::Default if longest.is_none() && !self.is_written() => {
+                Some(RetentionChange { before, after: Retention::DEFAULT, is_default: true })
+            }
+            Retention::Period(after)
+                if before.map_or(longest < Some(after), |own| own != after) =>
+            {
+                Some(RetentionChange { before, after, is_default: false })
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Change<'_> {
+    fn item(&self) -> BatchItem {
+        let (key, if_match) =
+            (self.key.to_owned(), self.before.map(|item| format!("\"{}\"", item.uuid)));
+        let Some(value) = self.after.cloned() else { return BatchItem::Delete { key, if_match } };
+        let if_none_match = if_match.is_none().then(|| "*".to_owned());
+        BatchItem::Put { key, value, ttl: None, if_match, if_none_match }
+    }
+}
+
+impl ModeChange<'_> {
+    /// The mode that is set before the values, which grants only what both modes grant.
+    pub(super) fn narrowed(&self) -> Option<Mode> {
+        let both = self.before.mode.and(self.after);
+        (self.before.is_inherited || both != self.before.mode).then_some(both)
+    }
+
+    /// The mode that is set once no stage can be undone any more.
+    pub(super) fn widened(&self) -> Option<Mode> {
+        (self.before.mode.and(self.after) != self.after).then_some(self.after)
+    }
+}
+
+impl RetentionChange {
+    /// Whether it deletes older versions.
+    pub(super) fn shortens(self) -> bool {
+        self.before > Some(self.after)
+    }
+}
+
+fn changes<'a>(stage: &'a Stage, state: &'a State) -> Vec<Change<'a>> {
+    let puts = stage.values.iter().filter_map(|(key, wanted)| {
+        let before = state.values.get(key);
+        // A value that expires would leave the prefix without its key.
+        let is_kept = before
+            .is_some_and(|item| item.expires.is_none() && is_same(&item.value, &wanted.value));
+        (!is_kept).then_some(Change { key, before, after: Some(&wanted.value) })
+    });
+    let others = state.values.iter().filter(|(key, _)| !stage.values.contains_key(*key));
+    let deletes = others.map(|(key, item)| Change { key, before: Some(item), after: None });
+    let mut changes: Vec<_> = puts.chain(deletes).collect();
+    changes.sort_by_key(|change| change.key);
+    changes
+}
+
+fn schema_changes<'a>(stage: &'a Stage, state: &'a State) -> Vec<SchemaChange<'a>> {
+    let all = stage.schemas.iter().map(|(pattern, after)| SchemaChange {
+        pattern,
+        before: state.schemas.get(pattern).map(AsRef::as_ref),
+        after,
+    });
+    all.filter(|change| {
+        change.before.is_none_or(|before| compact(before.get()) != compact(change.after.get()))
+    })
+    .collect()
+}
+
+fn mode_changes<'a>(stage: &'a Stage, state: &'a State) -> Vec<ModeChange<'a>> {
+    let all = stage.modes.iter().map(|(key, after)| ModeChange {
+        key,
+        before: state.modes.get(key).copied().unwrap_or(KeyMode::DEFAULT),
+        after: after.0,
+    });
+    all.filter(|change| change.before.is_inherited || change.before.mode != change.after).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+    use uuid::Uuid;
+
+    use super::super::target::FileValue;
+    use super::*;
+
+    fn content() -> impl Strategy<Value = BTreeMap<String, Value>> {
+        let value = (0..3_u8).prop_map(|number| Value::json(&number).unwrap());
+        prop::collection::btree_map("shop(/[ab]{1,2}){0,2}", value, 0..8)
+    }
+
+    fn stage(content: &BTreeMap<String, Value>) -> Stage {
+        let value = |(key, value): (&String, &Value)| {
+            (key.clone(), FileValue { file: key.clone(), value: value.clone() })
+        };
+        Stage {
+            prefix: "shop".into(),
+            values: content.iter().map(value).collect(),
+            ..Stage::default()
+        }
+    }
+
+    fn state(content: &BTreeMap<String, Value>) -> State {
+        let item = |(key, value): (&String, &Value)| {
+            let (key, value) = (key.clone(), value.clone());
+            (key.clone(), TreeItem { key, uuid: Uuid::nil(), timestamp: 1, expires: None, value })
+        };
+        State { values: content.iter().map(item).collect(), ..State::default() }
+    }
+
+    proptest! {
+        #[test]
+        fn each_item_is_needed_and_all_of_them_make_the_prefix_equal(mut stored in content(), wanted in content()) {
+            for item in Plan::new(&stage(&wanted), Retention::Default, &state(&stored)).items() {
+                match item {
+                    BatchItem::Put { key, value, if_match, if_none_match, .. } => {
+                        let before = stored.insert(key, value.clone());
+                        prop_assert_eq!((if_match.is_some(), if_none_match.is_none()), (before.is_some(), before.is_some()));
+                        prop_assert_ne!(before, Some(value));
+                    }
+                    other => prop_assert!(stored.remove(other.key()).is_some()),
+                }
+            }
+            prop_assert_eq!(&stored, &wanted);
+            prop_assert!(Plan::new(&stage(&wanted), Retention::Default, &state(&stored)).is_empty());
+        }
+
+        #[test]
+        fn no_permission_is_granted_before_the_end(before in 0..0x1000_u64, after in 0..0x1000_u64, is_inherited: bool) {
+            let [mode, after] = [before, after].map(|bits| Mode::from_bits(bits).unwrap());
+            let change = ModeChange { key: "a", before: KeyMode { mode, is_inherited }, after };
+            let meanwhile = change.narrowed().unwrap_or(mode);
+            prop_assert_eq!(meanwhile, mode.and(after));
+            prop_assert_eq!(change.widened().unwrap_or(meanwhile), after);
+        }
+    }
+
+    #[test]
+    fn a_period_above_the_prefix_replaces_the_default_and_a_shorter_one() {
+        let stage = stage(&BTreeMap::from([("shop/a".to_owned(), Value::json(&1).unwrap())]));
+        let period = |days| Retention::Period(Duration::days(days));
+        for (wanted, existing, expected) in [
+            (Retention::Default, None, Some(30)),
+            (Retention::Default, Some(("", 7)), None),
+            (Retention::Unchanged, None, None),
+            (period(7), Some(("", 7)), None),
+            (period(8), Some(("", 7)), Some(8)),
+            (period(6), Some(("shop", 7)), Some(6)),
+        ] {
+            let retentions =
+                existing.map(|(prefix, days)| (prefix.to_owned(), Duration::days(days)));
+            let state = State { retentions: retentions.into_iter().collect(), ..State::default() };
+            let change = Plan::new(&stage, wanted, &state).retention;
+            assert_eq!(
+                change.map(|change| change.after),
+                expected.map(Duration::days),
+                "{wanted:?} {existing:?}"
+            );
+        }
+    }
+}

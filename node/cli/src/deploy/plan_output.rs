@@ -1,0 +1,137 @@
+//! Prints the plans of all stages.
+
+use kvs_client::{ChangeAction, Value};
+use kvs_config::Duration;
+use kvs_system::text::escaped;
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use super::changes::{KeyChange, Totals, entry, name};
+use super::plan::{Plan, RetentionChange};
+use super::target::Mode;
+use crate::difference::{self, Difference, Reveal};
+use crate::{CommandResult, output};
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "event", rename_all = "lowercase")]
+enum Setting<'a> {
+    Schema {
+        prefix: &'a str,
+        pattern: &'a str,
+        /// A new schema has none.
+        #[serde(flatten)]
+        difference: Option<Difference>,
+    },
+    Mode {
+        prefix: &'a str,
+        key: &'a str,
+        old: Mode,
+        new: Mode,
+    },
+    Retention {
+        prefix: &'a str,
+        old: Option<Duration>,
+        new: Duration,
+    },
+    /// The record of the current deployment is replaced, and no value.
+    Record {
+        prefix: &'a str,
+    },
+}
+
+pub(super) fn print(plans: &[Plan<'_>], reveal: Reveal, is_json: bool) -> CommandResult {
+    let mut totals = Totals::default();
+    // Stages with the same lines share them.
+    let mut groups: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
+    for plan in plans.iter().filter(|plan| !plan.is_empty()) {
+        let (keys, settings) = (keys(plan, reveal), settings(plan, reveal));
+        keys.iter().for_each(|change| totals.add(change.action()));
+        totals.settings += settings.len();
+        if is_json {
+            keys.iter().try_for_each(output::json)?;
+            settings.iter().try_for_each(output::json)?;
+            continue;
+        }
+        let lines = keys
+            .iter()
+            .flat_map(KeyChange::lines)
+            .chain(settings.iter().flat_map(Setting::lines))
+            .collect();
+        match groups.last_mut().filter(|(_, earlier)| *earlier == lines) {
+            Some((prefixes, _)) => prefixes.push(plan.prefix()),
+            None => groups.push((vec![plan.prefix()], lines)),
+        }
+    }
+    for (prefixes, lines) in groups {
+        output::line(format_args!("{}\n{}", escaped(&prefixes.join(", ")), lines.join("\n")))?;
+    }
+    totals.print(is_json)
+}
+
+fn keys<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<KeyChange<'a>> {
+    let changes = plan.changes.iter().map(|change| {
+        KeyChange::new(
+            plan.prefix(),
+            change.key,
+            [change.before.map(|item| &item.value), change.after],
+            reveal,
+        )
+    });
+    changes.collect()
+}
+
+fn settings<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<Setting<'a>> {
+    let prefix = plan.prefix();
+    let schemas = plan.schemas.iter().map(|change| {
+        let value = |schema: &RawValue| Value::Json(schema.to_owned());
+        let difference = change
+            .before
+            .map(|old| difference::between("", &value(old), &value(change.after), reveal));
+        Setting::Schema { prefix, pattern: change.pattern, difference }
+    });
+    let modes = plan.modes.iter().map(|change| Setting::Mode {
+        prefix,
+        key: change.key,
+        old: Mode(change.before.mode),
+        new: Mode(change.after),
+    });
+    let retention = plan.retention.map(|RetentionChange { before, after, .. }| {
+        Setting::Retention { prefix, old: before, new: after }
+    });
+    let record = plan.adopts_drift().then_some(Setting::Record { prefix });
+    schemas.chain(modes).chain(retention).chain(record).collect()
+}
+
+impl Setting<'_> {
+    fn lines(&self) -> Vec<String> {
+        use ChangeAction::{Change, Create};
+        match self {
+            Self::Schema { prefix, pattern, difference } => {
+                let action = if difference.is_some() { Change } else { Create };
+                let details = difference.iter().flat_map(Difference::lines).collect();
+                entry(action, &format!("(schema of {})", name(prefix, pattern)), details)
+            }
+            Self::Mode { prefix, key, old, new } => entry(
+                Change,
+                &format!("(mode of {})", name(prefix, key)),
+                vec![format!("{} -> {}", old.0, new.0)],
+            ),
+            Self::Record { .. } => entry(
+                Change,
+                "(record)",
+                vec![
+                    "the keys equal the files, but no deployment has recorded them yet".to_owned(),
+                ],
+            ),
+            Self::Retention { old: None, new, .. } => entry(
+                Create,
+                "(retention)",
+                vec![format!("{new}: replaced values, also secrets, stay readable that long")],
+            ),
+            Self::Retention { old: Some(old), new, .. } => {
+                let effect = if new < old { ": this deletes older versions" } else { "" };
+                entry(Change, "(retention)", vec![format!("{old} -> {new}{effect}")])
+            }
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! `kvs deployment`.
+
+use clap::{Args, Subcommand};
+use kvs_client::{Deployment, DeploymentState};
+use kvs_system::config::Environment;
+use kvs_system::text::escaped;
+
+use super::changes::{KeyChange, RevealOptions};
+use super::delivery::WaitOptions;
+use super::revert::Revert;
+use super::target::parse_prefix;
+use super::writer::Writer;
+use super::{git, lookup, status};
+use crate::remote::Remote;
+use crate::{CommandResult, format, output, terminal};
+
+/// List, inspect and undo deployments.
+///
+/// An id can be shortened to its first six characters, such as d-7f3a.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs deployment list shop
+  kvs deployment status shop --wait
+  kvs deployment show shop d-7f3a
+  kvs deployment undo shop")]
+pub struct Deployments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the deployments at, below and above a prefix, newest first
+    #[command(visible_alias = "ls")]
+    List(List),
+    /// Show which nodes and edges have a deployment
+    ///
+    /// The exit code is 5 if some lack it. It is 1 if the keys on this node differ from the current deployment, or if this
+    /// one has failed its check or was undone.
+    Status {
+        #[command(flatten)]
+        wait: WaitOptions,
+        #[command(flatten)]
+        selection: Selection,
+    },
+    /// Show a deployment with its changes
+    Show {
+        #[command(flatten)]
+        reveal: RevealOptions,
+        #[command(flatten)]
+        selection: Selection,
+    },
+    Undo(Undo),
+    Release(Release),
+}
+
+#[derive(Debug, Args)]
+struct List {
+    /// Prefix [default: all keys]
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+
+    /// Number of deployments to list
+    #[arg(long, default_value_t = 20, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
+    limit: usize,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Debug, Args)]
+struct Selection {
+    /// Prefix of the deployment
+    #[arg(value_parser = parse_prefix)]
+    prefix: String,
+
+    /// Id of the deployment [default: the current one]
+    id: Option<String>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Revert the changes of a deployment, as a new deployment
+///
+/// Shows the differences and asks. Writes nothing if one of its keys has changed since; `kvs rollback --to` also replaces
+/// such keys. Schemas, modes and retention periods stay as they are.
+#[derive(Debug, Args)]
+struct Undo {
+    /// Reason, for the list of deployments
+    #[arg(long, short)]
+    message: Option<String>,
+
+    /// Show the differences, and write nothing
+    #[arg(long, short = 'n')]
+    dry_run: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    reveal: RevealOptions,
+
+    #[command(flatten)]
+    wait: WaitOptions,
+
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Stop managing a prefix with deployments, so that prefixes above or below it can have them
+///
+/// Its keys and its list of deployments stay.
+#[derive(Debug, Args)]
+struct Release {
+    /// Prefix that has a current deployment
+    #[arg(value_parser = parse_prefix)]
+    prefix: String,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl Deployments {
+    pub async fn run(self, environment: &Environment) -> CommandResult {
+        match self.action {
+            Action::List(list) => list.run(environment).await,
+            Action::Release(release) => release.run(environment).await,
+            Action::Status { wait, selection } => {
+                selection.with(environment, wait, status::run).await
+            }
+            Action::Show { reveal, selection } => {
+                let showing = async |writer: Writer<'_>, found: &Deployment| {
+                    show(writer, found, reveal).await
+                };
+                selection.with(environment, WaitOptions::NONE, showing).await
+            }
+            Action::Undo(Undo { message, dry_run, yes, reveal, wait, selection }) => {
+                let undoing = async |writer: Writer<'_>, found: &Deployment| {
+                    Revert {
+                        writer,
+                        reveal: reveal.reveal(),
+                        message: message.as_deref(),
+                        dry_run,
+                        yes,
+                    }
+                    .undo(found)
+                    .await
+                };
+                selection.with(environment, wait, undoing).await
+            }
+        }
+    }
+}
+
+impl Selection {
+    async fn with(
+        &self,
+        environment: &Environment,
+        options: WaitOptions,
+        work: impl AsyncFnOnce(Writer<'_>, &Deployment) -> CommandResult,
+    ) -> CommandResult {
+        let client = self.remote.fixed_client(environment).await?;
+        let writer = Writer { client: &client, remote: &self.remote, options };
+        work(writer, &writer.find(&self.prefix, self.id.as_deref()).await?).await
+    }
+}
+
+impl List {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let (client, prefix) =
+            (self.remote.fixed_client(environment).await?, self.prefix.trim_matches('/'));
+        let mut found =
+            lookup::list(&client, prefix, self.limit.saturating_add(1), |_| true).await?;
+        let has_more = found.len() > self.limit;
+        found.truncate(self.limit);
+        let heading = ["ID", "PREFIX", "WHEN", "BY", "COMMIT", "STATE", "MESSAGE"];
+        output::list(&found, self.remote.json, heading, |deployment| {
+            let commit = format::or_dash(deployment.commit.as_deref().map(git::short));
+            let Deployment { id, prefix, timestamp, message, state: found, .. } = deployment;
+            let subject = message.lines().next().unwrap_or_default();
+            let cells: [&str; 7] = [
+                id,
+                prefix,
+                &format::time(*timestamp),
+                &author(deployment),
+                &commit,
+                state(*found),
+                subject,
+            ];
+            cells.map(|cell| escaped(cell).to_string())
+        })?;
+        if has_more {
+            output::notice("there are earlier deployments; a higher --limit lists them");
+        }
+        Ok(())
+    }
+}
+
+impl Release {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let (client, prefix) = (self.remote.fixed_client(environment).await?, &self.prefix);
+        Writer { client: &client, remote: &self.remote, options: WaitOptions::NONE }
+            .find(prefix, None)
+            .await?;
+        let question =
+            format!("The next apply to {} then accepts any commit. Release it?", escaped(prefix));
+        terminal::confirm(self.yes, &question)?;
+        let last = client.release_prefix(prefix).await?;
+        if self.remote.json {
+            return output::json(&last);
+        }
+        output::line(format_args!("{} is released, and keeps its keys", escaped(prefix)))
+    }
+}
+
+async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> CommandResult {
+    let details = writer.client.deployment(&found.prefix, Some(&found.id)).await?;
+    let is_json = writer.remote.json;
+    if is_json {
+        output::json(&details.deployment)?;
+    } else {
+        print_record(&details.deployment)?;
+    }
+    let changes = details.changes.iter();
+    changes
+        .map(|change| KeyChange::of_record(&found.prefix, change, reveal.reveal()))
+        .try_for_each(|change| change.print(is_json))
+}
+
+fn print_record(deployment: &Deployment) -> CommandResult {
+    let Deployment { id, prefix, created, changed, deleted, .. } = deployment;
+    let current = if deployment.current { ", current" } else { "" };
+    let rows = [
+        ("id", Some(id.clone())),
+        ("prefix", Some(prefix.clone())),
+        ("state", Some(format!("{}{current}", state(deployment.state)))),
+        ("written", Some(format::time(deployment.timestamp))),
+        ("by", Some(author(deployment))),
+        ("commit", deployment.commit.clone()),
+        ("message", Some(deployment.message.clone()).filter(|message| !message.is_empty())),
+        ("undoes", deployment.undoes.clone()),
+        ("restores", deployment.restores.clone()),
+        ("keys", Some(format!("{created} created, {changed} changed, {deleted} deleted"))),
+    ];
+    let mut rows = rows.into_iter().filter_map(|(label, text)| Some((label, text?)));
+    rows.try_for_each(|(label, text)| output::line(format_args!("{label:8}  {}", escaped(&text))))
+}
+
+fn author(deployment: &Deployment) -> String {
+    deployment.author_name.clone().unwrap_or_else(|| format::or_dash(deployment.author))
+}
+
+pub(super) const fn state(state: DeploymentState) -> &'static str {
+    match state {
+        DeploymentState::Applied => "applied",
+        DeploymentState::Checking => "checking",
+        DeploymentState::Failed => "failed",
+        DeploymentState::Undone => "undone",
+    }
+}

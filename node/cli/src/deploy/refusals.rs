@@ -1,0 +1,161 @@
+//! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use kvs_client::{ErrorCode, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value, Violation};
+use kvs_schema::{KeyPattern, Schema};
+use kvs_types::{Key, Right};
+
+use super::delivery::unreachable_sites;
+use super::plan::Plan;
+use super::state::Caller;
+use crate::format::{counted, shell_word};
+
+/// The options that accept a risk.
+#[derive(Clone, Copy, Debug, Args)]
+#[command(next_help_heading = "Safeguards")]
+pub(super) struct Allowed {
+    /// Accept that more than half of the keys of a prefix are deleted
+    #[arg(long = "allow-mass-delete")]
+    pub(super) mass_delete: bool,
+
+    /// Accept a commit that is neither the deployed one nor one of its descendants
+    #[arg(long = "allow-any-commit")]
+    pub(super) any_commit: bool,
+
+    /// Accept that a site cannot be reached, although it may get another deployment meanwhile
+    #[arg(long = "allow-unreachable-sites")]
+    pub(super) unreachable_sites: bool,
+}
+
+/// The reasons that concern the whole prefix. They also apply to a plan without changes, since that may be wrong.
+pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed) -> Vec<String> {
+    let prefix = plan.prefix();
+    let hidden = plan.state.has_hidden.then(|| {
+        format!(
+            "{prefix} may have keys that you cannot read, so the plan is incomplete; it needs the scope read:{prefix}, \
+             and admin:resources:read:{prefix} if modes hide keys"
+        )
+    });
+    let nested = plan.state.nested.iter().map(|other| {
+        format!(
+            "{prefix} overlaps {other}, which has deployments of its own; if they have ended, run: kvs deployment \
+             release {}",
+            shell_word(other)
+        )
+    });
+    let deletes = mass_delete(plan).filter(|_| !allowed.mass_delete);
+    let sites = sites(plan).filter(|_| !allowed.unreachable_sites);
+    nested.chain([hidden, deletes, size(plan), sites].into_iter().flatten()).collect()
+}
+
+fn mass_delete(plan: &Plan<'_>) -> Option<String> {
+    let (prefix, all) = (plan.prefix(), plan.state.values.len());
+    let deleted = plan.changes.iter().filter(|change| change.after.is_none()).count();
+    let advice = "check the folder and the prefix, or add --allow-mass-delete";
+    if plan.stage.values.is_empty() {
+        return Some(format!("there is no file with a value for {prefix}; {advice}"));
+    }
+    (deleted * 2 > all)
+        .then(|| format!("this deletes {deleted} of {} of {prefix}; {advice}", counted(all, "key")))
+}
+
+fn size(plan: &Plan<'_>) -> Option<String> {
+    let (prefix, keys) = (plan.prefix(), plan.changes.len());
+    let sizes = plan
+        .changes
+        .iter()
+        .map(|change| change.key.len() + change.after.map_or(0, |value| value.as_bytes().len()));
+    let bytes: usize = sizes.sum();
+    (keys > MAX_ATOMIC_KEYS || bytes > MAX_ATOMIC_BYTES).then(|| {
+        format!(
+            "this changes {} of {prefix} with {bytes} bytes, and a deployment can change {MAX_ATOMIC_KEYS} keys with \
+             {MAX_ATOMIC_BYTES} bytes; apply the change in parts, or divide the prefix",
+            counted(keys, "key")
+        )
+    })
+}
+
+fn sites(plan: &Plan<'_>) -> Option<String> {
+    let sites = unreachable_sites(&plan.state.nodes).filter(|_| !plan.is_empty())?;
+    Some(format!(
+        "{sites}; a deployment to {} that is made there would be merged with this one key by key. If there is none, \
+         add --allow-unreachable-sites",
+        plan.prefix()
+    ))
+}
+
+/// The schemas and the retention period that the caller may not set.
+pub(super) fn of_rules(plan: &Plan<'_>, caller: &Caller) -> Option<String> {
+    let prefix = plan.prefix();
+    let rule = match plan.schemas.first() {
+        Some(change) => format!("the schema of {}", change.pattern),
+        None => plan
+            .retention
+            .filter(|change| !change.is_default)
+            .map(|_| format!("the retention period of {prefix}"))?,
+    };
+    (!caller.may(Right::UpdateResources, prefix))
+        .then(|| format!("setting {rule} requires the scope admin:resources:update:{prefix}"))
+}
+
+/// A node lets more callers set a mode. But a prefix has no owner until it is given one, so its new mode would keep such a
+/// caller from creating the keys below it, and from seeing the mode.
+pub(super) fn of_modes(plan: &Plan<'_>, caller: &Caller) -> Option<String> {
+    let may_set = |key| {
+        [Right::ReadResources, Right::UpdateResources].iter().all(|right| caller.may(*right, key))
+    };
+    let (key, prefix) =
+        (plan.modes.iter().map(|change| change.key).find(|key| !may_set(*key))?, plan.prefix());
+    Some(format!(
+        "setting the mode of {key} requires the scopes admin:resources:read:{prefix} and admin:resources:update:{prefix}"
+    ))
+}
+
+/// The violation of each key that has one. The schemas of the manifest apply to all values, and the node's other schemas
+/// to the values that are written.
+pub(super) fn violations(plan: &Plan<'_>) -> BTreeMap<String, String> {
+    let stage = plan.stage;
+    let all: Vec<(&str, &Value)> =
+        stage.values.iter().map(|(key, entry)| (key.as_str(), &entry.value)).collect();
+    let written: Vec<_> =
+        plan.changes.iter().filter_map(|change| Some((change.key, change.after?))).collect();
+    let others =
+        plan.state.schemas.iter().filter(|(pattern, _)| !stage.schemas.contains_key(*pattern));
+    let rules =
+        stage.schemas.iter().map(|rule| (rule, &all)).chain(others.map(|rule| (rule, &written)));
+    let found = rules.flat_map(|((pattern, schema), values)| check(pattern, schema.get(), values));
+    found.map(|violation| (violation.key.clone(), violation.to_string())).collect()
+}
+
+/// A refusal of the node. Some name their key already.
+pub(super) fn describe(RefusedChange { key, problem }: &RefusedChange) -> String {
+    let detail = &problem.detail;
+    match problem.code() {
+        ErrorCode::ConditionFailed => format!("{key} has been changed since"),
+        _ if detail.starts_with(key) => detail.clone(),
+        _ => format!("{key}: {detail}"),
+    }
+}
+
+fn check(pattern: &str, schema: &str, values: &[(&str, &Value)]) -> Vec<Violation> {
+    // Those of the manifest are valid. The node checks a schema of its own that this release cannot read.
+    let (Ok(keys), Ok(schema)) =
+        (Key::client(pattern).map(KeyPattern), Schema::compile(schema.as_bytes()))
+    else {
+        return Vec::new();
+    };
+    let matching =
+        values.iter().filter(|(key, _)| Key::client(key).is_ok_and(|key| keys.matches(&key)));
+    let violation = |(key, value): &(&str, &Value)| {
+        let found = schema.check(value.content_type(), value.as_bytes()).err()?;
+        Some(Violation {
+            key: (*key).to_owned(),
+            pattern: pattern.to_owned(),
+            place: found.place,
+            reason: found.reason,
+        })
+    };
+    matching.filter_map(violation).collect()
+}

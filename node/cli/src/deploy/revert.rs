@@ -1,0 +1,104 @@
+//! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
+
+use kvs_client::{Deployment, DeploymentPreview, DeploymentRequest};
+use kvs_system::text::escaped;
+
+use super::changes::{KeyChange, Totals};
+use super::delivery::unreachable_sites;
+use super::progress::Event;
+use super::stage::undo_request;
+use super::writer::{Writer, new_id};
+use super::{refusals, review};
+use crate::difference::Reveal;
+use crate::{CommandResult, Failure, output, terminal};
+
+#[derive(Debug)]
+pub(crate) struct Revert<'a> {
+    pub(crate) writer: Writer<'a>,
+    pub(crate) reveal: Reveal,
+    pub(crate) message: Option<&'a str>,
+    pub(crate) dry_run: bool,
+    pub(crate) yes: bool,
+}
+
+impl Revert<'_> {
+    /// Makes the prefix equal to what it was after the deployment.
+    pub(crate) async fn restore(
+        &self,
+        Deployment { prefix, id, .. }: &Deployment,
+    ) -> CommandResult {
+        let message = format!("Roll back to {id}");
+        let request = DeploymentRequest {
+            id: new_id('d'),
+            message,
+            restore: Some(id.clone()),
+            ..DeploymentRequest::default()
+        };
+        self.run(prefix, request, &format!("Roll {} back to {id}?", escaped(prefix))).await
+    }
+
+    /// Reverts only the changes of the deployment.
+    pub(super) async fn undo(&self, deployment: &Deployment) -> CommandResult {
+        self.run(
+            &deployment.prefix,
+            undo_request(deployment, None),
+            &format!("Undo {}?", deployment.id),
+        )
+        .await
+    }
+
+    async fn run(
+        &self,
+        prefix: &str,
+        mut request: DeploymentRequest,
+        question: &str,
+    ) -> CommandResult {
+        let client = self.writer.client;
+        let now = client.delivery(prefix, None, false).await?;
+        request.previous = now.current;
+        request.message = self.message.map_or(request.message, str::to_owned);
+        let preview = client.preview_deployment(prefix, &request).await;
+        let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
+        output::even_if_closed(self.print(prefix, &preview))?;
+        review::refuse(
+            preview.refusals.iter().map(refusals::describe).collect(),
+            "Nothing was changed.",
+        )?;
+        if self.dry_run {
+            return Ok(());
+        }
+        // An undo is recorded even so, since it ends a check.
+        if preview.changes.is_empty() && request.undo.is_none() {
+            return self.wait(now.deployment.as_ref()).await;
+        }
+        // Unlike an apply, this needs no option: an outage must not stand in the way of its remedy.
+        if let Some(sites) = unreachable_sites(&now.nodes) {
+            output::notice(format_args!(
+                "{sites}, where the present values stay until it is reached again"
+            ));
+        }
+        terminal::confirm(self.yes, question)?;
+        let written = self.writer.deploy(prefix, &request).await?;
+        self.writer.report(prefix, &Event::written(&written));
+        self.wait(Some(&written)).await
+    }
+
+    async fn wait(&self, deployment: Option<&Deployment>) -> CommandResult {
+        match deployment.zip(self.writer.options.wait) {
+            Some((deployment, share)) => self.writer.wait(deployment, share).await,
+            None => Ok(()),
+        }
+    }
+
+    fn print(&self, prefix: &str, preview: &DeploymentPreview) -> CommandResult {
+        let (mut totals, is_json) = (Totals::default(), self.writer.remote.json);
+        if !is_json && !preview.changes.is_empty() {
+            output::line(escaped(prefix))?;
+        }
+        for change in &preview.changes {
+            totals.add(change.action);
+            KeyChange::of_record(prefix, change, self.reveal).print(is_json)?;
+        }
+        totals.print(is_json)
+    }
+}

@@ -1,0 +1,225 @@
+//! Makes the plans of all stages, and finds what would refuse them, before any stage is written.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kvs_client::{Client, DeploymentRequest, DeploymentState, ErrorCode};
+use kvs_system::time::{Clock as _, SystemClock};
+use kvs_types::Right;
+
+use super::check::Check;
+use super::git::{Git, Order};
+use super::plan::Plan;
+use super::refusals::{self, Allowed};
+use super::state::{Caller, State};
+use super::target::{Retention, Target};
+use super::writer::new_id;
+use crate::format::{self, shell_word};
+use crate::remote::Remote;
+use crate::{CommandResult, Failure, output};
+
+/// The reasons that an error lists.
+const LISTED: usize = 20;
+
+/// Where a target comes from.
+#[derive(Debug)]
+pub(super) enum Origin {
+    Files(Git),
+    /// It has the fingerprint of each stage.
+    PlanFile(Vec<String>),
+}
+
+#[derive(Debug)]
+pub(super) struct Review<'a> {
+    pub(super) client: &'a Client,
+    pub(super) remote: &'a Remote,
+    pub(super) target: &'a Target,
+    pub(super) origin: &'a Origin,
+    pub(super) caller: Caller,
+    pub(super) allowed: Allowed,
+    /// The message of the deployments. A plan has none, and may be applied by another caller.
+    pub(super) message: Option<&'a str>,
+}
+
+impl<'a> Review<'a> {
+    pub(super) async fn read_states(&self) -> Result<Vec<State>, Failure> {
+        let mut states = Vec::new();
+        for stage in &self.target.stages {
+            let state = State::read(self.client, stage).await;
+            states.push(state.map_err(|error| Failure::for_key(&stage.prefix, error))?);
+        }
+        Ok(states)
+    }
+
+    pub(super) fn plans(&self, states: &'a [State]) -> Vec<Plan<'a>> {
+        let stages = self.target.stages.iter().zip(states);
+        let mut plans: Vec<_> =
+            stages.map(|(stage, state)| Plan::new(stage, self.target.retention, state)).collect();
+        for plan in &mut plans {
+            let prefix = plan.prefix();
+            let may_set =
+                self.is_for_others(prefix) || self.caller.may(Right::UpdateResources, prefix);
+            if plan.retention.take_if(|change| change.is_default && !may_set).is_some() {
+                output::notice(format_args!(
+                    "{prefix} has no retention period, so a rollback reaches back only a few changes of each key, and \
+                     deleted keys are purged sooner. An administrator can run: kvs retention set {} {}{}",
+                    shell_word(prefix),
+                    Retention::DEFAULT,
+                    self.remote.to_options()
+                ));
+            }
+        }
+        plans
+    }
+
+    /// Whether this is the plan of a caller who may only read, as in a pull request.
+    fn is_for_others(&self, prefix: &str) -> bool {
+        self.message.is_none() && !self.caller.may(Right::Write, prefix)
+    }
+
+    /// Fails with the reasons of all stages.
+    pub(super) async fn approve(&self, plans: &[Plan<'_>], check: Option<&Check>) -> CommandResult {
+        let mut reasons = Vec::from_iter(check.and_then(|check| self.of_check(plans, check)));
+        let resumes = plans.iter().any(|plan| plan.unchecked().is_some());
+        for (at, plan) in plans.iter().enumerate() {
+            note_unchecked(plan, self.message.is_some() && check.is_none());
+            // An earlier run of the same job has changed such a stage itself.
+            if !(plan.is_empty() || resumes && plan.is_written()) {
+                reasons.extend(self.of_origin(at, plan));
+            }
+            reasons.extend(self.of_stage(plan).await?);
+        }
+        if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
+            output::notice(
+                "you may only read, so the permissions to write and the node's own limits were not checked",
+            );
+        }
+        refuse(
+            reasons,
+            if self.message.is_some() {
+                "Nothing was changed."
+            } else {
+                "This plan cannot be applied."
+            },
+        )
+    }
+
+    fn of_origin(&self, at: usize, plan: &Plan<'_>) -> Option<String> {
+        match self.origin {
+            Origin::PlanFile(fingerprints) => (fingerprints.get(at)
+                != Some(&plan.state.fingerprint()))
+            .then(|| {
+                format!(
+                    "{} has changed since the plan was made; make a new one with `kvs plan --out`",
+                    plan.prefix()
+                )
+            }),
+            Origin::Files(git) => {
+                let deployed = plan
+                    .state
+                    .current
+                    .as_ref()?
+                    .commit
+                    .as_deref()
+                    .filter(|_| !self.allowed.any_commit)?;
+                match git.order(plan.prefix(), deployed, self.target.commit.as_deref()) {
+                    Order::Follows => {}
+                    Order::Unknown(notice) => output::notice(notice),
+                    Order::Refused(reason) => return Some(reason),
+                }
+                None
+            }
+        }
+    }
+
+    async fn of_stage(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
+        // The deletes of a plan file were accepted when it was made.
+        let mass_delete = self.allowed.mass_delete || matches!(self.origin, Origin::PlanFile(_));
+        let mut reasons = refusals::of_prefix(plan, Allowed { mass_delete, ..self.allowed });
+        let mut by_key = refusals::violations(plan);
+        if reasons.is_empty() && !plan.is_empty() && !self.is_for_others(plan.prefix()) {
+            reasons.extend(refusals::of_rules(plan, &self.caller));
+            reasons.extend(refusals::of_modes(plan, &self.caller));
+            by_key = self.of_node(plan).await?.into_iter().chain(by_key).collect();
+        }
+        let in_file = |(key, reason): (String, String)| match plan.stage.values.get(&key) {
+            Some(entry) => format!("file {}: {reason}", entry.file),
+            None => reason,
+        };
+        Ok(reasons.into_iter().chain(by_key.into_iter().map(in_file)).collect())
+    }
+
+    /// What the node would refuse, by key.
+    async fn of_node(&self, plan: &Plan<'_>) -> Result<BTreeMap<String, String>, Failure> {
+        let request = DeploymentRequest {
+            id: new_id('d'),
+            previous: plan.state.current.as_ref().map(|current| current.id.clone()),
+            message: self.message.unwrap_or_default().to_owned(),
+            items: plan.items(),
+            ..DeploymentRequest::default()
+        };
+        let preview = self.client.preview_deployment(plan.prefix(), &request).await;
+        let mut refusals =
+            preview.map_err(|error| Failure::for_key(plan.prefix(), error))?.refusals;
+        // The node still has the schemas that the plan replaces.
+        refusals.retain(|refusal| {
+            plan.schemas.is_empty() || refusal.problem.code() != ErrorCode::SchemaViolated
+        });
+        Ok(refusals
+            .iter()
+            .map(|refusal| (refusal.key.clone(), refusals::describe(refusal)))
+            .collect())
+    }
+
+    /// A check is worthless if its failure cannot be undone.
+    fn of_check(&self, plans: &[Plan<'_>], check: &Check) -> Option<String> {
+        let creates = |plan: &&Plan<'_>| plan.changes.iter().any(|change| change.before.is_none());
+        let mut creating = plans.iter().filter(creates).map(Plan::prefix);
+        if let Some(prefix) = creating.find(|prefix| !self.caller.may(Right::Delete, prefix)) {
+            return Some(format!(
+                "undoing a failed check deletes the new keys, which requires the scope delete:{prefix}"
+            ));
+        }
+        let checked = plans.iter().filter(|plan| !plan.is_empty() || plan.unchecked().is_some());
+        let needed: Duration = checked.map(|_| check.longest()).sum();
+        let left = Duration::from_millis(self.caller.expires?.saturating_sub(SystemClock.now().0));
+        (left < needed).then(|| {
+            format!(
+                "the token expires in {}, and the checks may take {}, so a failure could not be undone; `kvs token \
+                 create --ttl` makes one that lasts longer",
+                format::duration(left.as_secs()),
+                format::duration(needed.as_secs())
+            )
+        })
+    }
+}
+
+/// Reports a current deployment that has not passed its check, unless this run repeats that.
+fn note_unchecked(plan: &Plan<'_>, skips_check: bool) {
+    let Some(current) =
+        plan.state.current.as_ref().filter(|_| skips_check || plan.unchecked().is_none())
+    else {
+        return;
+    };
+    let what = match current.state {
+        DeploymentState::Checking => "has not ended",
+        DeploymentState::Failed => "has failed, and it was not undone",
+        DeploymentState::Applied | DeploymentState::Undone => return,
+    };
+    output::notice(format_args!(
+        "{} has the deployment {}, whose check {what}",
+        plan.prefix(),
+        current.id
+    ));
+}
+
+/// Fails with the first reasons, if there are any.
+pub(super) fn refuse(mut reasons: Vec<String>, conclusion: &str) -> CommandResult {
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    let more = reasons.len().saturating_sub(LISTED);
+    reasons.truncate(LISTED);
+    reasons.extend((more > 0).then(|| format!("and {more} more")));
+    Err(Failure::new(format!("{}\n{conclusion}", reasons.join("\n"))))
+}

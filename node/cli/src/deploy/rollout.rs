@@ -1,0 +1,199 @@
+//! Applies the stages in turn: each is written, delivered and checked before the next one begins.
+
+use kvs_client::{Deployment, DeploymentRequest, DeploymentState};
+use tokio::time::Instant;
+
+use super::check::Check;
+use super::delivery::Share;
+use super::exit;
+use super::interruption::Interruption;
+use super::plan::Plan;
+use super::progress::Event;
+use super::writer::{Writer, new_id};
+use crate::{CommandResult, Failure};
+
+#[derive(Debug)]
+pub(super) struct Rollout<'a> {
+    pub(super) writer: Writer<'a>,
+    pub(super) plans: &'a [Plan<'a>],
+    pub(super) message: &'a str,
+    pub(super) commit: Option<&'a str>,
+    pub(super) check: Option<&'a Check>,
+    pub(super) interruption: Interruption,
+}
+
+/// Why a rollout ends early.
+enum Stop {
+    /// A check has failed or was interrupted, for this reason.
+    Undo(String),
+    /// What was written stays.
+    Leave(Failure),
+}
+
+/// The stages that a failed check undoes, in the order in which they were written.
+type Written<'a> = Vec<(&'a Plan<'a>, Deployment)>;
+
+impl<'a> Rollout<'a> {
+    pub(super) async fn run(self) -> CommandResult {
+        let (id, mut written) = (self.id(), Written::new());
+        let mut remaining = self.plans.iter();
+        while let Some(plan) = remaining.next() {
+            let failure = match self.apply(plan, &id, &mut written).await {
+                Ok(()) => continue,
+                Err(Stop::Undo(reason)) => self.undo(&written, &reason).await,
+                Err(Stop::Leave(failure)) => failure,
+            };
+            for plan in remaining.filter(|plan| !plan.is_empty()) {
+                self.writer.report(plan.prefix(), &Event::NotStarted);
+            }
+            return Err(failure);
+        }
+        for plan in self.plans {
+            self.writer.relax(plan).await.map_err(|failure| {
+                let reason =
+                    format!("all values were written, but {failure}; run the command again");
+                Failure::with_code(reason, exit::UNKNOWN)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A run that resumes a check continues its rollout, so that a failure also undoes the stages of the killed run.
+    fn id(&self) -> String {
+        let mut resumed =
+            self.plans.iter().filter_map(Plan::unchecked).filter(|_| self.check.is_some());
+        resumed.find_map(|deployment| deployment.rollout.clone()).unwrap_or_else(|| new_id('r'))
+    }
+
+    async fn apply(
+        &self,
+        plan: &'a Plan<'a>,
+        rollout: &str,
+        written: &mut Written<'a>,
+    ) -> Result<(), Stop> {
+        let deployment = match (plan.unchecked(), &plan.state.current) {
+            (Some(unchecked), _) if self.check.is_some() => {
+                self.writer.report(plan.prefix(), &Event::Resumed { id: &unchecked.id });
+                unchecked.clone()
+            }
+            // The killed run has finished this stage.
+            (_, Some(current))
+                if plan.is_written() && current.rollout.as_deref() == Some(rollout) =>
+            {
+                written.push((plan, current.clone()));
+                return self.wait(current, written).await;
+            }
+            _ if !plan.is_empty() => self.write(plan, rollout, written).await?,
+            (_, None) => return Ok(()),
+            // An earlier run may have ended before the delivery.
+            (_, Some(current)) => return self.wait(current, written).await,
+        };
+        written.push((plan, deployment.clone()));
+        self.wait(&deployment, written).await?;
+        match self.check {
+            Some(check) => self.run_check(check, &deployment).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write(
+        &self,
+        plan: &Plan<'_>,
+        rollout: &str,
+        written: &Written<'_>,
+    ) -> Result<Deployment, Stop> {
+        let request = DeploymentRequest {
+            id: new_id('d'),
+            message: self.message.to_owned(),
+            commit: self.commit.map(str::to_owned),
+            rollout: Some(rollout.to_owned()),
+            checking: self.check.is_some(),
+            ..DeploymentRequest::default()
+        };
+        let failure = match self.writer.write_stage(plan, request, &self.interruption).await {
+            Ok(deployment) => return Ok(deployment),
+            Err(failure) => failure,
+        };
+        let may_be_written = matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN);
+        match self.interruption.unless(async {}).await {
+            Err(reason) if self.undoes(written) && !may_be_written => Err(Stop::Undo(reason)),
+            _ => Err(Stop::Leave(failure)),
+        }
+    }
+
+    async fn wait(&self, deployment: &Deployment, written: &Written<'_>) -> Result<(), Stop> {
+        let Some(share) = self.writer.options.wait.or(self.check.map(|_| Share::ALL)) else {
+            return Ok(());
+        };
+        let Deployment { prefix, id, .. } = deployment;
+        match self.interruption.unless(self.writer.wait(deployment, share)).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_reason(|reason| {
+                let undo = self.writer.command("undo", prefix);
+                format!("{reason}\nNothing was undone. Run the command again to continue, or: {undo}")
+            }))),
+            Ok(Err(failure)) => Err(Stop::Leave(failure)),
+            Err(reason) if self.undoes(written) => Err(Stop::Undo(reason)),
+            Err(reason) => {
+                let reason = format!("{prefix}: {id} was written, but {reason} before its delivery");
+                Err(Stop::Leave(Failure::with_code(reason, exit::UNCONFIRMED)))
+            }
+        }
+    }
+
+    /// Whether an interruption has something to undo.
+    const fn undoes(&self, written: &Written<'_>) -> bool {
+        self.check.is_some() && !written.is_empty()
+    }
+
+    async fn run_check(&self, check: &Check, deployment: &Deployment) -> Result<(), Stop> {
+        let (Deployment { prefix, id, .. }, start) = (deployment, Instant::now());
+        let result = check.repeat(deployment, &self.interruption).await;
+        let seconds = start.elapsed().as_secs();
+        if let Err(reason) = result {
+            self.writer.report(prefix, &Event::CheckFailed { id, seconds });
+            return Err(Stop::Undo(reason));
+        }
+        self.record_pass(deployment).await.map_err(|failure| {
+            let status = self.writer.command("status", prefix);
+            let reason =
+                format!("{prefix}: the check of {id} has passed, but {failure}; see: {status}");
+            Stop::Leave(Failure::with_code(reason, exit::UNKNOWN))
+        })?;
+        self.writer.report(prefix, &Event::CheckPassed { id, seconds });
+        Ok(())
+    }
+
+    /// If a person has repaired the stage during its check, the next stage must not get the values that needed it.
+    async fn record_pass(&self, Deployment { prefix, id, .. }: &Deployment) -> CommandResult {
+        let (writer, client) = (self.writer, self.writer.client);
+        let now = writer.repeat(async || client.delivery(prefix, Some(id), true).await).await?;
+        if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
+            return Err(Failure::new("the prefix was changed meanwhile, so that proves nothing"));
+        }
+        writer
+            .repeat(async || {
+                client.set_deployment_state(prefix, id, DeploymentState::Applied).await
+            })
+            .await?;
+        Ok(())
+    }
+
+    async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
+        let mut kept = Vec::new();
+        for (plan, deployment) in written.iter().rev() {
+            if !self.writer.undo_stage(plan, deployment).await {
+                kept.push(format!(
+                    "{}; see: {}",
+                    plan.prefix(),
+                    self.writer.command("list", plan.prefix())
+                ));
+            }
+        }
+        if kept.is_empty() {
+            return Failure::with_code(format!("{reason}\nThe rollout was undone."), exit::UNDONE);
+        }
+        let kept = kept.join("\nThe undo has failed for ");
+        Failure::with_code(format!("{reason}\nThe undo has failed for {kept}"), exit::UNKNOWN)
+    }
+}

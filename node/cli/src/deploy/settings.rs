@@ -1,0 +1,106 @@
+//! Writes the retention period, schemas and modes of a stage. Unlike its values, each is a write of its own.
+
+use kvs_client::{ClientError, ErrorCode, MetadataPatch, ModeSetting};
+use kvs_types::Mode;
+use serde_json::value::RawValue;
+
+use super::plan::{Plan, RetentionChange};
+use super::writer::Writer;
+use crate::format::shell_word;
+use crate::{CommandResult, Failure, output};
+
+impl Writer<'_> {
+    /// Sets what protects the values before they are written.
+    pub(super) async fn protect(&self, plan: &Plan<'_>) -> CommandResult {
+        if let Some(change) = plan.retention.filter(|change| !change.shortens()) {
+            self.set_retention(plan.prefix(), change).await?;
+        }
+        for change in &plan.modes {
+            if let Some(mode) = change.narrowed() {
+                self.set_mode(change.key, mode).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets what an undo could not take back: wider access, and a period that deletes older versions.
+    pub(super) async fn relax(&self, plan: &Plan<'_>) -> CommandResult {
+        for change in &plan.modes {
+            if let Some(mode) = change.widened() {
+                self.set_mode(change.key, mode).await?;
+            }
+        }
+        match plan.retention.filter(|change| change.shortens()) {
+            Some(change) => self.set_retention(plan.prefix(), change).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn set_schemas(&self, plan: &Plan<'_>) -> CommandResult {
+        for change in &plan.schemas {
+            self.set_schema(change.pattern, Some(change.after)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn restore_schemas(&self, plan: &Plan<'_>) -> CommandResult {
+        for change in &plan.schemas {
+            self.set_schema(change.pattern, change.before).await?;
+        }
+        Ok(())
+    }
+
+    /// Narrower modes outlast an undo, since the history still has the values that they hide.
+    pub(super) fn note_kept_modes(&self, plan: &Plan<'_>) {
+        let narrowed = plan
+            .modes
+            .iter()
+            .filter(|change| change.narrowed().is_some_and(|mode| mode != change.before.mode));
+        for change in narrowed {
+            output::notice(format_args!(
+                "{} keeps its narrower mode, since its history has the undone values; to open it again: kvs chmod {} {}{}",
+                change.key,
+                change.before.mode,
+                shell_word(change.key),
+                self.remote.to_options()
+            ));
+        }
+    }
+
+    async fn set_retention(&self, prefix: &str, change: RetentionChange) -> CommandResult {
+        let period = change.after.to_string();
+        match self.repeat(async || self.client.set_retention(prefix, &period).await).await {
+            Err(error) if change.is_default && error.code() == Some(ErrorCode::SwitchedOff) => {
+                output::notice(format_args!(
+                    "the node keeps no history, so {prefix} cannot be rolled back"
+                ));
+                Ok(())
+            }
+            result => result.map_err(|error| unset("retention period", prefix, error)),
+        }
+    }
+
+    async fn set_mode(&self, key: &str, mode: Mode) -> CommandResult {
+        let patch = MetadataPatch {
+            mode: Some(ModeSetting::Bits(mode.bits())),
+            ..MetadataPatch::default()
+        };
+        let patched = self.repeat(async || self.client.patch_metadata(key, &patch).await).await;
+        patched.map(drop).map_err(|error| unset("mode", key, error))
+    }
+
+    async fn set_schema(&self, pattern: &str, schema: Option<&RawValue>) -> CommandResult {
+        let writing = self.repeat(async || match schema {
+            Some(schema) => self.client.set_schema(pattern, schema).await.map(drop),
+            None => self.client.delete_schema(pattern).await,
+        });
+        match writing.await {
+            Err(error) if error.code() == Some(ErrorCode::RuleAbsent) => Ok(()),
+            result => result.map_err(|error| unset("schema", pattern, error)),
+        }
+    }
+}
+
+fn unset(setting: &str, key: &str, error: ClientError) -> Failure {
+    Failure::for_key(&format!("cannot set the {setting} of {key}"), error)
+}

@@ -1,0 +1,169 @@
+//! What a node has at a prefix, and what the caller may do there.
+
+use std::collections::BTreeMap;
+
+use futures_util::TryStreamExt as _;
+use kvs_client::{
+    Client, ClientError, Deployment, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
+};
+use kvs_config::Duration;
+use kvs_types::{Key, Mode, Right, ScopeSet};
+use serde_json::value::RawValue;
+
+use super::target::{Stage, name_below};
+
+pub(crate) type Values = BTreeMap<String, TreeItem>;
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) current: Option<Deployment>,
+    pub(super) values: Values,
+    /// Whether the values differ from those of the current deployment.
+    pub(super) has_drifted: bool,
+    /// Whether the prefix has, or may have, keys that `values` lacks.
+    pub(super) has_hidden: bool,
+    /// The prefixes above and below it that have a current deployment.
+    pub(super) nested: Vec<String>,
+    pub(super) nodes: Vec<NodeDelivery>,
+    /// All schemas that can apply to its keys, by pattern.
+    pub(super) schemas: BTreeMap<String, Box<RawValue>>,
+    /// The retention periods of the prefix and of those above it.
+    pub(super) retentions: BTreeMap<String, Duration>,
+    /// The modes of the keys that the stage has a mode for.
+    pub(super) modes: BTreeMap<String, KeyMode>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyMode {
+    pub(super) mode: Mode,
+    pub(super) is_inherited: bool,
+}
+
+impl KeyMode {
+    pub(super) const DEFAULT: Self = Self { mode: Mode::DEFAULT, is_inherited: true };
+}
+
+impl State {
+    pub(super) async fn read(client: &Client, stage: &Stage) -> Result<Self, ClientError> {
+        let prefix = &stage.prefix;
+        // This comes first. A deployment after it makes the node refuse ours, whatever the values show of it.
+        let delivery = client.delivery(prefix, None, true).await?;
+        let mut nested = managed_prefixes(client, prefix).await?;
+        nested.retain(|other| other != prefix);
+        let mut modes = BTreeMap::new();
+        for key in stage.modes.keys() {
+            modes.insert(key.clone(), mode(client, key).await?);
+        }
+        Ok(Self {
+            current: delivery.deployment,
+            values: values(client, prefix).await?,
+            has_drifted: delivery.drifted == Some(true),
+            has_hidden: client.has_hidden(prefix).await? != Some(false),
+            nested,
+            nodes: delivery.nodes,
+            schemas: schemas(client, prefix).await?,
+            retentions: retentions(client, prefix).await?,
+            modes,
+        })
+    }
+
+    /// A hash of all that a plan is made from. It has the ids of versions, and so reveals no values.
+    pub(super) fn fingerprint(&self) -> String {
+        let versions = self.values.iter().map(|(key, item)| (key, item.uuid));
+        let modes = self.modes.iter().map(|(key, of)| (key, of.mode.bits(), of.is_inherited));
+        let parts = serde_json::json!([
+            self.current.as_ref().map(|current| &current.id),
+            Vec::from_iter(versions),
+            Vec::from_iter(self.schemas.iter().map(|(pattern, schema)| (pattern, schema.get()))),
+            self.retentions,
+            Vec::from_iter(modes),
+        ]);
+        blake3::hash(parts.to_string().as_bytes()).to_hex().to_string()
+    }
+}
+
+/// The values at and below a prefix, by their keys.
+pub(crate) async fn values(client: &Client, prefix: &str) -> Result<Values, ClientError> {
+    let items = client.subtree_all(prefix, TreeOptions::default());
+    items.map_ok(|item| (item.key.clone(), item)).try_collect().await
+}
+
+/// The prefixes at, above and below this one that have a current deployment.
+pub(super) async fn managed_prefixes(
+    client: &Client,
+    prefix: &str,
+) -> Result<Vec<String>, ClientError> {
+    let (mut prefixes, mut options) = (Vec::new(), PageOptions::default());
+    loop {
+        let page = client.current_deployments(prefix, &options).await?;
+        prefixes.extend(page.items.into_iter().map(|deployment| deployment.prefix));
+        options.after = page.next;
+        if options.after.is_none() {
+            prefixes.sort();
+            return Ok(prefixes);
+        }
+    }
+}
+
+async fn schemas(
+    client: &Client,
+    prefix: &str,
+) -> Result<BTreeMap<String, Box<RawValue>>, ClientError> {
+    let mut schemas = BTreeMap::new();
+    for item in client.schemas(prefix).await? {
+        let schema = client.schema(&item.pattern).await?;
+        schemas.insert(item.pattern, schema);
+    }
+    Ok(schemas)
+}
+
+async fn retentions(
+    client: &Client,
+    prefix: &str,
+) -> Result<BTreeMap<String, Duration>, ClientError> {
+    let all = client.retentions(prefix).await?.into_iter();
+    let covering = all.filter(|retention| name_below(&retention.prefix, prefix).is_some());
+    Ok(covering.filter_map(|found| Some((found.prefix, found.period.parse().ok()?))).collect())
+}
+
+async fn mode(client: &Client, key: &str) -> Result<KeyMode, ClientError> {
+    match client.metadata(key).await {
+        Ok(metadata) => Ok(KeyMode {
+            mode: Mode::from_bits(metadata.mode.bits.into()).unwrap_or(Mode::DEFAULT),
+            is_inherited: metadata.governed_by.as_deref() != Some(key),
+        }),
+        Err(error) if error.absence().is_some() => Ok(KeyMode::DEFAULT),
+        Err(error) => Err(error),
+    }
+}
+
+/// The scopes of whoever runs the command.
+#[derive(Debug)]
+pub(super) struct Caller {
+    pub(super) scopes: ScopeSet,
+    /// When the token expires, in Unix milliseconds.
+    pub(super) expires: Option<u64>,
+}
+
+impl Caller {
+    pub(super) async fn read(client: &Client) -> Result<Self, ClientError> {
+        let (scopes, expires) = match client.whoami().await {
+            // A later release may have scopes that this one does not know.
+            Ok(who) => {
+                (who.scopes.iter().filter_map(|text| text.parse().ok()).collect(), who.expires)
+            }
+            Err(error) if error.code() == Some(ErrorCode::SwitchedOff) => {
+                (ScopeSet::everything(), None)
+            }
+            Err(error) if error.code() == Some(ErrorCode::CredentialsMissing) => {
+                (ScopeSet::EMPTY, None)
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(Self { scopes, expires })
+    }
+
+    pub(super) fn may(&self, right: Right, key: &str) -> bool {
+        Key::client(key).is_ok_and(|key| self.scopes.permits_on(right, &key))
+    }
+}

@@ -1,0 +1,69 @@
+//! `kvs deployment status`.
+
+use kvs_client::{Delivery, Deployment, DeploymentState};
+use kvs_system::text::escaped;
+
+use super::delivery::{self, Count, Share};
+use super::writer::Writer;
+use super::{exit, records};
+use crate::output::{self, Table};
+use crate::{CommandResult, Failure};
+
+pub(super) async fn run(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
+    let (Deployment { prefix, id, .. }, Writer { client, options, .. }) = (deployment, writer);
+    if let Some(share) = options.wait {
+        delivery::wait(client, (prefix, id), options.timeout, |found| share.is_reached(found))
+            .await?;
+    }
+    let found = client.delivery(prefix, Some(id), true).await?;
+    let deployment = found.deployment.as_ref().unwrap_or(deployment);
+    output::even_if_closed(if writer.remote.json {
+        output::json(&found)
+    } else {
+        print(deployment, &found)
+    })?;
+    if found.drifted == Some(true) {
+        return Err(Failure::new(format!(
+            "the keys of {prefix} differ from its current deployment: they were written directly, or two deployments \
+             were merged. `kvs plan` shows the differences, and `kvs apply` removes them"
+        )));
+    }
+    match deployment.state {
+        DeploymentState::Failed => {
+            Err(Failure::new(format!("the check of {id} has failed, and it was not undone")))
+        }
+        DeploymentState::Undone => Err(Failure::new(format!("{id} was undone"))),
+        _ if options.wait.unwrap_or(Share::ALL).is_reached(&found) => Ok(()),
+        _ => Err(Failure::with_code(
+            format!("not all nodes and edges have confirmed {id}"),
+            exit::UNCONFIRMED,
+        )),
+    }
+}
+
+fn print(Deployment { prefix, id, state, .. }: &Deployment, found: &Delivery) -> CommandResult {
+    let later = found.current.as_ref().filter(|current| *current != id);
+    let later =
+        later.map(|current| format!("; the current deployment is {current}")).unwrap_or_default();
+    output::line(escaped(&format!("{prefix}  {id}  {}{later}", records::state(*state))))?;
+    let sites = delivery::by_site(&found.nodes).into_iter().map(|(site, nodes)| {
+        (
+            site.unwrap_or("nodes"),
+            Count::of_nodes(nodes.iter().copied()),
+            delivery::lacking_nodes(nodes),
+        )
+    });
+    let edges = (!found.edges.is_empty())
+        .then(|| ("edges", Count::of_edges(found), delivery::lacking_edges(found)));
+    let mut table = Table::new(["WHERE", "CONFIRMED", "LACKING"]);
+    for (place, count, lacking) in sites.chain(edges) {
+        let mut lacking = lacking.iter().map(|line| escaped(line).to_string());
+        table.row([
+            escaped(place).to_string(),
+            count.to_string(),
+            lacking.next().unwrap_or_default(),
+        ]);
+        lacking.for_each(|line| table.row([String::new(), String::new(), line]));
+    }
+    table.print()
+}

@@ -1,0 +1,145 @@
+//! Writes deployments and waits for them, for `kvs apply`, `kvs rollback` and `kvs deployment undo`.
+
+use std::time::Duration;
+
+use kvs_client::{Client, ClientError, Deployment, DeploymentRequest, ErrorClass, ErrorCode};
+use tokio::time::{Instant, sleep};
+
+use super::delivery::{self, Count, Share, WaitOptions, is_passing};
+use super::exit;
+use super::progress::Event;
+use crate::format::shell_word;
+use crate::remote::Remote;
+use crate::{CommandResult, Failure};
+
+/// For how long a request is repeated at most. A node restarts within this time.
+const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// A client that stays on one node, since only that node recognizes a repeated request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Writer<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) remote: &'a Remote,
+    pub(crate) options: WaitOptions,
+}
+
+/// A new id of a deployment or a rollout.
+pub(super) fn new_id(kind: char) -> String {
+    format!("{kind}-{:012x}", rand::random::<u64>() >> 16)
+}
+
+impl Writer<'_> {
+    /// Nothing was written if this fails, unless the exit code is `UNCONFIRMED` or `UNKNOWN`.
+    pub(super) async fn deploy(
+        &self,
+        prefix: &str,
+        request: &DeploymentRequest,
+    ) -> Result<Deployment, Failure> {
+        let (id, mut may_be_written) = (&request.id, false);
+        let sending = self.repeat(async || {
+            let result = self.client.deploy(prefix, request).await;
+            may_be_written |= result.as_ref().is_err_and(may_be_executed);
+            result
+        });
+        let error = match sending.await {
+            Ok(deployment) => return Ok(deployment),
+            // The prefix asks for more copies than the write has got.
+            Err(ClientError::UnexpectedAnswer { status: 202, detail, .. }) => {
+                return Err(Failure::with_code(
+                    format!("{prefix}: {id} was written, but {detail}"),
+                    exit::UNCONFIRMED,
+                ));
+            }
+            Err(error) if may_be_written => error,
+            Err(error) => return Err(refused(prefix, error)),
+        };
+        match self.client.deployment(prefix, Some(id)).await {
+            Ok(found) => Ok(found.deployment),
+            // Without a refusal, the first request may still be on its way.
+            Err(absent)
+                if absent.code() == Some(ErrorCode::DeploymentAbsent)
+                    && error.class() == ErrorClass::Refused =>
+            {
+                Err(refused(prefix, error))
+            }
+            Err(_) => {
+                let (reason, list) = (Failure::from(error), self.command("list", prefix));
+                let text = format!(
+                    "{prefix}: it is unknown whether {id} was written: {reason}. To find out: {list}"
+                );
+                Err(Failure::with_code(text, exit::UNKNOWN))
+            }
+        }
+    }
+
+    /// Sends a request that can be repeated safely, until the node accepts or refuses it.
+    pub(super) async fn repeat<T>(
+        &self,
+        mut send: impl AsyncFnMut() -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let deadline = Instant::now() + PATIENCE.min(self.options.timeout.into());
+        loop {
+            match send().await {
+                Err(error) if is_passing(&error) && Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Waits for a share of the nodes and edges. Each failure has the exit code `UNCONFIRMED`.
+    pub(super) async fn wait(&self, deployment: &Deployment, share: Share) -> CommandResult {
+        let Deployment { prefix, id, .. } = deployment;
+        let unconfirmed = |reason: String| {
+            let status = self.command("status", prefix);
+            Failure::with_code(
+                format!("{prefix}: {id} was written, but {reason}; see: {status}"),
+                exit::UNCONFIRMED,
+            )
+        };
+        let waiting = delivery::wait(self.client, (prefix, id), self.options.timeout, |found| {
+            share.is_reached(found)
+        });
+        let found = waiting
+            .await
+            .map_err(|reason| unconfirmed(format!("its delivery is unknown: {reason}")))?;
+        let (nodes, edges) = (Count::of_nodes(&found.nodes), Count::of_edges(&found));
+        let lacking =
+            [delivery::lacking_nodes(&found.nodes), delivery::lacking_edges(&found)].concat();
+        if share.is_reached(&found) {
+            self.report(prefix, &Event::Delivered { id, nodes, edges, lacking });
+            return Ok(());
+        }
+        self.report(prefix, &Event::Unconfirmed { id, nodes, edges, lacking });
+        Err(unconfirmed(format!(
+            "is not confirmed after the --timeout of {}",
+            self.options.timeout
+        )))
+    }
+
+    pub(super) fn report(&self, prefix: &str, event: &Event<'_>) {
+        event.print(prefix, self.remote.json);
+    }
+
+    /// A command of `kvs deployment` to suggest.
+    pub(super) fn command(&self, action: &str, prefix: &str) -> String {
+        format!("kvs deployment {action} {}{}", shell_word(prefix), self.remote.to_options())
+    }
+}
+
+fn may_be_executed(error: &ClientError) -> bool {
+    match error {
+        ClientError::Interrupted { .. } => true,
+        // This may be a proxy that has given up on the node.
+        ClientError::UnexpectedAnswer { status, .. } => !(300..500).contains(status),
+        ClientError::Problem(problem) => problem.status == 500,
+        _ => false,
+    }
+}
+
+fn refused(prefix: &str, error: ClientError) -> Failure {
+    Failure::for_key(prefix, error)
+        .map_reason(|reason| format!("{reason}; its values are unchanged"))
+}

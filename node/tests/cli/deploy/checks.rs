@@ -1,0 +1,200 @@
+//! Checks, and what undoes a rollout.
+
+use std::process::{Child, Stdio};
+
+use assert_cmd::assert::Assert;
+use rustix::process::{Pid, Signal, test_kill_process};
+
+use super::{STAGES, Shop, prints};
+use crate::support::{KVS, signal, wait};
+
+impl Shop {
+    fn check(&self, script: &str, options: &str) -> Assert {
+        self.command(&format!("apply config --yes {options}"))
+            .args(["--check", script])
+            .env("PROGRAM", KVS)
+            .assert()
+    }
+
+    /// Starts an apply whose check passes in the first stage, and goes on in the second. Returns it with the process
+    /// of that check.
+    fn checking_main(&self) -> (Child, Pid) {
+        let script = r#"test "$KVS_PREFIX" = shop/canary || { echo $$ > pid; exec sleep 60; }"#;
+        let mut command = self.process("apply config --yes");
+        let child = command
+            .args(["--check", script])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        (child, self.pid())
+    }
+
+    /// The process whose id a check writes to the file `pid`.
+    fn pid(&self) -> Pid {
+        let path = self.machine.path("pid");
+        let read = || {
+            Pid::from_raw(std::fs::read_to_string(&path).ok()?.strip_suffix('\n')?.parse().ok()?)
+        };
+        let pid = wait::block_until("the check runs", read);
+        std::fs::remove_file(&path).unwrap();
+        pid
+    }
+
+    fn carts(&self) -> [String; 2] {
+        ["shop/canary/cart", "shop/main/cart"].map(|key| self.get(key))
+    }
+}
+
+fn changed() -> Shop {
+    let shop = Shop::staged();
+    shop.write([("base/cart", "2")]);
+    shop
+}
+
+#[test]
+fn each_stage_is_checked_before_the_next_one_is_written() {
+    let shop = changed();
+    let script = r#"echo "$KVS_PREFIX $("$PROGRAM" get shop/canary/cart) $("$PROGRAM" get shop/main/cart)" >> runs"#;
+    prints(
+        &shop.check(script, "").success(),
+        ["shop/main  delivered: 1/1 nodes", "shop/main  check passed"],
+    );
+    assert_eq!(
+        std::fs::read_to_string(shop.machine.path("runs")).unwrap(),
+        "shop/canary 2 1\nshop/main 2 2\n"
+    );
+    assert_eq!(shop.listed("shop", "state"), ["applied"; 4]);
+    shop.check("false", "").success();
+}
+
+#[test]
+fn a_check_that_fails_in_a_later_run_keeps_the_next_stage_from_starting() {
+    let shop = changed();
+    let failed = shop
+        .check("echo >> runs; test $(wc -l < runs) -lt 3", "--for 10m --check-interval 10ms")
+        .code(6);
+    prints(
+        &failed,
+        ["shop/canary  check failed", " undone by d-", "shop/main  not started", "exit code 1"],
+    );
+    assert_eq!(shop.carts(), ["1", "1"]);
+    assert_eq!(shop.listed("shop/canary", "state"), ["applied", "undone", "applied"]);
+    assert_eq!(shop.listed("shop/main", "state"), ["applied"]);
+}
+
+#[test]
+fn a_failed_check_undoes_all_stages_in_reverse_with_their_schemas() {
+    let shop = changed();
+    shop.write([
+        ("kvs-apply.yaml", &format!("{STAGES}schemas: {{cart: two.json}}")),
+        ("two.json", r#"{"minimum": 2}"#),
+        ("base/new", "1"),
+    ]);
+    shop.check(r#"test "$KVS_PREFIX" = shop/canary"#, "").code(6);
+    assert_eq!(shop.carts(), ["1", "1"]);
+    assert_eq!(
+        shop.listed("shop", "prefix")[..4],
+        ["shop/canary", "shop/main", "shop/main", "shop/canary"]
+    );
+    assert_eq!([shop.get("shop/canary/new"), shop.run("schema list --json")], ["", ""]);
+}
+
+#[test]
+fn the_processes_of_a_check_end_with_it_and_at_its_time_limit() {
+    let shop = changed();
+    let slow =
+        shop.check("trap '' TERM; sleep 60 & echo $! > pid; wait", "--check-timeout 1s").code(6);
+    prints(&slow, ["--check-timeout of 1s"]);
+    assert!(test_kill_process(shop.pid()).is_err());
+    shop.check("sleep 60 & echo $! > pid", "").success();
+    assert!(test_kill_process(shop.pid()).is_err());
+}
+
+#[test]
+fn a_signal_during_a_check_undoes_the_rollout() {
+    let shop = changed();
+    for by in [Signal::INT, Signal::TERM] {
+        let (mut apply, check) = shop.checking_main();
+        signal(apply.id().try_into().unwrap(), by);
+        assert_eq!(apply.wait().unwrap().code(), Some(6));
+        assert!(test_kill_process(check).is_err());
+        assert_eq!(shop.carts(), ["1", "1"]);
+    }
+}
+
+#[test]
+fn a_killed_job_undoes_nothing_and_a_rerun_resumes_its_whole_rollout() {
+    let shop = changed();
+    // The wider mode is still to be set when the job is killed.
+    shop.write([("kvs-apply.yaml", &format!("{STAGES}modes: {{cart: cdwr--wr--wr}}"))]);
+    let kill = || {
+        let (mut apply, check) = shop.checking_main();
+        apply.kill().and_then(|()| apply.wait()).unwrap();
+        signal(check.as_raw_nonzero().get(), Signal::KILL);
+        assert_eq!(shop.carts(), ["2", "2"]);
+        assert_eq!(shop.listed("shop", "state")[..2], ["checking", "applied"]);
+    };
+    kill();
+    prints(&shop.check("false", "").code(6), ["its check begins again"]);
+    assert_eq!(shop.carts(), ["1", "1"]);
+
+    kill();
+    let ids = shop.listed("shop", "id");
+    shop.check(r#"test "$KVS_PREFIX" = shop/main"#, "").success();
+    assert_eq!(
+        (shop.listed("shop", "id"), shop.listed("shop", "state")[0].as_str()),
+        (ids, "applied")
+    );
+    shop.run("plan config --exit-code");
+}
+
+#[test]
+fn an_undo_keeps_a_key_that_was_fixed_during_the_check() {
+    let shop = changed();
+    shop.write([
+        ("kvs-apply.yaml", &format!("{STAGES}schemas: {{cart: two.json}}")),
+        ("two.json", r#"{"minimum": 2}"#),
+        ("base/new", "1"),
+    ]);
+    let failed = shop.check(r#""$PROGRAM" put shop/canary/cart 3; false"#, "").code(7);
+    prints(&failed, ["was not undone", "shop/canary/cart", "The undo has failed for shop/canary"]);
+    assert_eq!((shop.carts(), shop.get("shop/canary/new")), (["3".into(), "1".into()], "1".into()));
+    assert_eq!(shop.listed("shop/canary", "state"), ["failed", "applied"]);
+    shop.kvs("put shop/canary/cart 1").code(1);
+}
+
+#[test]
+fn a_check_that_passes_after_a_repair_does_not_release_the_next_stage() {
+    for repair in ["put shop/canary/cart 3", "deployment undo shop/canary --yes"] {
+        let shop = changed();
+        prints(
+            &shop.check(&format!(r#""$PROGRAM" {repair}"#), "").code(7),
+            ["changed meanwhile", "shop/main  not started"],
+        );
+        assert_eq!(shop.get("shop/main/cart"), "1");
+    }
+}
+
+#[test]
+fn a_stage_that_has_changed_during_the_checks_before_it_is_refused() {
+    let shop = changed();
+    let refused = shop.check(r#""$PROGRAM" put shop/main/other 1"#, "").code(1);
+    prints(&refused, ["has changed since the plan was made", "shop/main are unchanged"]);
+    assert_eq!(shop.carts(), ["2", "1"]);
+}
+
+#[test]
+fn modes_become_narrower_before_the_values_and_wider_after_all_checks() {
+    let shop = changed();
+    shop.write([("kvs-apply.yaml", &format!("{STAGES}modes: {{cart: cdwrcdwr----}}"))]);
+    let narrow = r#""$PROGRAM" stat shop/canary/cart | grep -q -e 'cdwr--wr----'"#;
+    prints(
+        &shop.check(&format!("{narrow} && exit 9"), "").code(6),
+        ["exit code 9", "keeps its narrower mode"],
+    );
+    prints(&shop.kvs("stat shop/canary/cart"), ["cdwr--wr----"]);
+    shop.check(narrow, "").success();
+    prints(&shop.kvs("stat shop/canary/cart"), ["cdwrcdwr----"]);
+    shop.run("plan config --exit-code");
+}

@@ -1,0 +1,96 @@
+//! The commits of Git.
+
+use super::{Shop, prints};
+
+impl Shop {
+    fn git(&self, line: &str) -> String {
+        let mut git = std::process::Command::new("git");
+        git.args(["-c", "user.name=Ann", "-c", "user.email=ann@example.org"])
+            .args(line.split_whitespace());
+        let output = git
+            .env("HOME", self.machine.path("home"))
+            .current_dir(self.machine.path("config"))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
+    }
+
+    fn commit(&self, tax: &str) -> String {
+        self.write([("tax", tax)]);
+        self.git("add tax");
+        self.git(&format!("commit -m Tax-{tax}"));
+        self.git("rev-parse HEAD")
+    }
+}
+
+fn repository() -> Shop {
+    let shop = Shop::new();
+    shop.write([("tax", "0")]);
+    shop.git("init");
+    shop
+}
+
+#[test]
+fn an_older_job_that_finishes_last_is_refused() {
+    let shop = repository();
+    let [older, newer] = ["1", "2"].map(|tax| shop.commit(tax));
+    shop.apply("").success();
+    assert_eq!(
+        [shop.listed("shop", "commit"), shop.listed("shop", "message")],
+        [[newer.as_str()], ["Tax-2"]]
+    );
+    shop.git(&format!("checkout {older}"));
+    for refused in [shop.plan(""), shop.apply("")] {
+        prints(&refused.code(1), [&newer[..7], "which is newer", "--allow-any-commit"]);
+    }
+    shop.commit("3");
+    prints(&shop.apply("").code(1), ["does not follow it"]);
+    assert_eq!(shop.get("shop/tax"), "2");
+    shop.apply("--allow-any-commit").success();
+    shop.commit("4");
+    shop.apply("").success();
+}
+
+#[test]
+fn files_that_differ_from_their_commit_are_marked() {
+    let shop = repository();
+    let commit = shop.commit("1");
+    shop.write([(".gitignore", "ignored"), (".idea/state", "1")]);
+    shop.apply("").success();
+    shop.write([("ignored", "1")]);
+    shop.apply("").success();
+    assert_eq!(shop.listed("shop", "commit"), [format!("{commit}-dirty"), commit.clone()]);
+    prints(&shop.kvs("deployment list"), [&format!("{}-dirty ", &commit[..7])]);
+    shop.commit("2");
+    shop.apply("").success();
+}
+
+#[test]
+fn a_shallow_clone_gets_advice_that_works() {
+    let shop = repository();
+    shop.commit("1");
+    shop.apply("").success();
+    shop.commit("2");
+    shop.git(&format!("clone --depth 1 file://{} ../clone", shop.machine.path("config").display()));
+    prints(
+        &shop.kvs("apply clone --under shop --yes").code(1),
+        ["git fetch --unshallow", "fetch-depth: 0"],
+    );
+    shop.git("-C ../clone fetch --unshallow");
+    shop.run("apply clone --under shop --yes");
+}
+
+#[test]
+fn files_from_elsewhere_are_refused_but_git_need_not_be_installed() {
+    let shop = repository();
+    shop.commit("1");
+    shop.apply("").success();
+    shop.machine.file("copy/tax", "2");
+    prints(&shop.kvs("apply copy --under shop --yes").code(1), ["Git finds none"]);
+    shop.commit("3");
+    let without_git =
+        shop.command("apply config --under shop --yes --commit abcdef0").env("PATH", "").assert();
+    prints(&without_git.success(), ["unknown whether these files are newer"]);
+    assert_eq!(shop.listed("shop", "commit")[0], "abcdef0");
+}

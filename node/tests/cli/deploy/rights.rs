@@ -1,0 +1,114 @@
+//! Pipelines with tokens.
+
+use super::{Shop, prints};
+use crate::cli::growth::start;
+use crate::support::{Machine, stderr};
+
+const OWN_PREFIX: &str = "read:shop write:shop delete:shop";
+const ADMINISTERS: &str = "admin:resources:read:shop admin:resources:update:shop";
+
+impl Shop {
+    fn with_accounts() -> Self {
+        let machine = Machine::new();
+        let url = start(&machine, "node1", "");
+        let shop = Self { machine, url };
+        shop.write([("cart", "1"), ("tax", "19")]);
+        shop
+    }
+
+    fn admin(&self, line: &str) -> String {
+        self.run(&format!("{line} --local node1"))
+    }
+
+    /// Creates a user, and returns the option with a token.
+    fn user(&self, name: &str, scopes: &str) -> String {
+        self.admin(&format!("user create {name} --scope {}", scopes.replace(' ', " --scope ")));
+        format!("--token {}", self.admin(&format!("token create --user {name}")))
+    }
+}
+
+#[test]
+fn a_pipeline_needs_rights_only_for_its_own_prefix() {
+    let shop = Shop::with_accounts();
+    let ci = shop.user("ci", OWN_PREFIX);
+    let first = shop.apply(&format!("{ci} --check true")).success();
+    prints(&first, ["check passed", "no retention period", "kvs retention set shop 30d"]);
+    let listed = shop.run(&format!("deployment list shop {ci}"));
+    assert!(listed.contains(" ci "), "{listed}");
+    shop.write([("cart", "2"), ("new", "1")]);
+    shop.apply(&format!("{ci} --check false")).code(6);
+    shop.remove("tax");
+    shop.apply(&format!("{ci} --wait")).success();
+    let id = listed.lines().nth(1).unwrap().split(' ').next().unwrap();
+    shop.run(&format!("rollback shop --to {id} --yes --wait {ci}"));
+    shop.run(&format!("deployment status shop {ci}"));
+    assert_eq!(shop.admin("get shop/tax"), "19\n");
+    shop.kvs(&format!("apply config --under bank --yes {ci}")).code(1);
+}
+
+#[test]
+fn a_plan_fails_for_each_right_that_the_apply_lacks() {
+    let shop = Shop::with_accounts();
+    let (ci, keeper) = (shop.user("ci", OWN_PREFIX), shop.user("keeper", "read:shop write:shop"));
+    shop.apply(&ci).success();
+    shop.write([("cart", "2")]);
+    prints(&shop.plan(&keeper).code(1), ["file config/cart: shop/cart"]);
+    shop.write([("kvs-apply.yaml", "schemas: {cart: any.json}"), ("any.json", "{}")]);
+    prints(&shop.plan(&ci).code(1), ["schema of shop/cart", "admin:resources:update:shop"]);
+    shop.remove("any.json");
+    shop.write([("kvs-apply.yaml", "modes: {vault: cdwr--------}"), ("vault/pin", "1")]);
+    prints(&shop.plan(&ci).code(1), ["mode of shop/vault requires"]);
+    let all = shop.user("all", &format!("{OWN_PREFIX} {ADMINISTERS}"));
+    shop.apply(&all).success();
+    shop.plan(&format!("{all} --exit-code")).success();
+}
+
+#[test]
+fn a_token_that_may_only_read_plans_and_finds_violations() {
+    let shop = Shop::with_accounts();
+    let reader = shop.user("reader", "read:shop");
+    shop.machine.file("small.json", r#"{"maximum": 20}"#);
+    shop.admin("schema set ** small.json");
+    shop.write([
+        ("kvs-apply.yaml", "schemas: {cart: cart.json}\nmodes: {tax: cdwr---r---r}"),
+        ("cart.json", r#"{"maximum": 1}"#),
+    ]);
+    prints(
+        &shop.plan(&format!("{reader} --out reviewed")).success(),
+        ["2 to create", "you may only read"],
+    );
+    shop.kvs(&format!("apply reviewed --yes {reader}")).code(1);
+    shop.admin("apply reviewed --yes");
+    shop.plan(&format!("{reader} --exit-code")).success().stderr("");
+    shop.write([("cart", "2"), ("tax", "21")]);
+    prints(&shop.plan(&reader).code(1), ["shop/cart violates", "shop/tax violates"]);
+}
+
+#[test]
+fn keys_that_the_caller_cannot_see_refuse_the_plan() {
+    let shop = Shop::with_accounts();
+    let ci = shop.user("ci", OWN_PREFIX);
+    shop.apply(&ci).success();
+    shop.admin("chmod cdwr-------- shop/vault");
+    shop.admin("put shop/vault/pin 1");
+    for refused in [shop.plan(&ci), shop.apply(&ci)] {
+        let refused = stderr(&refused.code(1));
+        assert!(
+            refused.contains("keys that you cannot read") && !refused.contains("vault"),
+            "{refused}"
+        );
+    }
+    shop.plan(&shop.user("part", "read:shop/cart")).code(1);
+    let all = shop.user("all", &format!("{OWN_PREFIX} {ADMINISTERS}"));
+    prints(&shop.apply(&all).success(), ["- vault/pin"]);
+}
+
+#[test]
+fn a_check_whose_failure_could_not_be_undone_is_refused() {
+    let shop = Shop::with_accounts();
+    let keeper = shop.user("keeper", "read:shop write:shop");
+    prints(&shop.apply(&format!("{keeper} --check true")).code(1), ["delete:shop"]);
+    let ci = shop.user("ci", OWN_PREFIX);
+    prints(&shop.apply(&format!("{ci} --check true --for 1h")).code(1), ["the token expires in"]);
+    assert_eq!(shop.admin("deployment list --json"), "");
+}
