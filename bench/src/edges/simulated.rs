@@ -9,9 +9,10 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use hyper::Method;
 use kvs_edge::{
+    delivery::Confirmation,
     fleet::InvitedEdge,
     invitation::Grant,
-    message::{Entry, Known, Range, Report, Request, Response},
+    message::{Contact, Entry, Follow, Known, Profile, Range, Report, Request, Response},
 };
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tokio::time::sleep;
@@ -41,6 +42,10 @@ pub(super) struct SimulatedEdge {
     cursor: Option<String>,
     /// That of its assignment.
     stamp: u32,
+    contact: Option<Contact>,
+    /// The stamp of the last announcement of deployments, and its confirmation until that is sent.
+    told: Option<u32>,
+    confirmation: Option<Confirmation>,
     rng: SmallRng,
     /// The values that the hub has sent.
     pub(super) received: Values,
@@ -67,8 +72,17 @@ impl SimulatedEdge {
         let mut connection = HttpConnection::connect(hub).await?;
         connection.set_token(Some(&token));
         let rng = SmallRng::seed_from_u64(number.into());
-        let mut edge =
-            Self { name, connection, cursor: None, stamp: 0, rng, received: Values::new() };
+        let mut edge = Self {
+            name,
+            connection,
+            cursor: None,
+            stamp: 0,
+            contact: None,
+            told: None,
+            confirmation: None,
+            rng,
+            received: Values::new(),
+        };
         edge.report().await?;
         edge.follow(false).await?;
         Ok(edge)
@@ -86,27 +100,36 @@ impl SimulatedEdge {
 
     pub(super) async fn report(&mut self) -> Result<()> {
         let (store, machine) = (self.name.clone(), self.name.clone());
-        let report =
-            Report { store, machine, known: Some(Known(self.stamp, 0, 0)), ..Report::default() };
+        let (contact, known) = (self.contact, Some(Known(self.stamp, 0, 0)));
+        let profile = contact.is_none().then(|| Profile { confirms: true, ..Profile::default() });
+        let report = Report { store, machine, contact, known, profile, ..Report::default() };
         let Response::Report(welcome) = self.call(Request::Report(report.into())).await? else {
             bail!("no welcome")
         };
+        self.contact = Some(welcome.contact);
         self.stamp = welcome.assignment.map_or(self.stamp, |assignment| assignment.stamp);
         Ok(())
     }
 
     pub(super) async fn follow(&mut self, wait: bool) -> Result<()> {
         let prefixes = vec![CATALOG.to_owned(), pushed_prefix(&self.name)];
-        let request = Request::Changes {
+        let request = Request::Changes(Follow {
             prefixes,
             after: self.cursor.take(),
             wait,
-            was_cut_off: false,
             stamp: Some(self.stamp),
-        };
+            told: self.told,
+            confirmation: self.confirmation.take(),
+            ..Follow::default()
+        });
         let Response::Changes(changes) = self.call(request).await? else { bail!("no changes") };
         ensure!(changes.refused.is_empty(), "the hub refuses {:?}", changes.refused);
         self.cursor = Some(changes.cursor);
+        if let Some((announcement, contact)) = changes.announcement.zip(self.contact) {
+            let (machine, deployments) = (self.name.clone(), announcement.deployments);
+            self.told = announcement.stamp;
+            self.confirmation = Some(Confirmation { machine, joined: contact.joined, deployments });
+        }
         self.receive(changes.entries)
     }
 

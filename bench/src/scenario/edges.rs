@@ -27,6 +27,7 @@ const SIMULATED_EDGES: u32 = 2_000;
 const CATALOG_KEYS: u64 = 10_000;
 /// Keys that change while edges are away.
 const CHANGED_KEYS: u64 = 100;
+const DEPLOYED_KEYS: u64 = 10;
 
 pub(super) async fn measure(options: &Options) -> Result<Section> {
     let keys = options.keys.unwrap_or(CATALOG_KEYS);
@@ -64,7 +65,8 @@ fn method(keys: u64, idle_seconds: u64) -> String {
          `kvs edge join`. All share the cores of the hubs, and stay connected while clients write to \
          another prefix of each hub in turn. The memory for an edge is the growth of the hub's \
          resident memory from inviting and connecting the simulated ones, without the sockets in \
-         the kernel. A change is timed on an otherwise idle hub, from sending the write.\n\n\
+         the kernel. A change is timed on an otherwise idle hub, from sending the write. So is a \
+         deployment of {DEPLOYED_KEYS} keys, until that hub lists all edges as delivered.\n\n\
          Before all edges return at once, {CHANGED_KEYS} keys change. Each simulated edge must receive \
          exactly those, and each real one, which restarts, must serve the whole catalog. Meanwhile, \
          {CONNECTIONS} connections write as fast as they can. The return is measured once.\n\n\

@@ -6,8 +6,9 @@
 //! - Changes are hints, and state decides. A change on either side makes the mirror copy what the owner has now.
 //!   Comparisons find what the hints missed, so the hub keeps no data for an edge and never waits for one.
 //!
-//! Reading order: [`invitation`], [`message`], [`digest`], [`receipt`], [`status`], [`mirror`], [`fleet`].
+//! Reading order: [`invitation`], [`message`], [`digest`], [`receipt`], [`delivery`], [`status`], [`mirror`], [`fleet`].
 
+pub mod delivery;
 pub mod digest;
 pub mod fleet;
 pub mod invitation;

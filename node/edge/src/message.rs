@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kvs_types::{NodeId, UnixMillis, UserId};
 use serde::{Deserialize, Serialize};
 
+use crate::delivery::{Announcement, Confirmation};
 use crate::digest::{Digest, Fingerprints};
 use crate::fleet::Route;
 use crate::invitation::Grant;
@@ -29,18 +30,7 @@ pub const fn transfer_time(bytes: u64) -> std::time::Duration {
 pub enum Request {
     /// The first request after each interruption, and every few minutes.
     Report(Box<Report>),
-    /// Without `after`, only the cursor for later changes.
-    Changes {
-        prefixes: Vec<String>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        after: Option<String>,
-        wait: bool,
-        /// [`Changes::is_cut_off`] of the last answer. The wait ends once that is no longer so.
-        was_cut_off: bool,
-        /// [`Assignment::stamp`]. The wait ends once the hub has another.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        stamp: Option<u32>,
-    },
+    Changes(Follow),
     Compare {
         range: Range,
         digest: Digest,
@@ -63,6 +53,29 @@ pub enum Response {
     Received(Vec<Outcome>, UnixMillis),
     /// Nothing was written, because of the push's ticket.
     Outdated,
+}
+
+/// Asks for changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Follow {
+    pub prefixes: Vec<String>,
+    /// Without it, the answer has only the cursor for later changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    pub wait: bool,
+    /// [`Changes::is_cut_off`] of the last answer. The wait ends once that is no longer so.
+    pub was_cut_off: bool,
+    /// [`Assignment::stamp`]. The wait ends once the hub has another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stamp: Option<u32>,
+    /// Whether the edge needs a whole answer. The wait ends with one, even if it is empty.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_holding: bool,
+    /// [`Announcement::stamp`]. The wait ends once a whole answer has another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub told: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<Confirmation>,
 }
 
 /// It is sent as a list of entries. The first one carries the ticket, which hubs of release 0.2 ignore there.
@@ -150,6 +163,9 @@ pub struct Profile {
     pub revision: u64,
     /// The hash of the secret with which the edge logs in.
     pub secret: Option<String>,
+    /// Whether its release confirms deployments.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub confirms: bool,
 }
 
 /// What the hub wants of an edge.
@@ -193,6 +209,9 @@ pub struct Welcome {
     pub receipt: Option<Receipt>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_profile: bool,
+    /// Whether the hub has a deployment for the edge, and no [`Confirmation`] of it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_confirmation: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -213,7 +232,7 @@ pub struct Changes {
     /// Changed keys that it pushes, which mostly are the echo of its own writes, each with its hash if it has a value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub echoes: Vec<(String, Option<u64>)>,
-    /// Changed keys that did not fit.
+    /// Changed keys that did not fit. Only a hub that sends no [`Settlement`] lists them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
     /// Prefixes in which metadata has changed, which may hide or reveal keys.
@@ -222,6 +241,24 @@ pub struct Changes {
     /// Prefixes that the edge may not follow, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<(String, String)>,
+    /// `None` from release 0.2, and if a wait ends with nothing for an edge that holds nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settlement: Option<Settlement>,
+    /// Only in a whole answer, and unless the edge was [told](Follow::told) the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub announcement: Option<Announcement>,
+}
+
+/// Whether the values that an edge has received up to an answer can be half of an atomic batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Settlement {
+    /// They are those of one snapshot, which has all of each batch that they have a part of.
+    Whole,
+    /// More changes follow at once.
+    Behind,
+    /// They are all that this node has, but a repair may still be bringing the rest.
+    Unproven,
 }
 
 /// A part of a prefix, in the order of the store.
@@ -309,6 +346,7 @@ impl Changes {
         let Self { entries, echoes, keys, metadata, refused, .. } = self;
         entries.len() + echoes.len() + keys.len() + metadata.len() + refused.len() == 0
             && !self.is_reassigned
+            && self.announcement.is_none()
     }
 }
 

@@ -4,24 +4,29 @@
 //! 2. It copies the keys that have changed at the edge (`copy.rs`), unless the hub knows better (`verdict.rs`).
 //! 3. It compares a page of a prefix (`compare.rs`): after its start, after a long interruption or missed changes, and
 //!    daily. The cursors of both stores are taken before that, so nothing falls between a comparison and the changes.
-//! 4. It waits for changes at the hub, and copies those keys.
+//! 4. It waits for changes at the hub. It writes pulled keys once they are whole (`settle.rs`), and confirms the
+//!    deployments that it then has (`confirm.rs`).
 //!
 //! A new invitation or route starts a new mirror. `prefixes.rs` decides what becomes of the copies in earlier prefixes.
 //!
 //! It follows both stores for all prefixes, and not only the owner: a push that timed out can still arrive after a later
 //! one, and so can the copy of another node that ran the mirror before.
 //!
-//! The laws, tested in `tests/edge_simulation`: both sides end equal, with the owner's last write to each key; and no
-//! deleted key returns at its owner, unless that was restored or replaced.
+//! The laws, tested in `tests/edge_simulation`: both sides end equal, with the owner's last write to each key; no
+//! deleted key returns at its owner, unless that was restored or replaced; and the edge never has half of a deployment
+//! without a warning.
 
 mod assignment;
+mod buffer;
 mod compare;
+mod confirm;
 mod copy;
 mod fork;
 mod host;
 mod prefixes;
 mod pushes;
 mod report;
+mod settle;
 mod spare;
 mod verdict;
 
@@ -32,13 +37,15 @@ use kvs_types::{Timestamp, UnixMillis};
 
 use self::assignment::Transition;
 use self::compare::{COMPARE_SOON, Phase};
+use self::confirm::Stored;
 use self::copy::Corrections;
 pub use self::fork::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
 use self::pushes::Downtime;
 use self::report::Reported;
-use crate::message::{Changes, Request, Response};
+use self::settle::{Held, PARTIAL};
+use crate::message::{Changes, Follow, Request, Response};
 use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -61,6 +68,8 @@ pub struct Mirror<H> {
     /// The uptime at which `hub_cursor` last advanced.
     followed_at: Duration,
     is_hub_cut_off: bool,
+    held: Held,
+    stored: Stored,
     /// Changes may have been missed, and not all prefixes were compared since.
     is_catching_up: bool,
     /// Everything up to here was pushed, by now and by the hub's last list of changes.
@@ -118,6 +127,8 @@ impl<H: Host> Mirror<H> {
             hub_cursor: None,
             followed_at: Duration::ZERO,
             is_hub_cut_off: false,
+            held: Held::default(),
+            stored: Stored::default(),
             is_catching_up: true,
             sent_up_to: [Timestamp::MIN; 2],
             reported: None,
@@ -183,7 +194,8 @@ impl<H: Host> Mirror<H> {
         let has_more = self.follow_edge().await?;
         self.retry_refused().await?;
         let compared = self.compare_page().await;
-        if compared == Err(Fault::Busy) {
+        self.held.is_hub_busy = compared == Err(Fault::Busy);
+        if self.held.is_hub_busy {
             // Changes go on while the comparison waits for its turn, and the cursor stays valid.
             self.follow_hub(false).await?;
         }
@@ -191,13 +203,14 @@ impl<H: Host> Mirror<H> {
         if has_compared && self.host.uptime() < self.followed_at + FOLLOW_INTERVAL {
             return Ok(());
         }
-        self.is_catching_up &= has_compared;
+        self.is_catching_up &= has_compared || self.has_unwritten_comparison();
         let has_news = self.lasting_fault.is_some() || self.problem() != self.state.status.error;
-        self.follow_hub(!(has_more || has_compared || has_news)).await
+        self.follow_hub(self.may_wait() && !(has_more || has_compared || has_news)).await
     }
 
     async fn take_cursors(&mut self) -> Result<(), Fault> {
-        self.hub_cursor = None;
+        // The hub may have been restored, and lack the deployments that it has announced.
+        (self.hub_cursor, self.stored) = (None, Stored::default());
         self.local_cursor = Some(self.host.changes(&self.state, None).await?.cursor);
         self.phases.iter_mut().for_each(Phase::restart);
         self.is_catching_up = true;
@@ -231,13 +244,16 @@ impl<H: Host> Mirror<H> {
         let followed = self.state.status.prefixes.iter().zip(&self.phases);
         let followed = followed.filter(|(_, phase)| phase.is_followed());
         let prefixes = followed.map(|(mirrored, _)| mirrored.prefix.clone()).collect();
-        let request = Request::Changes {
+        let request = Request::Changes(Follow {
             prefixes,
             after: self.hub_cursor.clone(),
             wait,
             was_cut_off: self.is_hub_cut_off,
             stamp: self.stamp_to_watch(),
-        };
+            is_holding: self.is_holding(),
+            told: self.stored.stamp(),
+            confirmation: self.confirmation(),
+        });
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
             self.host.poll(request, patience).await?
@@ -245,7 +261,7 @@ impl<H: Host> Mirror<H> {
             Some(self.host.call(request).await?)
         };
         match response {
-            None => Ok(()),
+            None => self.give_up_if_due().await,
             Some(Response::Changes(changes)) => self.apply_changes(changes).await,
             Some(_) => Err(unexpected()),
         }
@@ -262,7 +278,10 @@ impl<H: Host> Mirror<H> {
             mut keys,
             metadata,
             refused,
+            settlement,
+            announcement,
         } = changes;
+        self.stored.note_answered(self.host.uptime());
         self.is_hub_cut_off = is_cut_off;
         self.state.status.last_contact = Some(self.host.now().0);
         if is_reassigned {
@@ -278,7 +297,10 @@ impl<H: Host> Mirror<H> {
                 self.phases[at].compare_within(COMPARE_SOON, &mut self.host);
             }
         }
-        self.write_pulled(entries).await?;
+        let is_whole = self.settle(entries, settlement).await?;
+        if let Some(announcement) = announcement.filter(|_| is_whole) {
+            self.note_stored(announcement);
+        }
         keys.extend(echoes.iter().map(|(key, _)| key.clone()));
         self.copy(&keys, &echoes.into_iter().collect()).await?;
         (self.hub_cursor, self.followed_at) = (Some(cursor), self.host.uptime());
@@ -305,8 +327,9 @@ impl<H: Host> Mirror<H> {
     fn next_due(&self) -> Duration {
         let report = self.reported.as_ref().map_or(Duration::ZERO, |reported| reported.due);
         let refused = (!self.refused.is_empty()).then_some(self.refused_retry.due);
-        let phases = self.phases.iter().map(|phase| phase.next.due);
-        phases.chain(refused).chain(self.transition_due()).fold(report, Duration::min)
+        let phases = self.phases.iter().filter(|phase| !phase.is_unwritten());
+        let others = [refused, self.transition_due(), self.held.due()].into_iter().flatten();
+        phases.map(|phase| phase.next.due).chain(others).fold(report, Duration::min)
     }
 
     /// Whether the changes at the edge are all that the hub lacks.
@@ -334,6 +357,7 @@ impl<H: Host> Mirror<H> {
         fault
             .or(self.transition.problem(&status.name))
             .or(status.problem())
+            .or(self.state.is_partial.then(|| PARTIAL.to_owned()))
             .or_else(|| self.clone_problem())
             .or(kept)
             .or(cut_off)

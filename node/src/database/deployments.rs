@@ -1,11 +1,12 @@
 //! The current deployment of each prefix and the receipts of the nodes, in memory.
 
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use kvs_core::{Key, NodeId, Timestamp, Version, VersionId, rules};
+use kvs_edge::delivery::{Confirmed, EdgeTag};
 use kvs_edge::is_within;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::storage::records;
 use crate::storage::records::deployments::{
@@ -18,6 +19,7 @@ use crate::storage::writer::{CommitObserver, Outcome};
 pub struct Deployments {
     prefixes: RwLock<BTreeMap<String, DeployedPrefix>>,
     changes: watch::Sender<()>,
+    confirmations: Notify,
 }
 
 /// What is known of a prefix that has or had deployments.
@@ -27,6 +29,8 @@ pub struct DeployedPrefix {
     pub record: Option<VersionId>,
     pub current: Option<CurrentDeployment>,
     pub receipts: BTreeMap<NodeId, DeploymentReceipt>,
+    /// What edges have confirmed to this node, and no receipt has yet.
+    pub unsaved: Confirmed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +43,12 @@ pub struct CurrentDeployment {
 impl DeployedPrefix {
     pub fn current_id(&self) -> Option<&str> {
         self.current.as_ref().map(|current| current.id.as_str())
+    }
+
+    /// The last deployment that an edge has confirmed to each node.
+    pub fn confirmed_by(&self, edge: EdgeTag) -> impl Iterator<Item = &str> {
+        let saved = self.receipts.values().map(|receipt| &receipt.edges);
+        saved.chain([&self.unsaved]).filter_map(move |confirmed| confirmed.get(edge))
     }
 }
 
@@ -67,13 +77,46 @@ impl Deployments {
         self.changes.subscribe()
     }
 
+    /// The current deployments at, above and below these prefixes.
+    pub fn overlapping(&self, prefixes: &[String]) -> BTreeMap<String, CurrentDeployment> {
+        let (all, mut found) = (self.read(), BTreeMap::new());
+        for prefix in prefixes {
+            let above = prefix.match_indices('/').map(|(end, _)| &prefix[..end]);
+            let above = above.chain([prefix.as_str()]).filter_map(|at| all.get_key_value(at));
+            // `0` is the letter after the slash.
+            for (at, deployed) in above.chain(all.range(format!("{prefix}/")..format!("{prefix}0")))
+            {
+                found.extend(deployed.current.clone().map(|current| (at.clone(), current)));
+            }
+        }
+        found
+    }
+
+    /// Notes that an edge has stored a deployment, for this node's next receipt.
+    pub fn confirm(&self, prefix: &str, edge: EdgeTag, id: &str) {
+        if let Some(deployed) = self.write().get_mut(prefix)
+            && !deployed.confirmed_by(edge).any(|known| known == id)
+        {
+            deployed.unsaved.insert(edge, id);
+            self.confirmations.notify_one();
+        }
+    }
+
+    /// Waits until an edge has confirmed something since the last call. Only one task may use it.
+    pub async fn next_confirmation(&self) {
+        self.confirmations.notified().await;
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<String, DeployedPrefix>> {
+        self.prefixes.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn update(&self, key: &Key, version: &Version) {
-        let prefixes = || self.prefixes.write().unwrap_or_else(PoisonError::into_inner);
         if is_within(key.as_str(), CURRENT_FOLDER)
             && let Some(Current { prefix, id, builds_on: mut writes }) = rules::parse(version)
         {
             writes.insert(version.origin.node, version.timestamp);
-            let mut prefixes = prefixes();
+            let mut prefixes = self.write();
             let deployed = prefixes.entry(prefix).or_default();
             deployed.record = Some(version.uuid);
             deployed.current = id.map(|id| CurrentDeployment { id, writes });
@@ -82,8 +125,9 @@ impl Deployments {
         } else if is_within(key.as_str(), RECEIPTS_FOLDER)
             && let Some(receipt) = rules::parse::<DeploymentReceipt>(version)
         {
-            let mut prefixes = prefixes();
+            let mut prefixes = self.write();
             let deployed = prefixes.entry(receipt.prefix.clone()).or_default();
+            deployed.unsaved.retain(|edge, id| receipt.edges.get(edge) != Some(id));
             deployed.receipts.insert(version.origin.node, receipt);
         }
     }

@@ -44,9 +44,19 @@ impl Database {
         if caller.is_unrestricted() {
             return Ok(version);
         }
-        let acl = self.acl_context(key, version.as_ref().map(Version::head)).await?;
-        let decision = caller.decide(Action::Read, &acl.to_read(key), self.now());
-        Ok(version.filter(|_| decision.is_allowed()))
+        let is_allowed = self.may_read(caller, key, version.as_ref().map(Version::head)).await?;
+        Ok(version.filter(|_| is_allowed))
+    }
+
+    /// Whether the present modes let a caller read this version of a value.
+    pub async fn may_read(
+        self: &Arc<Self>,
+        caller: &Caller,
+        key: &Key,
+        head: Option<Head>,
+    ) -> Result<bool, ReadError> {
+        let acl = self.acl_context(key, head).await?;
+        Ok(caller.decide(Action::Read, &acl.to_read(key), self.now()).is_allowed())
     }
 
     /// Reads what authorization for `key` depends on. `head` is the newest version of its value.

@@ -1,13 +1,16 @@
-//! Confirms deployments. Each node writes one receipt for each prefix, so their delivery is a local read on every node.
+//! Confirms deployments. Each node writes one receipt for each prefix, for itself and its edges, so their delivery is a local read on every node.
 //!
 //! No other signal would do: proofs stall while any member is away, and acknowledgements reach only the gateway of a
 //! linked site.
 
+use std::cell::LazyCell;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::id::NodeTag;
 use kvs_core::{Body, Command, ContentType, Key, NodeId, Timestamp, Value, VersionId};
+use kvs_edge::delivery::EdgeTag;
 use uuid::Uuid;
 
 use super::Node;
@@ -39,11 +42,20 @@ impl Node {
         let stored = deployed.receipts.get(&self.database.identity().node);
         let current = deployed.current.as_ref().filter(|current| self.has_deployment(current));
         let id = current.map(|current| current.id.clone()).or_else(|| stored?.id.clone());
-        DeploymentReceipt { prefix: prefix.to_owned(), id }
+        let mut edges = stored.map(|stored| stored.edges.clone()).unwrap_or_default();
+        edges.extend(&deployed.unsaved);
+        DeploymentReceipt { prefix: prefix.to_owned(), id, edges }
+    }
+
+    /// Those of the edges that this hub lists now.
+    fn edge_tags(&self) -> HashSet<EdgeTag> {
+        let mut tags = HashSet::new();
+        self.visit_edges(|edge| tags.extend(edge.tag()));
+        tags
     }
 }
 
-/// Keeps the receipts of a member of a cluster up to date.
+/// Keeps the receipts of a node up to date.
 pub(super) async fn maintain(node: Arc<Node>) {
     let mut changes = node.database().deployments().changes();
     loop {
@@ -57,13 +69,15 @@ pub(super) async fn maintain(node: Arc<Node>) {
             tokio::time::sleep(WRITE_INTERVAL).await;
         } else if is_waiting {
             tokio::time::sleep(CHECK_INTERVAL).await;
-        } else if changes.changed().await.is_err() {
-            return;
+        } else {
+            tokio::select! {
+                Ok(()) = changes.changed() => {}
+                () = node.database().deployments().next_confirmation() => {}
+            }
         }
     }
 }
 
-#[derive(Default)]
 struct Due {
     writes: Vec<Write>,
     /// Whether a current deployment cannot be confirmed yet.
@@ -71,16 +85,25 @@ struct Due {
 }
 
 fn due(node: &Node) -> Due {
-    let (me, mut due) = (node.database().identity().node, Due::default());
+    let (me, mut is_waiting, mut receipts) = (node.database().identity().node, false, Vec::new());
     let prefixes = node.database().deployments().read();
     for (prefix, deployed) in prefixes.iter().filter(|(_, deployed)| deployed.current.is_some()) {
-        let receipt = node.receipt(prefix, deployed);
-        due.is_waiting |= receipt.id.as_deref() != deployed.current_id();
-        if receipt.id.is_some() && deployed.receipts.get(&me) != Some(&receipt) {
-            due.writes.extend(write(me, &receipt));
+        let (receipt, stored) = (node.receipt(prefix, deployed), deployed.receipts.get(&me));
+        is_waiting |= receipt.id.as_deref() != deployed.current_id();
+        // A lone node has nobody to tell, but must remember its edges.
+        let is_needed = node.is_clustered || !deployed.unsaved.is_empty();
+        if is_needed && receipt.id.is_some() && stored != Some(&receipt) {
+            receipts.push((receipt, stored.cloned()));
         }
     }
-    due
+    drop(prefixes);
+    let listed = LazyCell::new(|| node.edge_tags());
+    let writes = receipts.into_iter().filter_map(|(mut receipt, stored)| {
+        // Edges that were removed or replaced would make it grow for ever.
+        receipt.edges.retain(|edge, _| listed.contains(&edge));
+        write(me, &receipt).filter(|_| stored != Some(receipt))
+    });
+    Due { writes: writes.collect(), is_waiting }
 }
 
 /// `None` only for a record of a defective member, whose prefix is no key.

@@ -165,11 +165,11 @@ impl Running {
         database.lifecycle().spawn(node.backups().clone().run_schedule(database.clone(), begin));
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
-            database.lifecycle().spawn_until_stop(receipts::maintain(node.clone()));
         } else if is_only_node {
             // With other members, clustering is only switched off: they still have to receive deletes.
             database.lifecycle().spawn_until_stop(purge_without_cluster(database.clone()));
         }
+        database.lifecycle().spawn_until_stop(receipts::maintain(node.clone()));
         edge::runner::start(&node);
         database.lifecycle().spawn_until_stop(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })

@@ -5,6 +5,7 @@
 
 pub(crate) mod delivery;
 pub(crate) mod deploy;
+mod edges;
 pub(crate) mod list;
 mod plan;
 mod revert;

@@ -1,8 +1,10 @@
 //! The side of mirroring at the hub.
 //!
-//! Administrators [`invite`] edges, create [`enrolment`]s, and [`update`] both. Edges [`login`], [`report`] and [`mirror`].
+//! Administrators [`invite`] edges, create [`enrolment`]s, and [`update`] both. Edges [`login`], [`report`] and [`mirror`],
+//! and confirm the [`delivery`] of deployments.
 
 mod access;
+pub(crate) mod delivery;
 pub(crate) mod enrolment;
 pub(crate) mod invite;
 pub(crate) mod login;

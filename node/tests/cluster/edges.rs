@@ -2,6 +2,7 @@
 
 mod authorities;
 mod clocks;
+mod deployments;
 mod disks;
 mod enrolment;
 mod fleet;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use kvs_load::number::float;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CHANGED_KEYS, clients::Writes};
+use super::{CHANGED_KEYS, DEPLOYED_KEYS, clients::Writes};
 use crate::{
     cli::Options,
     cluster::Events,
@@ -15,7 +15,7 @@ use crate::{
     machine::{busy_time, resident_bytes},
     number::grouped,
     results::{Section, Unit},
-    server::{Product::Kvs, Server, TIMEOUT},
+    server::{Product::Kvs, Server, TIMEOUT, retry},
 };
 
 const SIMULATED_PER_REAL: u32 = 200;
@@ -87,7 +87,31 @@ impl Hub {
                 self.add(section, what, Unit::Microseconds, time.as_secs_f64() * 1e6);
             }
         }
+        for _ in 0..options.rounds {
+            let time = self.deploy(&mut fleet).await?.as_secs_f64() * 1e6;
+            self.add(
+                section,
+                "time until all have confirmed a deployment",
+                Unit::Microseconds,
+                time,
+            );
+        }
         Ok(())
+    }
+
+    /// Returns the time from sending a deployment until the hub lists all edges as delivered.
+    async fn deploy(&mut self, fleet: &mut Fleet) -> Result<Duration> {
+        self.node.wait_until_idle().await?;
+        let (began, all) = (Instant::now(), self.accounts.len() + self.real.len());
+        fleet.receive(&self.catalog.deploy(&self.node, DEPLOYED_KEYS).await?).await?;
+        retry("all edges confirm a deployment", TIMEOUT, async || {
+            // Frequent requests would take processor time from the hub.
+            sleep(Duration::from_millis(50)).await;
+            let confirmed = Catalog::confirmations(&self.node).await?;
+            ensure!(confirmed == all, "{confirmed} of {all} have confirmed it");
+            Ok(began.elapsed())
+        })
+        .await
     }
 
     pub(super) async fn mass_return(

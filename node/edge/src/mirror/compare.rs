@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Backoff, Fault, Host, LONGEST_RETRY, Mirror, unexpected};
+use crate::digest::Fingerprints;
 use crate::is_within;
 use crate::message::{Range, Request, Response};
-use crate::status::CopyState;
+use crate::status::{CopyState, Direction};
 
 const COMPARE_INTERVAL: Duration = Duration::from_hours(24);
 /// After a change of metadata. Many such changes then cause one comparison.
@@ -29,7 +30,11 @@ enum Progress {
     Suspended,
     Comparing {
         after: Option<String>,
+        /// Whether changes were missed. Otherwise the comparison is only a check.
+        has_gap: bool,
     },
+    /// A pulled prefix is compared, and waits for a whole answer.
+    Unwritten,
     Compared,
 }
 
@@ -42,9 +47,18 @@ impl Phase {
         self.progress == Progress::Compared
     }
 
+    /// Whether there may be changes that are neither in the store nor in the buffer, and not after the cursor.
+    pub(super) const fn has_gap(&self) -> bool {
+        matches!(self.progress, Progress::Suspended | Progress::Comparing { has_gap: true, .. })
+    }
+
+    pub(super) fn is_unwritten(&self) -> bool {
+        self.progress == Progress::Unwritten
+    }
+
     pub(super) fn restart(&mut self) {
         if self.is_followed() {
-            self.progress = Progress::Comparing { after: None };
+            self.progress = Progress::Comparing { after: None, has_gap: true };
         }
     }
 
@@ -83,7 +97,8 @@ impl<H: Host> Mirror<H> {
     pub(super) async fn begin_due_comparisons(&mut self) -> Result<(), Fault> {
         for at in 0..self.phases.len() {
             let Phase { progress, next } = &self.phases[at];
-            if matches!(progress, Progress::Comparing { .. }) || next.due > self.host.uptime() {
+            let is_running = matches!(progress, Progress::Comparing { .. } | Progress::Unwritten);
+            if is_running || next.due > self.host.uptime() {
                 continue;
             }
             let mirrored = &self.state.status.prefixes[at];
@@ -91,7 +106,8 @@ impl<H: Host> Mirror<H> {
             if !is_claimed && self.host.has_pusher(&mirrored.prefix) {
                 self.suspend(at, PUSHED_HERE.to_owned());
             } else if is_claimed || self.claim(at).await? {
-                self.phases[at].progress = Progress::Comparing { after: None };
+                let has_gap = self.phases[at].has_gap();
+                self.phases[at].progress = Progress::Comparing { after: None, has_gap };
                 self.phases[at].next.due = self.host.uptime() + self.host.jitter(COMPARE_INTERVAL);
             } else {
                 self.suspend(at, OCCUPIED.to_owned());
@@ -104,7 +120,7 @@ impl<H: Host> Mirror<H> {
     pub(super) async fn compare_page(&mut self) -> Result<bool, Fault> {
         let mut has_compared = false;
         for at in 0..self.phases.len() {
-            let Progress::Comparing { after } = &self.phases[at].progress else { continue };
+            let Progress::Comparing { after, .. } = &self.phases[at].progress else { continue };
             let range = Range {
                 after: after.clone(),
                 ..Range::whole(&self.state.status.prefixes[at].prefix)
@@ -117,7 +133,28 @@ impl<H: Host> Mirror<H> {
         Ok(has_compared)
     }
 
+    pub(super) fn has_unwritten_comparison(&self) -> bool {
+        self.phases.iter().any(Phase::is_unwritten)
+    }
+
+    /// Ends the comparisons that have waited for the buffer to be written.
+    pub(super) async fn end_comparisons(&mut self) -> Result<(), Fault> {
+        if !self.has_unwritten_comparison() {
+            return Ok(());
+        }
+        for at in 0..self.phases.len() {
+            if self.phases[at].is_unwritten() {
+                self.note_compared(at);
+            }
+        }
+        self.confirm_again();
+        self.save().await?;
+        self.merge_widened().await
+    }
+
     fn note_compared(&mut self, at: usize) {
+        let phase = &mut self.phases[at];
+        (phase.progress, phase.next.delay) = (Progress::Compared, Duration::ZERO);
         let prefix = self.state.status.prefixes[at].prefix.clone();
         // A key that waits may be missing, or still be a copy.
         let is_complete = !self.deferred_keys().any(|key| is_within(key, &prefix));
@@ -134,7 +171,7 @@ impl<H: Host> Mirror<H> {
     }
 
     async fn compare(&mut self, at: usize, mut range: Range) -> Result<(), Fault> {
-        let mut own = self.host.scan(&range).await?;
+        let mut own = self.scan(&range).await?;
         range.last.clone_from(&own.cut_at);
         let digest = own.digest();
         let request = Request::Compare { range: range.clone(), digest: digest.clone() };
@@ -143,20 +180,29 @@ impl<H: Host> Mirror<H> {
         };
         if hub.found.cut_at.is_some() {
             range.last.clone_from(&hub.found.cut_at);
-            own = self.host.scan(&range).await?;
+            own = self.scan(&range).await?;
         }
         let last = own.cut_at.take().or(range.last);
         self.copy(&own.differing_keys(&digest, &hub), &BTreeMap::new()).await?;
-        let phase = &mut self.phases[at];
-        match last {
-            _ if !phase.is_followed() => {}
-            Some(_) => phase.progress = Progress::Comparing { after: last },
-            None => {
-                (phase.progress, phase.next.delay) = (Progress::Compared, Duration::ZERO);
+        let is_pulled = self.state.status.prefixes[at].direction == Direction::Pull;
+        match &mut self.phases[at].progress {
+            Progress::Suspended => {}
+            Progress::Comparing { after, .. } if last.is_some() => *after = last,
+            progress if is_pulled => *progress = Progress::Unwritten,
+            _ => {
                 self.note_compared(at);
                 self.save().await?;
             }
         }
         Ok(())
+    }
+
+    /// It includes the buffer. Otherwise each comparison that starts over would fetch the same values again.
+    async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
+        let mut found = self.host.scan(range).await?;
+        if !self.state.is_pushed(&range.prefix) {
+            self.held.buffer.overlay(range, &mut found);
+        }
+        Ok(found)
     }
 }

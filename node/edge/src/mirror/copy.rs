@@ -69,7 +69,7 @@ impl<H: Host> Mirror<H> {
             if self.state.status.prefixes[at].direction == Direction::Pull {
                 let entries = self.read_hub(part.to_vec()).await?;
                 keys = &keys[entries.len()..];
-                self.write_pulled(entries).await?;
+                self.hold(entries).await?;
             } else {
                 let locals = self.host.read(part).await?;
                 keys = &keys[locals.len()..];
@@ -85,20 +85,6 @@ impl<H: Host> Mirror<H> {
         let fits =
             entries.iter().map(|entry| &entry.key).eq(keys.iter().take(entries.len().max(1)));
         if fits { Ok(entries) } else { Err(unexpected()) }
-    }
-
-    pub(super) async fn write_pulled(&mut self, mut entries: Vec<Entry>) -> Result<(), Fault> {
-        let is_pulled = |at: usize| self.state.status.prefixes[at].direction == Direction::Pull;
-        entries.retain(|entry| self.followed(&entry.key).is_some_and(is_pulled));
-        if entries.is_empty() {
-            return Ok(());
-        }
-        let prefixes: Vec<usize> =
-            entries.iter().filter_map(|entry| self.followed(&entry.key)).collect();
-        // A full disk must not stop the pushes.
-        let written =
-            self.host.write(&self.state, entries.into_iter().map(Incoming::Pulled).collect()).await;
-        prefixes.into_iter().try_for_each(|at| self.confine(at, written.clone()))
     }
 
     async fn settle_pushed(

@@ -71,6 +71,9 @@ pub trait Host {
     /// Saves the state with the session and this node's journal, and then writes the copies that differ.
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault>;
 
+    /// Saves the state and writes the pulled entries that differ, all in one commit or not at all.
+    async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault>;
+
     /// Whether this node has the writes of all nodes of the edge.
     fn is_in_sync(&self) -> bool;
 
@@ -114,6 +117,9 @@ pub struct State {
     /// That of this node. It is saved apart, so that no other node's state replaces it.
     #[serde(skip)]
     pub journal: Journal,
+    /// Whether pulled changes were written since the last whole answer, so that the store may have half of a deployment.
+    #[serde(default)]
+    pub is_partial: bool,
     /// Whether the last invitation is shared.
     #[serde(default)]
     pub is_shared: bool,

@@ -33,6 +33,7 @@ pub(super) struct Reported {
     profile: Option<Profile>,
     is_reassigned: bool,
     pub(super) max_value: usize,
+    pub(super) machine: String,
     error: Option<String>,
     /// Whether it had the writes that piled up during an interruption.
     has_backlog: bool,
@@ -96,6 +97,7 @@ impl<H: Host> Mirror<H> {
                 && (is_first || !self.is_pushing_all() || self.has_backlog()),
             is_replaced: hub.is_replaced,
             error: report.error,
+            machine: report.machine,
             is_clock_wrong,
         });
         if hub.assignment.is_some() && !is_first {
@@ -118,6 +120,9 @@ impl<H: Host> Mirror<H> {
         if let Some(machine) = &hub.replaces {
             status.note(now, format!("this store took the place of another one, on {machine}: pushed keys that it lacks return from the hub"));
         }
+        if hub.lacks_confirmation {
+            self.confirm_again();
+        }
         self.check_receipt(hub);
         if let Some(assignment) = hub.assignment.clone() {
             self.receive(assignment);
@@ -135,6 +140,7 @@ impl<H: Host> Mirror<H> {
         Profile {
             grant: Grant { pull, push, shared: self.state.is_shared },
             paused: paused.map(|at| at.prefix.clone()).collect(),
+            confirms: true,
             ..self.host.profile()
         }
     }
@@ -144,6 +150,7 @@ impl<H: Host> Mirror<H> {
         let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
         self.reported.is_some()
             && !self.is_hub_cut_off
+            && !self.state.is_partial
             && prefixes.all(|(at, phase)| at.direction == Direction::Push || phase.is_compared())
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_edge::digest::Fingerprints;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
-use kvs_edge::message::{Entry, Profile, Range, Report, Request, Response, WAIT_SECONDS};
+use kvs_edge::message::{Entry, Follow, Profile, Range, Report, Request, Response, WAIT_SECONDS};
 use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, Mirror, State};
 use kvs_edge::receipt::Run;
 use kvs_edge::status::Direction;
@@ -17,7 +17,7 @@ use kvs_types::{NodeId, Timestamp, UnixMillis};
 use rand::RngExt as _;
 
 use crate::hub::node_id;
-use crate::store::{Seen, covers, joined};
+use crate::store::{Node, Seen, covers, joined};
 use crate::world::{Edge, World};
 
 struct SimulatedHost {
@@ -26,6 +26,8 @@ struct SimulatedHost {
     node: usize,
     run: Run,
     session: Seen,
+    /// The node of the hub that has answered last.
+    hub_node: Option<usize>,
     /// What the node had when its changes were last read.
     followed: Seen,
 }
@@ -34,7 +36,15 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize, run
     let (mut state, session) = world.borrow().edges[edge].saved.clone();
     let invitation = invitation(&world.borrow().edges[edge]);
     let joined = UnixMillis(world.borrow().edges[edge].joined);
-    let mut host = SimulatedHost { world, edge, node, run, session, followed: Seen::default() };
+    let mut host = SimulatedHost {
+        world,
+        edge,
+        node,
+        run,
+        session,
+        hub_node: None,
+        followed: Seen::default(),
+    };
     let now =
         if state.status.prefixes.is_empty() { joined } else { host.separate().await.unwrap() };
     state.follow(&invitation, now);
@@ -74,9 +84,13 @@ impl SimulatedHost {
             world.late.extend(matches!(request, Request::Write(_)).then_some((self.edge, request)));
             return failure;
         }
-        // The request waits for its session.
+        // The request waits for its session, unless all of that comes from this node.
         for from in 0..world.hub.nodes.len() {
-            if !covers(world.hub.nodes[at].seen, self.session) {
+            let node = &world.hub.nodes[at];
+            if !covers(
+                if self.hub_node == Some(at) { node.shown() } else { node.seen },
+                self.session,
+            ) {
                 world.hub.replicate(from, at);
             }
         }
@@ -84,7 +98,8 @@ impl SimulatedHost {
         if world.random.random_bool(world.loss) {
             return failure;
         }
-        self.session = joined(self.session, world.hub.nodes[at].seen);
+        (self.session, self.hub_node) =
+            (joined(self.session, world.hub.nodes[at].shown()), Some(at));
         if let Ok(Response::Report(welcome)) = &response {
             world.edges[self.edge]
                 .heard
@@ -139,8 +154,9 @@ impl SimulatedHost {
         };
         let time = world.tick();
         let store = &mut world.edges[self.edge].store;
-        if store.write(self.node, &entry.key, entry.content, time) {
+        if store.write(self.node, &entry.key, entry.content.clone(), time) {
             store.nodes[self.node].versions.get_mut(&entry.key).unwrap().is_returned = is_returned;
+            world.note_copy(self.edge, &entry);
         }
     }
 
@@ -156,9 +172,16 @@ impl SimulatedHost {
         self.world.borrow().edges[self.edge].store.nodes[self.node].seen
     }
 
-    fn has_news(&self, cursor: Seen) -> bool {
+    fn has_news(&self, cursor: Seen, is_holding: bool) -> bool {
         let world = self.world.borrow();
-        world.hub.nodes.iter().any(|node| !covers(cursor, node.seen))
+        // An edge that holds changes waits for a proof, and any other for the versions of a repair too.
+        let has_news = |node: &Node| !covers(cursor, node.seen) || node.is_proven() == is_holding;
+        world.hub.nodes.iter().any(has_news)
+    }
+
+    fn check_writable(&self, entry: &Entry) -> Result<(), Fault> {
+        let is_refused = self.world.borrow().unwritable.as_ref() == Some(&entry.key);
+        if is_refused { Err(Fault::Refused("the store refuses a key".to_owned())) } else { Ok(()) }
     }
 }
 
@@ -215,11 +238,13 @@ impl Host for SimulatedHost {
         request: Request,
         patience: Duration,
     ) -> Result<Option<Response>, Fault> {
-        let Request::Changes { after: Some(cursor), .. } = &request else {
+        let Request::Changes(Follow { after: Some(cursor), is_holding, .. }) = &request else {
             panic!("{request:?} cannot wait")
         };
         let (began, cursor) = (self.uptime(), serde_json::from_str(cursor).unwrap());
-        while !self.has_news(cursor) && self.uptime() < began + Duration::from_secs(WAIT_SECONDS) {
+        while !self.has_news(cursor, *is_holding)
+            && self.uptime() < began + Duration::from_secs(WAIT_SECONDS)
+        {
             pass().await;
             if self.seen() != self.followed || self.uptime() >= began + patience {
                 return Ok(None);
@@ -263,9 +288,27 @@ impl Host for SimulatedHost {
 
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
         self.save(state);
+        self.world.borrow_mut().inspect(self.edge);
+        let mut result = Ok(());
         for copy in copies {
+            if let Incoming::Pulled(entry) = &copy
+                && let refusal @ Err(_) = self.check_writable(entry)
+            {
+                result = refusal;
+                continue;
+            }
             self.apply(copy);
+            self.world.borrow_mut().inspect(self.edge);
         }
+        pass().await;
+        result
+    }
+
+    async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault> {
+        pulled.iter().try_for_each(|entry| self.check_writable(entry))?;
+        self.save(state);
+        pulled.into_iter().for_each(|entry| self.apply(Incoming::Pulled(entry)));
+        self.world.borrow_mut().inspect(self.edge);
         pass().await;
         Ok(())
     }

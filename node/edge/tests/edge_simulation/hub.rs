@@ -1,13 +1,17 @@
 //! The answers of the simulated hub. Reports and receipts are keys of its store, so they lag and are restored with it.
 
+use kvs_edge::delivery::Announcement;
 use kvs_edge::message::{
-    Assignment, Changes, Contact, Known, Outcome, Push, Report, Request, Response, Welcome,
+    Assignment, Changes, Contact, Follow, Known, Outcome, Push, Report, Request, Response,
+    Settlement, Welcome,
 };
 use kvs_edge::mirror::Fault;
 use kvs_edge::receipt::Receipt;
 use kvs_edge::{is_within, stamp};
 use kvs_types::{NodeId, UnixMillis, UserId};
 
+use crate::ledger::CURRENT;
+use crate::store::Seen;
 use crate::world::World;
 
 pub(crate) fn node_id(number: u64) -> NodeId {
@@ -25,11 +29,7 @@ impl World {
         let node = &self.hub.nodes[at];
         Ok(match request {
             Request::Report(report) => Response::Report(self.welcome(at, edge, report).into()),
-            Request::Changes { prefixes, after, stamp: known, .. } => Response::Changes(Changes {
-                is_reassigned: !self.is_hub_old
-                    && known.is_some_and(|known| known != stamp(&self.edges[edge].grant())),
-                ..self.changes(at, prefixes, after.as_deref())?
-            }),
+            Request::Changes(follow) => Response::Changes(self.follow(at, edge, follow)?),
             Request::Compare { .. } if self.is_busy => return Err(Fault::Busy),
             Request::Compare { range, digest } => {
                 self.check(&range.prefix)?;
@@ -67,6 +67,7 @@ impl World {
             assignment: None,
             receipt: None,
             lacks_profile: false,
+            lacks_confirmation: false,
         };
         let Some(Known(known, _, number)) = report.known.filter(|_| !self.is_hub_old) else {
             return welcome;
@@ -109,14 +110,40 @@ impl World {
         })
     }
 
+    fn follow(&mut self, at: usize, edge: usize, follow: &Follow) -> Result<Changes, Fault> {
+        if let Some(confirmation) = &follow.confirmation {
+            self.check_confirmation(edge, confirmation);
+        }
+        let mut changes = self.changes(at, &follow.prefixes, follow.after.as_deref())?;
+        if self.is_hub_old {
+            return Ok(changes);
+        }
+        let node = &self.hub.nodes[at];
+        let settlement = match (changes.more, node.is_proven()) {
+            (true, _) => Settlement::Behind,
+            (false, true) => Settlement::Whole,
+            (false, false) => Settlement::Unproven,
+        };
+        let announcement = Announcement::new(node.load(CURRENT));
+        changes.announcement = Some(announcement)
+            .filter(|new| settlement == Settlement::Whole && new.stamp != follow.told);
+        changes.is_reassigned =
+            follow.stamp.is_some_and(|known| known != stamp(&self.edges[edge].grant()));
+        let is_idle = follow.wait && !follow.is_holding && changes.is_empty();
+        Ok(Changes { settlement: (!is_idle).then_some(settlement), ..changes })
+    }
+
     fn changes(
         &self,
         at: usize,
         prefixes: &[String],
         after: Option<&str>,
     ) -> Result<Changes, Fault> {
-        let (keys, cursor) = self.hub.changes(at, after).ok_or(Fault::Reset)?;
-        let mut changes = Changes { cursor, ..Changes::default() };
+        let (mut keys, cursor) = self.hub.changes(at, after).ok_or(Fault::Reset)?;
+        keys.retain(|key| prefixes.iter().any(|prefix| is_within(key, prefix)));
+        let cut = after.filter(|_| !self.is_hub_old).and_then(|from| self.cut(at, from, &mut keys));
+        let mut changes =
+            Changes { more: cut.is_some(), cursor: cut.unwrap_or(cursor), ..Changes::default() };
         for prefix in prefixes {
             if let Err(fault) = self.check(prefix) {
                 changes.refused.push((prefix.clone(), fault.to_string()));
@@ -126,7 +153,7 @@ impl World {
                 let entry = self.hub.nodes[at].entry(key);
                 if is_within(prefix, "shops") || is_within(prefix, "logs") {
                     changes.echoes.push((key.clone(), entry.hash()));
-                } else if changes.entries.len() < self.page {
+                } else if changes.entries.len() < self.page || !self.is_hub_old {
                     changes.entries.push(entry);
                 } else {
                     changes.keys.push(entry.key);
@@ -134,5 +161,23 @@ impl World {
             }
         }
         Ok(changes)
+    }
+
+    /// Keeps the earliest page of the changed keys, and returns the cursor after it if there are more.
+    fn cut(&self, at: usize, from: &str, keys: &mut Vec<String>) -> Option<String> {
+        let (node, mut cursor): (_, Seen) =
+            (&self.hub.nodes[at], serde_json::from_str(from).unwrap());
+        // A cursor cannot pass the versions of a repair, so these come with the last page.
+        let mut proven: Vec<_> =
+            keys.iter().map(|key| (&node.versions[key], key.clone())).collect();
+        proven.retain(|(version, _)| version.time <= node.seen[version.origin]);
+        proven.sort_by_key(|(version, _)| version.time);
+        proven.get(self.page)?;
+        keys.clear();
+        for (version, key) in proven.into_iter().take(self.page) {
+            cursor[version.origin] = version.time;
+            keys.push(key);
+        }
+        Some(format!("{cursor:?}"))
     }
 }

@@ -1,8 +1,10 @@
 //! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
 
 mod copies;
+mod deployments;
 mod host;
 mod hub;
+mod ledger;
 mod prefixes;
 mod store;
 mod timelines;
@@ -34,6 +36,11 @@ fn assigned_pushes_upload_no_local_key_and_strand_no_write() {
 #[test]
 fn snapshots_and_clones_undo_nothing_at_the_hub() {
     run_seeds(30, &[], copies::trial);
+}
+
+#[test]
+fn no_edge_has_half_of_a_deployment_without_a_warning() {
+    run_seeds(50, &[], deployments::trial);
 }
 
 fn run_seeds(rounds: u64, once_failed: &[u64], trial: fn(u64)) {

@@ -97,6 +97,22 @@ impl Store {
         to.seen = joined(to.seen, from.seen);
     }
 
+    /// A repair that breaks off: some versions arrive, and nothing is proven.
+    pub(crate) fn repair_partly(
+        &mut self,
+        from: usize,
+        to: usize,
+        arrives: impl Fn(usize) -> bool,
+    ) {
+        let (versions, to) = (self.nodes[from].versions.clone(), &mut self.nodes[to]);
+        for (_, (key, version)) in versions.into_iter().enumerate().filter(|(at, _)| arrives(*at)) {
+            let is_new = to.versions.get(&key).is_none_or(|own| own.time < version.time);
+            if is_new && version.time > to.seen[version.origin] {
+                to.versions.insert(key, version);
+            }
+        }
+    }
+
     pub(crate) fn converge(&mut self, now: u64) {
         let count = self.nodes.len();
         self.last_stamp = self.last_stamp.max(now.saturating_add_signed(self.clock_error));
@@ -134,6 +150,19 @@ impl Store {
 }
 
 impl Node {
+    /// What a client knows that was shown all versions. It exceeds `seen` during a repair.
+    pub(crate) fn shown(&self) -> Seen {
+        let mut shown = self.seen;
+        for version in self.versions.values() {
+            shown[version.origin] = shown[version.origin].max(version.time);
+        }
+        shown
+    }
+
+    pub(crate) fn is_proven(&self) -> bool {
+        self.shown() == self.seen
+    }
+
     pub(crate) fn load<T: DeserializeOwned + Default>(&self, key: &str) -> T {
         self.entry(key)
             .content

@@ -16,6 +16,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::host;
+use crate::ledger::Deployments;
 use crate::store::{Seen, Store};
 
 pub(crate) const PULLED: &str = "catalog";
@@ -37,6 +38,9 @@ pub(crate) struct World {
     pub(crate) late: Vec<(usize, Request)>,
     /// A prefix whose scope was removed.
     pub(crate) forbidden: Option<&'static str>,
+    /// A key that the stores of edges refuse.
+    pub(crate) unwritable: Option<String>,
+    pub(crate) deployments: Deployments,
     /// The records of a page at an edge.
     pub(crate) page: usize,
     /// The owner's last write to each key whose fate is certain.
@@ -163,6 +167,8 @@ impl Simulation {
             is_busy: false,
             late: Vec::new(),
             forbidden: None,
+            unwritable: None,
+            deployments: Deployments::default(),
             page: [2, 5, 40][random.random_range(..3_usize)],
             ledger: BTreeMap::new(),
             random,
@@ -225,6 +231,7 @@ impl Simulation {
             let mut world = self.world();
             world.deliver_late();
             (world.loss, world.forbidden, world.is_busy) = (0.0, None, false);
+            world.unwritable = None;
             world
                 .edges
                 .iter_mut()

@@ -12,7 +12,7 @@ use kvs_client::{Client, Convergence};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{Request, Response};
+use kvs_edge::message::{Follow, Request, Response};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
 use kvs_system::config::Environment;
@@ -178,13 +178,11 @@ async fn check_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault>
         // Only the node can prove that the name is its own.
         return if is_known { Ok(()) } else { hub.check_enrolment().await };
     }
-    let request = Request::Changes {
+    let request = Request::Changes(Follow {
         prefixes: invitation.grant.prefixes().cloned().collect(),
-        after: None,
-        wait: false,
-        was_cut_off: false,
         stamp: Some(0),
-    };
+        ..Follow::default()
+    });
     match hub.call_any(request).await? {
         // A hub that assigns prefixes replaces those of an older invitation.
         Response::Changes(changes) if changes.is_reassigned => Ok(()),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use kvs_core::{UnixMillis, UserId, Version};
+use kvs_edge::delivery::EdgeTag;
 use kvs_edge::fleet::Route;
 use kvs_edge::invitation::{Grant, Invitation};
 use kvs_edge::message::{Profile, Report};
@@ -56,6 +57,13 @@ pub struct Received {
 impl Received {
     pub fn is_valid(&self, now: UnixMillis) -> bool {
         self.expires.is_none_or(|expires| now < expires)
+    }
+
+    /// What stands for the store of this report in the receipts of deployments.
+    pub fn tag(&self, user: UserId, terms: &Terms) -> Option<EdgeTag> {
+        let (Report { machine, contact, .. }, grant) = (&self.report, &terms.grant);
+        let machine = grant.shared.then_some(machine.as_str());
+        Some(EdgeTag::new(user, machine, contact.as_ref()?.joined, &grant.pull))
     }
 }
 

@@ -253,7 +253,7 @@ fn time_limit(request: &Request) -> Option<Duration> {
         Request::Write(push) => {
             push.entries.iter().map(|entry| 80 + entry.key.len() + entry.size() / 3 * 4).sum()
         }
-        Request::Changes { .. } | Request::Compare { .. } | Request::Read(_) => return None,
+        Request::Changes(_) | Request::Compare { .. } | Request::Read(_) => return None,
     };
     Some(ANSWER_TIMEOUT + transfer_time(bytes as u64))
 }

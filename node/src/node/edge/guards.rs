@@ -3,9 +3,10 @@
 //! These are no permissions, and apply to administrators too: the mirror would silently undo their writes.
 
 use kvs_core::account::Name;
-use kvs_core::{Format, Key};
-use kvs_edge::is_within;
+use kvs_core::{Format, Key, Prefix};
+use kvs_edge::mirror::State;
 use kvs_edge::status::{CopyState, Direction, MirroredPrefix};
+use kvs_edge::{is_within, overlap};
 use thiserror::Error;
 
 use crate::node::Node;
@@ -125,6 +126,18 @@ impl Node {
             Some(prefix) if has_own_keys(prefix) => Err(NotCopied::Occupied(prefix.clone())),
             Some(prefix) => Err(NotCopied::Incomplete(prefix.clone())),
         }
+    }
+
+    /// Whether the mirror has written changes of these prefixes that may be only a part of a deployment.
+    pub fn may_have_half(&self, prefixes: &[Prefix]) -> bool {
+        let Some(known) = self.database.edges().read() else { return false };
+        let state = known.own.as_ref().map(|own| &own.state).filter(|state| state.is_partial);
+        state.into_iter().flat_map(State::claimed).any(|pulled| {
+            prefixes.iter().any(|prefix| match prefix {
+                Prefix::Root => true,
+                Prefix::Under(key) => overlap(key.as_str(), &pulled.prefix),
+            })
+        })
     }
 
     /// Whether this node has a shared invitation. While that is unreadable, the last one counts.

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::audit::Subject;
 use kvs_core::{Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::invitation::{Invitation, hash_secret};
@@ -24,7 +25,7 @@ use crate::storage::records::{
     Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
 };
 use crate::storage::store::StoreError;
-use crate::storage::writer::{Write, WriteError};
+use crate::storage::writer::{SubmitError, Write, WriteError};
 
 /// Small, since a push that is interrupted begins anew.
 const PUSH_BYTES: usize = 60 << 10;
@@ -123,6 +124,19 @@ impl MirrorHost {
         let write = command
             .map(|command| Write { record: RecordId::value(key), command: guarded(command) });
         Ok(mark.transpose().map_err(failed)?.into_iter().chain(write).collect())
+    }
+
+    /// The writes that save the state, the session and the journal.
+    fn begin_write(&self, state: &State) -> Result<Vec<Write>, Fault> {
+        self.check_disk()?;
+        self.node.check_writable().map_err(failed)?;
+        let runner = Some(self.node());
+        let own = OwnMirror { state: state.clone(), runner, ..self.hub.to_save() };
+        let mut records = vec![EdgeRecord::Own(Some(Box::new(own)))];
+        if self.journals().get(&self.node()) != Some(&state.journal) {
+            records.push(EdgeRecord::Journal(self.node(), state.journal.clone()));
+        }
+        records.iter().map(|record| record.to_write().map_err(failed)).collect()
     }
 
     fn is_hint(&self, change: &Change<ChangesCursor>, pushed: &[Prefix]) -> bool {
@@ -262,28 +276,35 @@ impl Host for MirrorHost {
     }
 
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
-        self.check_disk()?;
-        self.node.check_writable().map_err(failed)?;
-        let runner = Some(self.node.database.identity().node);
-        let own = OwnMirror { state: state.clone(), runner, ..self.hub.to_save() };
-        let mut writes = vec![EdgeRecord::Own(Some(Box::new(own))).to_write().map_err(failed)?];
-        if self.journals().get(&self.node()) != Some(&state.journal) {
-            writes.push(
-                EdgeRecord::Journal(self.node(), state.journal.clone())
-                    .to_write()
-                    .map_err(failed)?,
-            );
-        }
+        let (mut writes, mut refusal) = (self.begin_write(state)?, None);
         for copy in copies {
-            writes.extend(self.prepare(copy).await?);
+            match self.prepare(copy).await {
+                Ok(prepared) => writes.extend(prepared),
+                // One key must not hold up the others.
+                Err(fault) => refusal = refusal.or(Some(fault)),
+            }
         }
         let results = self.node.database.write(writes).await.map_err(failed)?;
         self.node.database.edges().write().running = Some(state.clone());
         // A rejected key has changed meanwhile, which is a hint of its own.
         let mut errors = results.into_iter().filter_map(Result::err);
-        errors
-            .find(|error| !matches!(error, WriteError::Rejected(_)))
-            .map_or(Ok(()), |error| Err(failed(error)))
+        let error = errors.find(|error| !matches!(error, WriteError::Rejected(_)));
+        refusal.or(error.map(failed)).map_or(Ok(()), Err)
+    }
+
+    async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault> {
+        let mut writes = self.begin_write(state)?;
+        for entry in pulled {
+            writes.extend(self.prepare(Incoming::Pulled(entry)).await?);
+        }
+        let database = &self.node.database;
+        match database.write_atomic(Subject::Node, writes).await {
+            // A refusal would make the mirror write the keys one by one.
+            Err(busy @ SubmitError::QueueFull) => return Err(Fault::Unavailable(busy.to_string())),
+            written => written.map_err(failed)?.map_err(failed)?,
+        };
+        database.edges().write().running = Some(state.clone());
+        Ok(())
     }
 
     fn is_in_sync(&self) -> bool {

@@ -3,6 +3,7 @@
 use kvs_core::account::User;
 use kvs_core::timekeeper::Now;
 use kvs_core::{Key, Prefix, Timestamp, UnixMillis};
+use kvs_edge::delivery::EdgeTag;
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::Profile;
 use kvs_edge::mirror::State;
@@ -16,6 +17,15 @@ use crate::storage::caller::Caller;
 
 const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs edge join`, or \
                              `kvs edge leave` to make the pulled prefixes writable";
+
+/// An edge of this hub, or one of the machines that share an invitation.
+#[derive(Clone, Copy)]
+pub(crate) struct ListedEdge<'a> {
+    pub(crate) user: &'a User,
+    pub(crate) terms: &'a Terms,
+    pub(crate) last: Option<&'a Received>,
+    now: Now,
+}
 
 impl Node {
     /// `None` if this store is no edge.
@@ -56,24 +66,42 @@ impl Node {
 
     /// Sorted by name and machine.
     pub fn edges(&self) -> Vec<Edge> {
-        let Some(known) = self.database.edges().read() else { return Vec::new() };
-        let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         let mut edges = Vec::new();
+        self.visit_edges(|edge| edges.push(describe(&edge)));
+        edges
+    }
+
+    /// In the same order. The writer waits meanwhile.
+    pub(crate) fn visit_edges(&self, mut visit: impl FnMut(ListedEdge<'_>)) {
+        let Some(known) = self.database.edges().read() else { return };
+        let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         for user in directory.users(now.time) {
             let Some(terms) = known.terms.get(&user.id) else { continue };
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
                 .map(|(_, last)| last);
-            let before = edges.len();
-            let valid = reports.clone().filter(|last| last.is_valid(now.time));
-            edges.extend(valid.map(|last| describe(user, terms, Some(last), now)));
-            if edges.len() == before {
+            let mut valid = reports.clone().filter(|last| last.is_valid(now.time)).peekable();
+            if valid.peek().is_none() {
                 // The last machine of a shared invitation stays silent.
-                edges.push(describe(user, terms, reports.max_by_key(|last| last.at), now));
+                visit(ListedEdge { user, terms, last: reports.max_by_key(|last| last.at), now });
             }
+            valid.for_each(|last| visit(ListedEdge { user, terms, last: Some(last), now }));
         }
-        edges
+    }
+}
+
+impl ListedEdge<'_> {
+    pub(crate) fn machine(&self) -> Option<String> {
+        self.last.filter(|_| self.terms.grant.shared).map(|last| last.report.machine.clone())
+    }
+
+    pub(crate) fn tag(&self) -> Option<EdgeTag> {
+        self.last?.tag(self.user.id, self.terms)
+    }
+
+    pub(crate) fn is_silent(&self) -> bool {
+        self.last.is_some_and(|last| self.now.timestamp.since(last.at) > SILENT_AFTER)
     }
 }
 
@@ -85,7 +113,8 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
         .collect()
 }
 
-fn describe(user: &User, terms: &Terms, last: Option<&Received>, now: Now) -> Edge {
+fn describe(edge: &ListedEdge<'_>) -> Edge {
+    let ListedEdge { user, terms, last, now } = *edge;
     let (grant, time) = (&terms.grant, |at| now.time_of(Timestamp::at(at)).0);
     let profile = last.and_then(|last| last.report.profile.as_ref());
     let is_outdated =
@@ -95,7 +124,7 @@ fn describe(user: &User, terms: &Terms, last: Option<&Received>, now: Now) -> Ed
     let state = match last {
         _ if user.disabled => "disabled",
         None => "invited",
-        Some(last) if now.timestamp.since(last.at) > SILENT_AFTER => "silent",
+        Some(_) if edge.is_silent() => "silent",
         Some(last) if last.report.error.is_some() => "failing",
         Some(_) if is_outdated => "updating",
         Some(_) => "ok",
@@ -103,7 +132,7 @@ fn describe(user: &User, terms: &Terms, last: Option<&Received>, now: Now) -> Ed
     let report = last.map(|last| last.report.clone()).unwrap_or_default();
     Edge {
         name: user.name.to_string(),
-        machine: (grant.shared && last.is_some()).then_some(report.machine),
+        machine: edge.machine(),
         state: state.to_owned(),
         pull: grant.pull.clone(),
         push: grant.push.clone(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kvs_client::{Delivery, NodeDelivery};
 use kvs_core::{NodeId, Prefix, Right};
 
-use super::{checked_prefix, describe, find, read};
+use super::{checked_prefix, describe, edges, find, read};
 use crate::database::deployments::DeployedPrefix;
 use crate::operations::{Context, Error};
 use crate::storage::records::deployments::StoredEntry;
@@ -44,12 +44,14 @@ pub(crate) async fn status(
         node.confirmed = receipt.and_then(|receipt| receipt.id.clone());
         node.delivered = node.confirmed.as_ref().is_some_and(|id| sufficient.contains(id));
     }
+    let listing = || edges::deliveries(&context.node, &prefix, &deployed, &list, &sufficient);
+    let edges = is_visible.then(listing).unwrap_or_default();
     Ok(Delivery {
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted,
         nodes,
-        edges: Vec::new(),
+        edges,
     })
 }
 

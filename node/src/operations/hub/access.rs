@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use kvs_core::access::{AccessDecision, Action};
-use kvs_core::{Key, Right, UserId};
+use kvs_core::session::Session;
+use kvs_core::{Key, Right, UserId, Version};
 use kvs_edge::message::Entry;
 use kvs_edge::receipt::Receipt;
 use kvs_edge::{is_within, overlap, stamp};
@@ -16,7 +17,10 @@ use crate::node::accounts::has_edge_token;
 use crate::operations::write::check_disk;
 use crate::operations::{Context, Error, key_access, scopes};
 use crate::storage::caller::Caller;
-use crate::storage::records::mirrored;
+use crate::storage::records::{Change, ChangesCursor, Operation, mirrored};
+
+/// A change as the log has it.
+pub(crate) type Logged = Change<ChangesCursor>;
 
 /// A caller that is an edge of this store.
 pub(crate) struct InvitedCaller<'a> {
@@ -110,6 +114,29 @@ impl<'a> InvitedCaller<'a> {
     /// Modes hide pulled keys, but not those that the edge owns.
     pub(super) fn reader(&self, key: &Key) -> Caller {
         if self.pushes(key.as_str()) { Caller::local_admin() } else { self.context.caller.clone() }
+    }
+
+    /// A key right after a change, unless it is hidden. A value that was written since could be a part of a later deployment.
+    pub(super) async fn entry_after(
+        &self,
+        Logged { key, head, operation, .. }: &Logged,
+        version: Option<&Version>,
+    ) -> Result<Option<Entry>, Error> {
+        let (database, reader) = (self.context.database(), self.reader(key));
+        if !database.may_read(&reader, key, Some(head.clone())).await? {
+            return Ok(None);
+        }
+        let mut shown = Session::new();
+        shown.add(head.origin.node, head.timestamp);
+        self.context.session.merge(&shown);
+        // It crosses with its value until it has expired by the safe time.
+        let expired = match operation {
+            Operation::Expire => database.newest(&reader, key).await?,
+            _ => None,
+        };
+        let version = version.or(expired.as_ref().filter(|newest| newest.uuid == head.uuid));
+        let entry = mirrored::entry(key, version, database.safe_time())?;
+        Ok(Some(Entry { written: Some(head.timestamp.millis()), ..entry }))
     }
 
     /// Reads a key. The answer counts only if [`Self::check`] passes afterwards.

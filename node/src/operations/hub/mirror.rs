@@ -3,13 +3,14 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use kvs_core::{Command, Condition, ContentType, Key};
+use kvs_core::{Command, Condition, ContentType, Key, Version};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
 use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Range, Response};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::InvitedCaller;
+use super::access::Logged;
 use crate::database::edges::EdgeRecord;
 use crate::operations::write::{self, Change, Checked, Intent, Purpose, check_writable};
 use crate::operations::{Error, values};
@@ -122,44 +123,39 @@ async fn prepare(
     write::prepare(edge.context, &intent.with_purpose(Purpose::Push(edge.user))).await.map(Some)
 }
 
-/// What the edge may know of the `logged` changes. The caller adds the position in the log.
+/// What the edge may know of the `logged` changes, each with its value at the time of the read. The caller adds the position
+/// in the log.
 pub(crate) async fn changes(
     edge: &InvitedCaller<'_>,
     prefixes: &[String],
-    logged: &[(&Key, Operation)],
+    logged: &[(&Logged, Option<&Version>)],
 ) -> Result<Changes, Error> {
     let is_cut_off = edge.context.node.cut_off_for().is_some();
     let mut changes = Changes { is_cut_off, ..Changes::default() };
-    let (mut bytes, mut listed) = (0, HashSet::new());
+    let mut listed = HashSet::new();
     for prefix in prefixes {
         if let Err(refusal) = edge.check(prefix).await {
             changes.refused.push((prefix.clone(), format!("the hub answers: {refusal}")));
             continue;
         }
-        for &(key, operation) in logged {
-            if !is_within(key.as_str(), prefix) || operation == Operation::Conflict {
-                continue;
-            }
-            if operation == Operation::Metadata {
-                changes.metadata.push(prefix.clone());
-                continue;
-            }
-            let entry = edge.entry(key).await?;
-            match entry.written {
-                // It is hidden.
-                None => {}
-                Some(_) if !listed.insert(key) => {}
-                Some(_) if edge.pushes(key.as_str()) => {
-                    changes.echoes.push((key.to_string(), entry.hash()));
-                }
-                Some(_) if bytes >= ANSWER_BYTES => changes.keys.push(entry.key),
-                Some(_) => {
-                    bytes += entry.size();
-                    changes.entries.push(edge.context.node.pass_on(entry).await?);
-                }
+        // The last change of a key counts, such as its expiry after its write.
+        let within = logged.iter().rev().filter(|(it, _)| is_within(it.key.as_str(), prefix));
+        for &(change, version) in within {
+            match change.operation {
+                Operation::Conflict => {}
+                Operation::Metadata => changes.metadata.push(prefix.clone()),
+                _ if !listed.insert(&change.key) => {}
+                _ => match edge.entry_after(change, version).await? {
+                    None => {}
+                    Some(entry) if edge.pushes(&entry.key) => {
+                        changes.echoes.push((entry.key.clone(), entry.hash()));
+                    }
+                    Some(entry) => changes.entries.push(edge.context.node.pass_on(entry).await?),
+                },
             }
         }
     }
+    changes.entries.reverse();
     changes.metadata.dedup();
     Ok(changes)
 }

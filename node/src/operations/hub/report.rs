@@ -6,7 +6,7 @@ use kvs_edge::mirror::Fault;
 use kvs_edge::status::MAX_EVENTS;
 
 use super::terms::{self, known};
-use super::{InvitedCaller, login};
+use super::{InvitedCaller, delivery, login};
 use crate::database::edges::{EdgeRecord, Received, StoredReport};
 use crate::node::accounts::AccountAdmin;
 use crate::operations::Error;
@@ -42,6 +42,7 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
         let received = edge.last_report(machine.as_ref()).map(|last| last.at);
         welcome.received = Some(received.unwrap_or_else(|| database.times().timestamp));
         welcome.receipt = Some(edge.receipt()).filter(|last| last.number() != receipt);
+        welcome.lacks_confirmation = delivery::is_unconfirmed(edge, machine.as_ref());
         if stamp != edge.stamp() {
             welcome.assignment = Some(assignment(edge).await?);
         }
@@ -78,6 +79,7 @@ fn greet(
         assignment: None,
         receipt: None,
         lacks_profile: false,
+        lacks_confirmation: false,
     })
 }
 

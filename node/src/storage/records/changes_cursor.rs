@@ -129,6 +129,15 @@ impl ChangesCursor {
         self.received.clone_from(&earlier.received);
     }
 
+    /// Notes writes that the reader was shown in another way, so that no page is whole without the rest of their batches.
+    pub fn add_writes(
+        &mut self,
+        writes: impl Iterator<Item = (NodeTag, Timestamp)>,
+        present: &Present,
+    ) {
+        Arc::make_mut(&mut self.received).add(writes, present);
+    }
+
     /// Notes that the reader has everything that its node has.
     pub(super) fn catch_up(&mut self, present: &Present) {
         self.seen = present.seen().map(|seen| encode_seen(present.node, &seen));

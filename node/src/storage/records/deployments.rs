@@ -16,6 +16,7 @@ use kvs_core::{
     Key, KeyError, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, UserId, Version,
     VersionId, rules,
 };
+use kvs_edge::delivery::Confirmed;
 use serde::{Deserialize, Serialize};
 
 use super::{ContentHash, View, versions_in};
@@ -86,6 +87,9 @@ pub struct DeploymentReceipt {
     pub prefix: String,
     /// The last deployment that the node has had completely.
     pub id: Option<String>,
+    /// What edges have confirmed to the node.
+    #[serde(default, skip_serializing_if = "Confirmed::is_empty")]
+    pub edges: Confirmed,
 }
 
 /// The names of the records of one prefix. The methods never fail for a valid id.

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use kvs_core::{Body, Head, Rank, RecordId};
+use kvs_core::{Body, Head, Rank, RecordId, Version};
 
 use super::ValueFormat;
 use crate::http::routes::history::conflicts;
@@ -64,6 +64,11 @@ impl Encoded {
 
     pub(super) const fn has_value(&self) -> bool {
         self.value.is_some()
+    }
+
+    /// The version of the change, if its value was read.
+    pub(crate) fn version(&self) -> Option<&Version> {
+        self.value.as_ref().map(|value| &value.entry.version)
     }
 
     /// What precedes the value. For a conflict, that is all.
@@ -140,8 +145,7 @@ mod tests {
     use kvs_core::fields::{Edited, Field};
     use kvs_core::version_vector::VersionVector;
     use kvs_core::{
-        Command, Decision, Format, Key, Meta, NodeId, Origin, UnixMillis, Version, VersionId,
-        decide, merged,
+        Command, Decision, Format, Key, Meta, NodeId, Origin, UnixMillis, VersionId, decide, merged,
     };
     use uuid::Uuid;
 

@@ -119,6 +119,11 @@ impl Watcher {
         std::mem::take(&mut self.reader.has_new_rights)
     }
 
+    /// Makes the next batch come from a snapshot that is taken after this call.
+    pub(crate) fn leave_shared(&mut self) {
+        self.source = Source::Log;
+    }
+
     /// Goes on with everything that exists.
     pub(crate) fn start_over(&mut self) {
         self.cursor = ChangesCursor::beginning(&self.node.present());
@@ -132,14 +137,16 @@ impl Watcher {
     /// The caller may no longer read, or the store cannot be read.
     pub(crate) async fn read(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         self.reader.update_rights(&self.node)?;
-        let batch = match self.take_shared(bounds.items) {
+        let was_partial = self.is_partial();
+        let mut batch = match self.take_shared(bounds.items) {
             // Boxed: an idle watcher would otherwise keep the memory for it.
             None => Box::pin(self.read_log(bounds)).await?,
             shared => shared,
         };
-        if let Some(batch) = &batch {
+        if let Some(batch) = &mut batch {
             self.cursor.clone_from(&batch.next);
             self.is_whole = self.is_whole.and(Some(batch.is_whole));
+            batch.is_whole &= !was_partial && !self.is_partial();
         }
         Ok(batch)
     }
@@ -161,6 +168,11 @@ impl Watcher {
             () = self.node.database().lifecycle().ending_streams().cancelled() => {}
             () = sleep_until(now + left) => {}
         }
+    }
+
+    /// Whether this is an edge that may have written half of a batch of its hub, which no proof of its own can show.
+    fn is_partial(&self) -> bool {
+        self.is_whole.is_some() && self.node.may_have_half(&self.selection().prefixes)
     }
 
     /// The next of the changes that were read for all; `None` if the watcher has to read by itself.

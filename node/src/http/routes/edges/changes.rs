@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use kvs_core::{Key, Prefix};
 use kvs_edge::invitation::MAX_PREFIXES;
-use kvs_edge::message::{Changes, MAX_KEYS, Response, WAIT_SECONDS};
+use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
 use tokio::time::Instant;
 
 use crate::http::handler::response::json;
-use crate::http::routes::changes::{After, Bounds, Selection, Watcher};
+use crate::http::routes::changes::{After, Batch, Bounds, Selection, ValueFormat, Watcher};
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::hub::delivery::{self, Announcer};
 use crate::operations::hub::mirror::{self, ANSWER_BYTES};
 use crate::operations::hub::{InvitedCaller, report};
 use crate::storage::records::Cursor as _;
@@ -19,66 +20,55 @@ use crate::storage::records::Cursor as _;
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
 /// How often a node that is cut off checks whether that has ended.
 const CUT_OFF_CHECK: Duration = Duration::from_secs(5);
+/// How often an edge of an edge asks whether the upper one has whole deployments again.
+const HOLDING_CHECK: Duration = Duration::from_secs(1);
 
-pub(super) async fn answer(
-    mut call: Call,
-    prefixes: Vec<String>,
-    after: Option<String>,
-    wait: bool,
-    was_cut_off: bool,
-    stamp: Option<u32>,
-) -> HandlerResult {
-    if prefixes.len() > MAX_PREFIXES {
-        let reason = format!("an edge follows at most {MAX_PREFIXES} prefixes");
-        return Err(Error::Content(reason).into());
-    }
-    let node = call.node.clone();
-    let from = after.as_deref().map_or(Ok(After::Now), After::parse)?.resume(&node)?;
-    let followed = prefixes.iter().map(|prefix| Key::client(prefix).map(Prefix::Under));
-    let selection = Selection { prefixes: followed.collect::<Result<_, _>>()?, values: None };
-    // It must also see the change of a mode that hides keys from the edge.
-    let mut watcher =
-        Watcher::new(&call, selection, from.ok_or(Problem::CursorUnknown)?)?.unrestricted();
+pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult {
+    let (node, mut watcher) = (call.node.clone(), watch(&call, &follow)?);
     let mut accounts = node.database().authenticator().changes();
     let mut disk = node.database().disk_changes();
     let mut assignments = node.database().edges().assignments();
     let edge = InvitedCaller::new(&mut call.context)?;
-    let visibility = edge.visibility();
-    if wait && stamp.is_none() {
-        Box::pin(report::note_followed(&edge, &prefixes)).await?;
+    let (visibility, mut announcer) = (edge.visibility(), Announcer::new(&edge, &follow));
+    if let Some(confirmation) = follow.confirmation.take() {
+        delivery::confirm(&edge, &follow.prefixes, confirmation);
+    }
+    if follow.wait && follow.stamp.is_none() {
+        Box::pin(report::note_followed(&edge, &follow.prefixes)).await?;
     }
     let (deadline, mut held) = (Instant::now() + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
     loop {
+        let announcement = announcer.news();
+        if announcement.is_some() {
+            // The shared reader may not have reached these deployments yet.
+            watcher.leave_shared();
+        }
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
         let edge = InvitedCaller::new(&mut call.context)?;
-        let logged: Vec<_> =
-            batch.items.iter().map(|item| (&item.change.key, item.change.operation)).collect();
-        let changes = Box::pin(mirror::changes(&edge, &prefixes, &logged)).await?;
-        let mut changes = Changes { cursor: batch.next.to_text(), more: batch.more, ..changes };
-        changes.is_reassigned = stamp.is_some_and(|stamp| stamp != edge.stamp());
+        // It takes the batch, which thousands of waiting requests would otherwise keep.
+        let mut changes = Box::pin(describe(&edge, &follow, batch)).await?;
+        let is_whole = changes.settlement == Some(Settlement::Whole);
+        changes.announcement = announcement.filter(|_| is_whole);
         // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
-        if stamp.is_none() && visibility != edge.visibility() {
-            changes.metadata.clone_from(&prefixes);
+        if follow.stamp.is_none() && visibility != edge.visibility() {
+            changes.metadata.clone_from(&follow.prefixes);
         }
-        // Thousands of requests wait at the same time, and would otherwise keep their batches.
-        drop(batch);
         let now = Instant::now();
-        if !wait
-            || changes.is_cut_off != was_cut_off
+        if !follow.wait
+            || changes.is_cut_off != follow.was_cut_off
             || !changes.is_empty()
+            || follow.is_holding && is_whole
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            let (is_idle, answer) =
-                (stamp.is_some() && changes.is_empty(), Response::Changes(changes));
-            let mut response = if is_idle { json(&answer.abridged()) } else { json(&answer) }?;
-            response.extensions_mut().insert(HeldTime(held));
-            return Ok(response);
+            return respond(&follow, changes, held);
         }
         if !changes.more {
-            let until = if was_cut_off { deadline.min(now + CUT_OFF_CHECK) } else { deadline };
+            let check = follow.is_holding.then_some(HOLDING_CHECK);
+            let check = check.or(follow.was_cut_off.then_some(CUT_OFF_CHECK));
             tokio::select! {
-                () = watcher.wait(until) => {}
+                () = watcher.wait(check.map_or(deadline, |check| deadline.min(now + check))) => {}
+                () = announcer.changed() => {}
                 Ok(()) = accounts.changed() => {}
                 Ok(()) = assignments.changed() => {}
                 Ok(()) = disk.changed() => {}
@@ -86,4 +76,72 @@ pub(super) async fn answer(
             held += now.elapsed();
         }
     }
+}
+
+fn watch(call: &Call, follow: &Follow) -> Result<Watcher, Problem> {
+    if follow.prefixes.len() > MAX_PREFIXES {
+        let reason = format!("an edge follows at most {MAX_PREFIXES} prefixes");
+        return Err(Error::Content(reason).into());
+    }
+    let from = follow.after.as_deref().map_or(Ok(After::Now), After::parse)?.resume(&call.node)?;
+    let mut from = from.ok_or(Problem::CursorUnknown)?;
+    if follow.is_holding {
+        // Reads and comparisons may have shown it the half of a repair that lies before its first cursor.
+        let shown = call.session.with(|session| session.known.clone());
+        from.add_writes(shown.entries(), &call.node.present());
+    }
+    let prefixes = follow.prefixes.iter().map(|prefix| Key::client(prefix).map(Prefix::Under));
+    // The values come from the snapshot that the log is read from.
+    let selection = Selection {
+        prefixes: prefixes.collect::<Result<_, _>>()?,
+        values: Some(ValueFormat::Bytes),
+    };
+    // It must also see the change of a mode that hides keys from the edge.
+    Ok(Watcher::new(call, selection, from)?.unrestricted().settling())
+}
+
+async fn describe(
+    edge: &InvitedCaller<'_>,
+    follow: &Follow,
+    mut batch: Batch,
+) -> Result<Changes, Error> {
+    shorten(&mut batch);
+    let logged: Vec<_> = batch.items.iter().map(|it| (&it.change, it.encoded.version())).collect();
+    let settlement = match batch {
+        Batch { is_whole: true, .. } => Settlement::Whole,
+        Batch { more: true, .. } => Settlement::Behind,
+        Batch { .. } => Settlement::Unproven,
+    };
+    Ok(Changes {
+        cursor: batch.next.to_text(),
+        more: batch.more,
+        is_reassigned: follow.stamp.is_some_and(|stamp| stamp != edge.stamp()),
+        settlement: Some(settlement),
+        ..mirror::changes(edge, &follow.prefixes, &logged).await?
+    })
+}
+
+/// The shared reader hands over more bytes than a slow link should have to carry without a break.
+fn shorten(batch: &mut Batch) {
+    let mut bytes = 0;
+    let last = batch.items.iter().enumerate().find(|(_, item)| {
+        bytes += item.encoded.bytes();
+        bytes >= ANSWER_BYTES && !item.change.is_continued
+    });
+    if let Some((at, last)) = last.filter(|(at, _)| at + 1 < batch.items.len()) {
+        (batch.next, batch.more, batch.is_whole) = (last.change.position.clone(), true, false);
+        batch.items.truncate(at + 1);
+    }
+}
+
+fn respond(follow: &Follow, mut changes: Changes, held: Duration) -> HandlerResult {
+    let is_empty = changes.is_empty();
+    if is_empty && follow.wait && !follow.is_holding {
+        // Idle edges may pay for each byte.
+        changes.settlement = None;
+    }
+    let (is_abridged, answer) = (follow.stamp.is_some() && is_empty, Response::Changes(changes));
+    let mut response = if is_abridged { json(&answer.abridged()) } else { json(&answer) }?;
+    response.extensions_mut().insert(HeldTime(held));
+    Ok(response)
 }

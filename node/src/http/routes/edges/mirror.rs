@@ -20,9 +20,7 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     }
     let edge = InvitedCaller::new(&mut call.context)?;
     json(&match request {
-        Request::Changes { prefixes, after, wait, was_cut_off, stamp } => {
-            return changes::answer(call, prefixes, after, wait, was_cut_off, stamp).await;
-        }
+        Request::Changes(follow) => return changes::answer(call, follow).await,
         // Boxed: thousands of waiting requests would otherwise keep the memory for these.
         Request::Report(report) => {
             let knows_defaults = report.known.is_some();

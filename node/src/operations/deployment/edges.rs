@@ -1,0 +1,67 @@
+//! Lists the edges that a deployment concerns, with what each has confirmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvs_client::EdgeDelivery;
+use kvs_core::Key;
+use kvs_edge::overlap;
+
+use crate::database::deployments::DeployedPrefix;
+use crate::node::Node;
+use crate::node::edge::ListedEdge;
+use crate::storage::records::deployments::StoredEntry;
+
+/// `list` has the deployments of the prefix, newest first. An edge is delivered if it has confirmed a `sufficient` one.
+pub(super) fn deliveries(
+    node: &Node,
+    prefix: &Key,
+    deployed: &DeployedPrefix,
+    list: &[StoredEntry],
+    sufficient: &BTreeSet<String>,
+) -> Vec<EdgeDelivery> {
+    let ages: BTreeMap<&str, usize> = list.iter().map(|it| it.entry.id.as_str()).zip(0..).collect();
+    let mut edges = Vec::new();
+    node.visit_edges(|edge| {
+        if !edge.terms.grant.pull.iter().any(|pulled| overlap(pulled, prefix.as_str())) {
+            return;
+        }
+        // An edge that has changed nodes is in the receipts of both.
+        let tag = edge.tag();
+        let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag));
+        let delivered = ids().any(|id| sufficient.contains(id));
+        let newest = ids().min_by_key(|id| ages.get(id).copied().unwrap_or(usize::MAX));
+        edges.push(EdgeDelivery {
+            name: edge.user.name.to_string(),
+            machine: edge.machine(),
+            delivered,
+            confirmed: newest.map(str::to_owned),
+            reason: reason(&edge, prefix.as_str()).filter(|_| !delivered).map(str::to_owned),
+        });
+    });
+    edges
+}
+
+/// It never quotes the edge's error, which can name keys, and needs `admin:cluster:read`.
+fn reason(edge: &ListedEdge<'_>, prefix: &str) -> Option<&'static str> {
+    if edge.user.disabled {
+        return Some("its user is disabled");
+    }
+    let Some(report) = edge.last.map(|last| &last.report) else {
+        return Some("it has never connected");
+    };
+    if report.known.is_none() || report.profile.as_ref().is_some_and(|it| !it.confirms) {
+        return Some("its release is too old to confirm deployments");
+    }
+    if edge.is_silent() {
+        return Some("it has not reported for more than eleven minutes");
+    }
+    let profile = report.profile.as_ref()?;
+    let pulled = || edge.terms.grant.pull.iter().filter(|pulled| overlap(pulled, prefix));
+    if pulled().any(|pulled| !profile.grant.pull.contains(pulled)) {
+        Some("it does not pull the prefix yet")
+    } else if pulled().any(|pulled| profile.paused.contains(pulled)) {
+        Some("the prefix is paused there, or has no first copy yet; `kvs edge list` says why")
+    } else {
+        report.error.is_some().then_some("it reports an error, which `kvs edge list` shows")
+    }
+}
