@@ -88,7 +88,7 @@ async fn a_secret_that_loses_a_conflict_before_or_after_the_erasure_is_erased() 
         if !is_listed_first {
             erase();
         }
-        let second = homes[1].start();
+        let second = homes[1].start_ready().await;
         if is_listed_first {
             let page = PageOptions::default();
             let listed = async || first.client().conflicts("db", &page).await.ok()?.items.pop();

@@ -143,6 +143,17 @@ fn format() -> impl Strategy<Value = Format> {
 
 proptest! {
     #[test]
+    fn a_row_has_only_its_own_value(version in version(), own in value(), other in value(), format in format()) {
+        let version = Version { body: Body::Value(own.clone()), ..version };
+        let row = encode_row_value(&LocalFields::default(), &version, format);
+        let row = RowHead::decode(&row).unwrap();
+        let retyped = Value { content_type: other.content_type.clone(), ..own.clone() };
+        for value in [&own, &other, &retyped] {
+            prop_assert_eq!(row.has_value(value), *value == own);
+        }
+    }
+
+    #[test]
     fn a_version_decodes_to_itself(version in version(), format in format()) {
         let bytes = encode(&version, format);
         prop_assert_eq!(format_of(&bytes), Some(format));
