@@ -10,6 +10,7 @@ mod losses;
 mod partial;
 mod prefixes;
 mod releases;
+mod rollouts;
 mod rules;
 mod shared;
 mod sites;
