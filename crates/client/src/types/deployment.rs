@@ -76,7 +76,7 @@ pub struct Deployment {
     pub undoes: Option<String>,
     /// The deployment whose content it has restored.
     pub restores: Option<String>,
-    /// A hash of all keys and values that the prefix had afterwards. Keys count without the prefix.
+    /// A hash of all keys and values that the prefix had afterwards. It can be compared only within this prefix.
     pub hash: String,
     /// The number of keys that it has created.
     pub created: u64,

@@ -114,7 +114,7 @@ async fn writes_accepted_before_a_stop_are_applied() {
 fn the_thread_releases_the_store_before_it_is_dropped() {
     let store = Arc::new(MemoryStore::default());
     let (writer, thread) = start_on(store.clone(), Durability::Sync, 1 << 20);
-    let written = writer.enqueue_from_client(Subject::Anonymous, vec![put("k")]);
+    let written = writer.enqueue_from_client(Subject::Anonymous, vec![put("k")], Request::Write);
     drop(thread);
     assert!(written.unwrap().blocking_recv().is_ok(), "accepted writes are applied");
     assert!(matches!(writer.raise_clock(Timestamp::MIN), Err(SubmitError::Stopping)));
