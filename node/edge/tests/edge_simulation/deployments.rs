@@ -133,11 +133,11 @@ fn a_slow_link_that_keeps_breaking_brings_a_whole_deployment_without_a_warning()
 fn a_broken_repair_holds_changes_back_for_ten_seconds_and_then_warns() {
     let mut simulation = deployed(6);
     let mut world = simulation.world();
-    let lagging = world.hub.nodes[0].clone();
-    let id = deploy(&mut world, 0..6, 1);
-    world.hub.nodes.push(lagging);
-    world.hub.repair_partly(0, 1, |at| at % 2 == 1);
-    let origin = world.hub.nodes.remove(0);
+    let second = world.hub.nodes[0].clone();
+    world.hub.nodes.push(second);
+    let id = world.deploy(1, (0..6).map(|at| (key(at), Some(Bytes::new()))).collect());
+    world.hub.repair_partly(1, 0, |at| at % 2 == 1);
+    let origin = world.hub.nodes.remove(1);
     drop(world);
     run(&mut simulation, 95, 100);
     assert!(!(0..6).any(|at| has(&simulation, at)));
@@ -150,7 +150,9 @@ fn a_broken_repair_holds_changes_back_for_ten_seconds_and_then_warns() {
     world.hub.nodes.push(origin);
     drop(world);
     simulation.repair();
-    assert_eq!(simulation.world().deployments.confirmed[&0], id);
+    let deployments = &simulation.world().deployments;
+    assert_eq!((deployments.silent_halves, deployments.confirmed[&0]), (0, id));
+    assert!(deployments.warned_halves > 0);
 }
 
 #[test]
