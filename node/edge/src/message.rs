@@ -183,6 +183,7 @@ pub struct Assignment {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the message")]
 pub struct Welcome {
     pub contact: Contact,
     pub time: UnixMillis,

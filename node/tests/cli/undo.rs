@@ -92,7 +92,7 @@ fn a_schema_of_several_files_checks_an_edit_of_yaml() {
         edit.assert()
     };
     let refused = stderr(&edit("port: 100").code(1));
-    assert!(refused.contains("at /port") && refused.trim_end().ends_with(".yaml"), "{refused}");
+    assert!(refused.contains("at /port") && refused.ends_with(".yaml\n"), "{refused}");
     edit("port: 2 # Two.").success();
     assert_eq!(node.run(["get", "a/x", "--raw"]), "port: 2 # Two.");
 }

@@ -70,7 +70,7 @@ impl Stream {
         }
         let (before, rest) = self.text.split_once(end).unwrap();
         let before = before.to_owned();
-        self.text = rest.to_owned();
+        self.text.drain(..self.text.len() - rest.len());
         before
     }
 }

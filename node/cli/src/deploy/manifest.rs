@@ -233,7 +233,7 @@ mod tests {
             from: from.iter().map(PathBuf::from).collect(),
         };
         assert_eq!(manifest.stages, [entry("a/b", &["base", ""]), entry("a/bc", &[""])]);
-        assert_eq!(Vec::from_iter(manifest.schemas.keys()), ["", "*/x"]);
+        assert_eq!(manifest.schemas.keys().collect::<Vec<_>>(), ["", "*/x"]);
         assert_eq!(parse("# Nothing yet.\n").unwrap().retention, Retention::Default);
     }
 

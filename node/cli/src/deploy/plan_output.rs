@@ -45,7 +45,9 @@ pub(super) fn print(plans: &[Plan<'_>], reveal: Reveal, is_json: bool) -> Comman
     let mut groups: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
     for plan in plans.iter().filter(|plan| !plan.is_empty()) {
         let (keys, settings) = (keys(plan, reveal), settings(plan, reveal));
-        keys.iter().for_each(|change| totals.add(change.action()));
+        for change in &keys {
+            totals.add(change.action());
+        }
         totals.settings += settings.len();
         if is_json {
             keys.iter().try_for_each(output::json)?;

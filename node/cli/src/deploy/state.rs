@@ -71,12 +71,13 @@ impl State {
     pub(super) fn fingerprint(&self) -> String {
         let versions = self.values.iter().map(|(key, item)| (key, item.uuid));
         let modes = self.modes.iter().map(|(key, of)| (key, of.mode.bits(), of.is_inherited));
+        let schemas = self.schemas.iter().map(|(pattern, schema)| (pattern, schema.get()));
         let parts = serde_json::json!([
             self.current.as_ref().map(|current| &current.id),
-            Vec::from_iter(versions),
-            Vec::from_iter(self.schemas.iter().map(|(pattern, schema)| (pattern, schema.get()))),
+            versions.collect::<Vec<_>>(),
+            schemas.collect::<Vec<_>>(),
             self.retentions,
-            Vec::from_iter(modes),
+            modes.collect::<Vec<_>>(),
         ]);
         blake3::hash(parts.to_string().as_bytes()).to_hex().to_string()
     }

@@ -82,7 +82,7 @@ impl Writer<'_> {
         loop {
             match send().await {
                 Err(error) if is_passing(&error) && Instant::now() < deadline => {
-                    sleep(RETRY_PAUSE).await
+                    sleep(RETRY_PAUSE).await;
                 }
                 result => return result,
             }

@@ -72,7 +72,7 @@ fn expand(word: &[Part], variables: &BTreeMap<String, impl AsRef<OsStr>>) -> OsS
         match part {
             Part::Character(character) => expanded.push(character.encode_utf8(&mut [0; 4])),
             Part::Variable(name) => {
-                expanded.extend(variables.get(name).map(AsRef::<OsStr>::as_ref))
+                expanded.extend(variables.get(name).map(AsRef::<OsStr>::as_ref));
             }
         }
     }
@@ -93,7 +93,7 @@ fn split(text: &str, variables: &[&str]) -> Option<Vec<Word>> {
             (None, '\'' | '"') => quote = Some(character),
             (Some(open), _) if open == character => quote = None,
             (None | Some('"'), '$') => {
-                word.push(Part::Variable(variable(&mut characters, variables)?))
+                word.push(Part::Variable(variable(&mut characters, variables)?));
             }
             (None | Some('"'), '\\' | '`') => return None,
             (None, _) if SPECIAL.contains(character) => return None,

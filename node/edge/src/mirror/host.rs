@@ -93,6 +93,7 @@ pub trait Host {
 /// What the nodes of an edge share about their mirror. It has no cursors: a mirror that starts compares, which costs
 /// little, and is right whatever happened to either store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the stored record")]
 pub struct State {
     /// Its `pending_writes` counts only the refused keys. Its prefixes are those in force, and then the narrower
     /// ones that they have not replaced yet, the wider ones first.

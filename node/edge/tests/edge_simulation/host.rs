@@ -307,7 +307,9 @@ impl Host for SimulatedHost {
     async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault> {
         pulled.iter().try_for_each(|entry| self.check_writable(entry))?;
         self.save(state);
-        pulled.into_iter().for_each(|entry| self.apply(Incoming::Pulled(entry)));
+        for entry in pulled {
+            self.apply(Incoming::Pulled(entry));
+        }
         self.world.borrow_mut().inspect(self.edge);
         pass().await;
         Ok(())

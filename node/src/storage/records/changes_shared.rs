@@ -59,9 +59,9 @@ impl View<'_> {
         keys: &impl KeyFilter,
         from: &SharedProgress,
         limit: usize,
-        present: Present,
+        present: &Present,
     ) -> Result<Option<(Vec<SharedChange>, SharedProgress)>, StoreError> {
-        let Some(start) = self.checked(from.position.into(), &present)? else { return Ok(None) };
+        let Some(start) = self.checked(from.position.into(), present)? else { return Ok(None) };
         let start = start.position;
         let (page, more) = self.changes_after(keys, start, limit)?;
         let mut changes = Vec::with_capacity(page.items.len());
@@ -82,7 +82,7 @@ impl View<'_> {
         let writes = changes.iter().flat_map(|shared| shared.change.writes());
         // What was proven at the last read may still not be announced.
         let writes = writes.chain(from.present.last_writes());
-        let present = self.with_intervals(&present, writes)?.into_owned();
+        let present = self.with_intervals(present, writes)?.into_owned();
         Ok(Some((changes, SharedProgress { position, is_complete: !more, present })))
     }
 }

@@ -275,7 +275,9 @@ impl Worker {
         let Submission { writes, author, flush, .. } = submission;
         let WriterParts { store, applier, clock, observers, .. } = &mut self.parts;
         let announced: Vec<_> = writes.iter().map(|write| (write.clone(), author)).collect();
-        observers.iter().for_each(|observer| observer.begin_group(&announced));
+        for observer in observers {
+            observer.begin_group(&announced);
+        }
         let mut applied = store.disk_space().and_then(|space| {
             applier.apply_atomic(&**store, space, (writes, author), clock.read(), flush)
         });

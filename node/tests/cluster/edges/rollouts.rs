@@ -91,7 +91,7 @@ impl Trial {
     }
 
     async fn add_edge(&mut self, number: u8) {
-        let site = if number % 2 == 0 { &self.sites.fra } else { &self.sites.iad };
+        let site = if number.is_multiple_of(2) { &self.sites.fra } else { &self.sites.iad };
         let link = Proxy::start(site.iter().map(Home::address).collect(), Line::default()).unwrap();
         invite(&site[0], &format!("store-{number} --pull shop --hub {}", link.address()));
         let file = self.shops.path(&format!("invitation-{number}"));

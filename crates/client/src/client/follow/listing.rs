@@ -95,7 +95,9 @@ impl Listing {
             page => page?,
         };
         self.query.after = Some(cursor);
-        items.into_iter().for_each(|full| self.add(full));
+        for full in items {
+            self.add(full);
+        }
         if next.is_some() {
             self.pages += 1;
             let is_wasteful = self.pages > MAX_PAGES || self.unselected > MAX_UNSELECTED;

@@ -48,7 +48,7 @@ impl Fixture {
     fn shared(&self, from: LocalPosition) -> Option<(Vec<SharedChange>, SharedProgress)> {
         let mut progress = SharedProgress::at_end(self.present());
         progress.position = from;
-        self.view().shared_changes(&Prefix::Root, &progress, 9, self.present()).unwrap()
+        self.view().shared_changes(&Prefix::Root, &progress, 9, &self.present()).unwrap()
     }
 
     /// The events that a reader takes from those that were read for all after `from`.

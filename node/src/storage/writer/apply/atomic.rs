@@ -45,7 +45,9 @@ impl Applier {
             return Ok(Err(aborted));
         }
         if let Some((_last, others)) = group.outcome.accepted.split_last_mut() {
-            others.iter_mut().for_each(|accepted| accepted.is_continued = true);
+            for accepted in others {
+                accepted.is_continued = true;
+            }
         }
         self.commit(store, group, flush).map(Ok)
     }

@@ -97,7 +97,7 @@ async fn read(
     let (watchers, present, everyone) = (watchers.clone(), node.present(), Caller::local_admin());
     let mut room = node.database().settings().limits.stream_backlog.as_len();
     let reading = node.database().view(&everyone, move |view| {
-        let found = view.shared_changes(&*watchers, &from, BATCH_SIZE, present)?;
+        let found = view.shared_changes(&*watchers, &from, BATCH_SIZE, &present)?;
         let Some((changes, progress)) = found else { return Ok(None) };
         let mut events = Vec::with_capacity(changes.len());
         for (number, shared) in (first..).zip(changes) {
