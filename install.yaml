@@ -1409,7 +1409,7 @@ spec:
                     - message: "write a size such as 64MiB: a whole number and its unit, one of B, KiB, MiB, GiB, TiB"
                       rule: self.matches('^[0-9]+(B|KiB|MiB|GiB|TiB)$')
                   bootstrap_max_age:
-                    description: "Maximum age of older versions that a new node copies. Current values are always copied. Longer: slower initial sync. Allowed: 1h to 36500d."
+                    description: "A new node copies the older versions that were replaced within this time. Current values are always copied. Longer: slower initial sync. Allowed: 1h to 36500d."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -1717,14 +1717,14 @@ spec:
                     description: Keeps older versions of each key, which can be listed and restored.
                     type: boolean
                   revision_max_age:
-                    description: "Age after which an older version is not shown, even if there are fewer than `revisions`. It is deleted with the next write of the key. Default: no limit. Allowed: 1m to 36500d."
+                    description: "Time from its replacement after which an older version is not shown, even if there are fewer than `revisions`. It is deleted with the next write of the key. Default: no limit. Allowed: 1m to 36500d."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
                   revisions:
-                    description: "Number of older versions to keep for each key. More: longer history, but proportionally more disk space. Allowed: 1 to 255."
+                    description: "Number of older versions to keep for each key. Writes that repeat a value do not push out the values before it. More: longer history, but proportionally more disk space. Allowed: 1 to 255."
                     type: integer
                   seed_timeout:
                     description: "How long new nodes that reach only each other wait for a seed that does not answer, before they found a cluster. That seed may have the data. Shorter: a cluster forms sooner while one of its machines is missing, but new nodes may found a second store while the only member restarts. Allowed: 1s to 1h."

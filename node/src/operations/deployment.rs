@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use super::key_access::{self, WriteNeeds};
 use super::values::{self, new_version_id};
-use super::{Context, Error, scopes};
+use super::{Context, Error, history, scopes};
 use crate::storage::records::View;
 use crate::storage::records::deployments::StoredEntry;
 use crate::storage::writer::Write;
@@ -90,7 +90,7 @@ fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment 
         timestamp: at.0,
         node: node.uuid(),
         author: entry.author.map(UserId::uuid),
-        author_name: entry.author_name,
+        author_name: entry.author_name.filter(|_| history::may_see_names(&context.caller)),
         message: entry.message,
         commit: entry.commit,
         rollout: entry.rollout,

@@ -46,14 +46,18 @@ pub(crate) fn check_enabled(context: &Context) -> Result<(), Error> {
     is_enabled.then_some(()).ok_or(Error::SwitchedOff { switch: "revision_history_enabled" })
 }
 
-/// The name of an author, for a caller who may read what that user wrote. Names may be e-mail addresses, so callers
-/// without credentials do not get them.
+/// The names of authors may be e-mail addresses, so callers without credentials do not get them.
+pub(crate) fn may_see_names(caller: &Caller) -> bool {
+    caller.user().is_some() || caller.is_local_admin()
+}
+
+/// The name of an author, for a caller who may read what that user wrote.
 pub(crate) fn author_name(
     database: &Database,
     caller: &Caller,
     author: Option<UserId>,
 ) -> Option<String> {
-    let author = author.filter(|_| caller.user().is_some() || caller.is_local_admin())?;
+    let author = author.filter(|_| may_see_names(caller))?;
     Some(database.authenticator().directory().user_by_id(author, database.now())?.name.to_string())
 }
 

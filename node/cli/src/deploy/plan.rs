@@ -10,6 +10,8 @@ use super::state::{KeyMode, State};
 use super::target::{Retention, Stage};
 use crate::difference::is_same;
 
+/// The message of the deployment without changes that precedes narrower modes. A run that finds it still owes the barrier.
+pub(super) const ANNOUNCEMENT_MESSAGE: &str = "Begin to narrow modes";
 /// The message of the deployment without changes whose receipts prove that nodes have narrower modes.
 pub(super) const BARRIER_MESSAGE: &str = "Narrow modes before the values are written";
 
@@ -97,10 +99,10 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// The deployment that an earlier run has awaited in vain, if nodes may still lack the modes of the stage.
-    pub(super) fn open_barrier(&self) -> Option<&'a Deployment> {
+    /// The announcement or barrier with this message at which an earlier run has ended. Nodes may then lack the modes.
+    pub(super) fn stopped_at(&self, message: &str) -> Option<&'a Deployment> {
         let current = self.state.current.as_ref();
-        current.filter(|current| current.message == BARRIER_MESSAGE && !self.stage.modes.is_empty())
+        current.filter(|current| current.message == message && !self.stage.modes.is_empty())
     }
 
     /// The writes, each on the condition that its key is as it was planned.

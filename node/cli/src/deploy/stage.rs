@@ -5,7 +5,7 @@ use kvs_client::{Delivery, Deployment, DeploymentRequest, DeploymentState};
 use super::delivery::{self, Count};
 use super::exit;
 use super::interruption::Interruption;
-use super::plan::{BARRIER_MESSAGE, Plan};
+use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan};
 use super::progress::Event;
 use super::state::State;
 use super::writer::{Writer, new_id};
@@ -50,12 +50,19 @@ impl Writer<'_> {
                 "the prefix has changed since the plan was made; run the command again",
             ));
         }
-        self.protect(plan).await?;
         let narrows = plan.modes.iter().any(|change| change.narrowed().is_some());
-        let barrier = if narrows && now.nodes.len() > 1 {
-            Some(self.write_barrier(plan).await?)
-        } else {
-            plan.open_barrier().cloned()
+        let announcement = match plan.stopped_at(ANNOUNCEMENT_MESSAGE).cloned() {
+            None if narrows && now.nodes.len() > 1 => {
+                Some(self.write_empty(plan, now.current.as_ref(), ANNOUNCEMENT_MESSAGE).await?)
+            }
+            earlier => earlier,
+        };
+        self.protect(plan).await?;
+        // A node that repairs its data may get a secret before the mode that hides it. Its receipt for a later deployment
+        // proves that it has the mode.
+        let barrier = match &announcement {
+            Some(_) => Some(self.write_empty(plan, announcement.as_ref(), BARRIER_MESSAGE).await?),
+            None => plan.stopped_at(BARRIER_MESSAGE).cloned(),
         };
         if let Some(barrier) = &barrier {
             interruption.unless(self.await_barrier(barrier)).await.map_err(Failure::new)??;
@@ -63,14 +70,16 @@ impl Writer<'_> {
         Ok(barrier.or(now.current).map(|current| current.id))
     }
 
-    /// A node that repairs its data may get a secret before the mode that hides it. Its receipt for a later deployment
-    /// proves that it has the mode.
-    async fn write_barrier(&self, plan: &Plan<'_>) -> Result<Deployment, Failure> {
-        let current = plan.state.current.as_ref();
+    async fn write_empty(
+        &self,
+        plan: &Plan<'_>,
+        current: Option<&Deployment>,
+        message: &str,
+    ) -> Result<Deployment, Failure> {
         let request = DeploymentRequest {
             id: new_id('d'),
             previous: current.map(|current| current.id.clone()),
-            message: BARRIER_MESSAGE.to_owned(),
+            message: message.to_owned(),
             commit: current.and_then(|current| current.commit.clone()),
             ..DeploymentRequest::default()
         };

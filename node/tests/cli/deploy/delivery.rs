@@ -4,7 +4,7 @@ use super::{Shop, json_lines, prints};
 use crate::cli::growth::start;
 use crate::support::{Machine, TwoSites, all_linked, stdout, wait};
 
-fn two_nodes() -> Shop {
+pub(super) fn two_nodes() -> Shop {
     let machine = Machine::new();
     let [url, _] = machine.cluster(["node1", "node2"]);
     let shop = Shop { machine, url };
@@ -45,7 +45,7 @@ fn a_secret_waits_until_all_nodes_have_its_mode() {
     }
     shop.machine.run(["start", "node2"]);
     shop.apply("").success();
-    assert_eq!((shop.get("shop/vault/pin").as_str(), shop.listed("shop", "id").len()), ("1234", 3));
+    assert_eq!((shop.get("shop/vault/pin").as_str(), shop.listed("shop", "id").len()), ("1234", 4));
 }
 
 #[test]

@@ -98,3 +98,20 @@ fn of_two_jobs_on_one_node_the_later_one_writes_nothing_and_keeps_no_schema() {
         ["1", "19", ""]
     );
 }
+
+#[test]
+fn a_secret_also_waits_for_a_mode_that_an_interrupted_run_has_set() {
+    let (shop, is_cut) = (super::delivery::two_nodes(), AtomicBool::new(false));
+    shop.machine.run(["stop", "node2"]);
+    let server = proxy(&shop, move |part| {
+        let sets_mode = part.starts_with("PATCH /kv/shop/vault/_metadata");
+        is_cut.fetch_or(sets_mode, Ordering::SeqCst) || sets_mode
+    });
+    shop.write([("vault/pin", "1234"), ("kvs-apply.yaml", "modes: {vault: cdwr--------}")]);
+    prints(
+        &shop.apply(&format!("--server {server} --timeout 1s")).code(1),
+        ["cannot set the mode"],
+    );
+    prints(&shop.apply("--timeout 1s").code(1), ["narrower modes", "node2"]);
+    assert_eq!(shop.get("shop/vault/pin"), "");
+}

@@ -85,3 +85,15 @@ async fn a_denied_item_refuses_its_atomic_batch_and_is_in_the_audit_log() {
     assert_eq!(denials().await, before + 1);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_caller_without_credentials_does_not_learn_the_names_of_authors() {
+    let node = SecuredNode::with(|settings| settings.allow_anonymous_read = true).await;
+    node.as_root("POST /kv/shop/_deployments", r#"{"id":"d-1"}"#).await.expect(201);
+    let listed = node.call("", "GET /kv/shop/_deployments", "").await.expect(200).json();
+    assert_eq!(
+        (&listed["items"][0]["id"], &listed["items"][0]["author_name"]),
+        (&json!("d-1"), &json!(null))
+    );
+    node.stop().await;
+}

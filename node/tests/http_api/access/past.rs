@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
+use kvs_core::{
+    Command, Key, Lineage, NodeId, Origin, RecordId, UserId, Version, VersionId, codec,
+};
+use kvs_node::storage::store::{Column, Flush};
+use kvs_node::storage::writer::Write;
 use serde_json::json;
+use uuid::Uuid;
 
 use crate::access::harness::SecuredNode;
 use crate::harness::START;
@@ -73,6 +79,32 @@ async fn users_who_read_a_key_see_the_names_of_its_authors_and_anonymous_readers
             assert_eq!(listed["items"][0]["author_name"].as_str(), name, "{route}");
         }
     }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_conflict_names_both_authors() {
+    let node = SecuredNode::start().await;
+    let (alice, _) = (node.user("alice", &ALL).await, node.user("bob", &ALL).await);
+    node.call(&alice, "PUT /kv/a", "1").await.expect(201);
+    let (database, key) = (node.running.node.database().clone(), Key::client("a").unwrap());
+    let record = RecordId::value(key);
+    let row = database.store().get(Column::Data, &record.encode()).unwrap().unwrap();
+    let hers = codec::decode_row_version(&row.into()).unwrap();
+    let bob = UserId::new(node.user_id("bob").await.parse().unwrap());
+    let his = Version {
+        timestamp: hers.timestamp.next(),
+        origin: Origin { node: NodeId::new(Uuid::new_v4()), ..hers.origin },
+        uuid: VersionId::new(Uuid::new_v4()),
+        lineage: Some(Lineage { previous: None, author: Some(bob) }),
+        ..hers
+    };
+    let writes = vec![Write { record, command: Command::Merge(his) }];
+    let merge = move || database.writer().merge_blocking(writes, Vec::new(), Flush::Later);
+    tokio::task::spawn_blocking(merge).await.unwrap().unwrap();
+    let listed = node.call(&alice, "GET /kv/_conflicts", "").await.json();
+    let names = ["lost", "winner"].map(|side| listed["items"][0][side]["author_name"].as_str());
+    assert_eq!(names, [Some("alice"), Some("bob")]);
     node.stop().await;
 }
 
