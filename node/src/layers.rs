@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 /// The modules of the crate, each behind those that it may use.
 const CRATE: &str = "storage auth audit database cluster backup node operations http commands";
 /// The same for the modules of `storage`.
-const STORAGE: &str =
-    "note store audit_log digest local clock caller writer records mount_check planted_conflict";
+const STORAGE: &str = "note store audit_log digest local clock caller erased writer records mount_check planted_conflict";
 /// The crates and names by which code would depend on HTTP.
 const HTTP: &str = "http http_body http_body_util axum hyper hyper_util h2 tower tower_http reqwest utoipa \
                     StatusCode HeaderMap HeaderName HeaderValue headers query";

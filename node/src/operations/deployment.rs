@@ -45,10 +45,12 @@ fn check_id(field: &str, id: &str) -> Result<(), Error> {
     )))
 }
 
-/// Checks a change of records alone, for which no key asks the modes.
+/// Checks a change of records alone, for which no key asks the modes. The caller must be able to create a key there.
 async fn check_may_manage(context: &Context, prefix: &Key) -> Result<(), Error> {
-    let needs = WriteNeeds { read: true, ttl: None, restored: None };
-    key_access::check_put(context, prefix, needs).await.map(drop)
+    let needs = WriteNeeds { read: false, ttl: None, restored: None };
+    // The mode of the prefix decides about new keys below it, but not about the prefix itself.
+    let below = Key::client(&format!("{prefix}/{}", new_version_id()));
+    key_access::check_put(context, below.as_ref().unwrap_or(prefix), needs).await.map(drop)
 }
 
 /// Finds a deployment. Those of a prefix that modes hide from the caller look absent.

@@ -11,7 +11,7 @@ mod changes_whole;
 mod conflicts;
 mod content_hash;
 pub mod deployments;
-pub(super) mod erasure;
+mod erasure;
 mod hidden;
 mod history;
 mod listing;
@@ -35,6 +35,7 @@ use kvs_core::codec::{self, LocalFields, RowHead};
 use kvs_core::session::Session;
 use kvs_core::{Absence, Body, Head, Key, Meta, RecordId, UnixMillis, Version};
 
+pub use crate::storage::store::rows::decode;
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
 pub use changes_cursor::ChangesCursor;
@@ -150,12 +151,6 @@ fn head_of(row_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
 
 fn row_head<'a>(row_key: &[u8], value: &'a [u8]) -> Result<RowHead<'a>, StoreError> {
     RowHead::decode(value).map_err(|error| rows::damaged(Column::Data, row_key, error))
-}
-
-/// Decodes a row of [`Column::Data`].
-pub fn decode(row_key: &[u8], value: Vec<u8>) -> Result<(LocalFields, Version), StoreError> {
-    let value = Bytes::from(value);
-    codec::decode_row_value(&value).map_err(|error| rows::damaged(Column::Data, row_key, error))
 }
 
 /// Decodes the version in a row of [`Column::Data`]. Its body shares the memory of `value`.

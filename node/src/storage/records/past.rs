@@ -8,7 +8,8 @@ use kvs_core::retention::Retentions;
 use kvs_core::{Body, Kind, Prefix, RecordId, UnixMillis, Version};
 
 use super::timeline::Timeline;
-use super::{Cursor, Page, View, erasure};
+use super::{Cursor, Page, View};
+use crate::storage::erased;
 use crate::storage::local;
 use crate::storage::store::{Read, Store, StoreError, rows};
 
@@ -178,7 +179,7 @@ pub(super) struct PastReader<'a> {
 impl<'a> PastReader<'a> {
     pub(super) fn new(view: View<'a>, source: &'a Source) -> Result<Self, StoreError> {
         let (retentions, purge_horizon) = (local::retentions(view.read)?, view.purge_horizon()?);
-        Ok(Self { view, source, retentions, erasures: erasure::stored(view.read)?, purge_horizon })
+        Ok(Self { view, source, retentions, erasures: erased::stored(view.read)?, purge_horizon })
     }
 
     pub(super) fn timeline(&self, start: &[u8], end: &[u8]) -> Timeline<'a> {

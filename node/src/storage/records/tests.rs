@@ -379,8 +379,8 @@ fn the_history_begins_with_the_newest_version() {
         history.iter().map(|revision| revision.version.timestamp.millis().0).collect();
     assert_eq!(timestamps, [1_020, 1_010, 1_000]);
     assert_eq!(history[0].superseded, None);
-    let newer = since(1_010);
-    assert_eq!(newer.len(), 2);
+    // The age of a version counts from when it was replaced.
+    assert_eq!([1_010, 1_011, 1_021].map(|oldest| since(oldest).len()), [3, 2, 1]);
     let uuid = history[2].version.uuid;
     let found = fixture.view().revision(&key, uuid, UnixMillis(0)).unwrap().unwrap();
     assert_eq!(found.version, history[2].version);

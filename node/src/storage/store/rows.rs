@@ -83,6 +83,11 @@ pub fn record_reusing(row_key: &[u8], spare: Option<Key>) -> Result<RecordId, St
         .map_err(|_key| damaged(Column::Data, row_key, DecodeError::Field("the key")))
 }
 
+/// Decodes a row of [`Column::Data`].
+pub fn decode(row_key: &[u8], value: Vec<u8>) -> Result<(LocalFields, Version), StoreError> {
+    codec::decode_row_value(&value.into()).map_err(|error| damaged(Column::Data, row_key, error))
+}
+
 /// Decodes a row of [`Column::Data`] without its body.
 pub fn read_head(row_key: &[u8], value: &[u8]) -> Result<(LocalFields, Head), StoreError> {
     codec::decode_row_head(value).map_err(|error| damaged(Column::Data, row_key, error))

@@ -8,7 +8,7 @@ use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
 use super::{Applier, Arrival, Group};
-use crate::storage::records::erasure::conflict_in;
+use crate::storage::erased::conflict_in;
 use crate::storage::store::StoreError;
 
 impl Applier {

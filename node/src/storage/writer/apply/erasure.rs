@@ -19,7 +19,7 @@ use kvs_system::log_throttle::LogThrottle;
 
 use super::{Applier, Arrival, Group, Outcome};
 use crate::storage::audit_log::AuditEvent;
-use crate::storage::records::{decode, erasure as find};
+use crate::storage::erased as find;
 use crate::storage::store::{Batch, Column, Flush, Store, StoreError, rows};
 
 /// The erasures of the store, and what is left to do for them.
@@ -141,7 +141,7 @@ impl Applier {
             }
         }
         if let Some(row) = group.store.get(Column::Data, &key)?.filter(|_| !erased.is_empty()) {
-            let (mut local_fields, version) = decode(&key, row)?;
+            let (mut local_fields, version) = rows::decode(&key, row)?;
             let is_erased = |id: &RevisionId| erased.iter().any(|(erased, _)| erased == id);
             local_fields.revisions.retain(|id| !is_erased(id));
             let row = codec::encode_row_value(&local_fields, &version, self.format);

@@ -211,7 +211,8 @@ fn a_version_that_loses_on_arrival_is_kept_with_the_reason() {
     assert_eq!(again.results, [Ok(Applied::Lost(Superseded::YoungerOrigin))]);
     let (local, version) = fixture.row("k");
     assert_eq!(version, ours);
-    assert_eq!(local.revisions, [RevisionId { timestamp: theirs.timestamp, uuid: theirs.uuid }]);
+    // It has the value of the current version, so it takes two places in the list.
+    assert_eq!(local.revisions, [RevisionId { timestamp: theirs.timestamp, uuid: theirs.uuid }; 2]);
     fixture.check();
 }
 
