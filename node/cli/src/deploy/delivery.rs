@@ -107,13 +107,26 @@ pub(super) async fn wait(
         let answer =
             timeout_at(deadline + LAST_REQUEST, client.delivery(prefix, Some(id), false)).await;
         let answer = answer.map_err(|_elapsed| Failure::not_running("the node does not answer"))?;
-        let may_change = answer.as_ref().map_or_else(is_passing, |delivery| !is_done(delivery));
+        let is_open = |found: &Delivery| !is_done(found) && overtaking(found).is_none();
+        let may_change = answer.as_ref().map_or_else(is_passing, is_open);
         if !may_change || Instant::now() >= deadline {
             return Ok(answer?);
         }
         sleep(pause).await;
         pause = longest.min(pause * 2);
     }
+}
+
+/// Why a deployment will never be confirmed: nodes confirm the current one, and that does not follow it.
+pub(super) fn overtaking(found: &Delivery) -> Option<String> {
+    let (id, current) = (&found.deployment.as_ref()?.id, found.current.as_ref()?);
+    let has_other = |node: &NodeDelivery| !node.delivered && node.confirmed == found.current;
+    found.nodes.iter().any(has_other).then(|| {
+        format!(
+            "{current} was made without knowing of {id}, and their changes are merged by key; review the result with \
+             `kvs plan`"
+        )
+    })
 }
 
 /// Whether the same node may accept the request soon.

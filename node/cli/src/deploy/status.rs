@@ -22,6 +22,9 @@ pub(super) async fn run(writer: Writer<'_>, deployment: &Deployment) -> CommandR
     } else {
         print(deployment, &found)
     })?;
+    if let Some(reason) = delivery::overtaking(&found) {
+        return Err(Failure::new(reason));
+    }
     if found.drifted == Some(true) {
         return Err(Failure::new(format!(
             "the keys of {prefix} differ from its current deployment: they were written directly, or two deployments \

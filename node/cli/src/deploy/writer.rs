@@ -89,7 +89,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Waits for a share of the nodes and edges. Each failure has the exit code `UNCONFIRMED`.
+    /// Waits for a share of the nodes and edges. A failure has the exit code `UNCONFIRMED`, unless it was overtaken.
     pub(super) async fn wait(&self, deployment: &Deployment, share: Share) -> CommandResult {
         let Deployment { prefix, id, .. } = deployment;
         let unconfirmed = |reason: String| {
@@ -105,6 +105,9 @@ impl Writer<'_> {
         let found = waiting
             .await
             .map_err(|reason| unconfirmed(format!("its delivery is unknown: {reason}")))?;
+        if let Some(reason) = delivery::overtaking(&found) {
+            return Err(Failure::with_code(format!("{prefix}: {reason}"), exit::UNKNOWN));
+        }
         let (nodes, edges) = (Count::of_nodes(&found.nodes), Count::of_edges(&found));
         let lacking =
             [delivery::lacking_nodes(&found.nodes), delivery::lacking_edges(&found)].concat();

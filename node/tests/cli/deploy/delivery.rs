@@ -91,6 +91,7 @@ async fn separated_sites_need_an_option_except_for_undoing_and_their_merge_is_re
     prints(&fra.kvs("deployment undo shop --yes").success(), ["cannot reach the site iad"]);
     fra.apply("--allow-unreachable-sites").success();
 
+    let overtaken = iad.current();
     sites.proxy.repair();
     all_linked(&fra_nodes, &iad_nodes).await;
     assert_eq!([fra.get("shop/a"), fra.get("shop/b")], ["2", "2"]);
@@ -100,6 +101,8 @@ async fn separated_sites_need_an_option_except_for_undoing_and_their_merge_is_re
             true
         );
     }
+    let waiting = iad.kvs(&format!("deployment status shop {overtaken} --wait --timeout 30s"));
+    prints(&waiting.code(1), [&format!("without knowing of {overtaken}")]);
     fra.apply("--wait").success();
     iad.run("deployment status shop --wait");
 }
