@@ -31,6 +31,7 @@ jobs:
         uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The history shows that this commit follows the deployed one.
+          submodules: recursive
       - &install
         name: Install kvs
         run: |

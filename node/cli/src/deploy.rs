@@ -2,13 +2,15 @@
 //!
 //! 1. `source` reads the files and their `manifest` into a `target`, and `state` reads what the node has.
 //! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds those of the
-//!    node and of `git`.
+//!    node, of `git` and of the `access` to keys.
 //! 3. `rollout` writes each `stage`, waits for its `delivery`, runs the `check`, and undoes all stages if that fails.
 //!
 //! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`.
 
+mod access;
 mod changes;
 mod check;
+mod checkout;
 mod delivery;
 mod exit;
 mod git;
@@ -30,6 +32,7 @@ mod stage;
 mod state;
 mod status;
 mod target;
+mod unmatched;
 mod writer;
 
 use std::path::{Path, PathBuf};

@@ -77,10 +77,10 @@ impl Diff {
             return past::each_known_difference(&client, key.trim_end_matches('/'), at, print)
                 .await;
         }
-        let current = client.get(key).await?;
         let (before, after) = if let Some(other) = &self.other {
-            (DiffSide::new(key, &current)?, DiffSide::new(other, &client.get(other).await?)?)
+            (DiffSide::read(&client, key).await?, DiffSide::read(&client, other).await?)
         } else {
+            let current = client.get(key).await?;
             let version =
                 version_or_previous(self.revision.as_ref(), &client, &self.remote, key).await?;
             let old = client.get_revision(key, version).await?;
@@ -109,7 +109,9 @@ impl Diff {
         if let Some((prefix, _)) = sides.iter().find(|(_, values)| values.is_empty()) {
             let reason =
                 format!("there is no key at or below {} that you may read", format::prefix(prefix));
-            return if self.recursive { Err(Failure::new(reason)) } else { Ok(false) };
+            let is_prefix =
+                sides.iter().any(|(key, values)| !values.is_empty() && !values.contains_key(*key));
+            return if self.recursive || is_prefix { Err(Failure::new(reason)) } else { Ok(false) };
         }
         let names = sides.iter().flat_map(|(prefix, values)| {
             values.keys().filter_map(|key| deploy::name_below(prefix, key))
@@ -189,6 +191,11 @@ impl DiffSide {
             }
         };
         Ok(Self { name: name.to_owned(), text })
+    }
+
+    /// One of two keys. An error says which.
+    async fn read(client: &Client, key: &str) -> Result<Self, Failure> {
+        Self::new(key, &client.get(key).await.map_err(|error| Failure::for_key(key, error))?)
     }
 
     fn version(key: &str, stored: &Stored) -> Result<Self, Failure> {

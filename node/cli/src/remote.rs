@@ -128,13 +128,19 @@ impl Address {
 impl Remote {
     /// The options for a suggested command, which must go to the same store. A token is left out, since it is a secret.
     pub(crate) fn to_options(&self) -> String {
+        let token_file = self.token_file.as_ref().map(|path| path.display().to_string());
+        let token_option = crate::format::shell_options([("token-file", token_file)]);
+        format!("{}{token_option}", self.to_options_without_token())
+    }
+
+    /// The same for a command that may need more rights than the caller has.
+    pub(crate) fn to_options_without_token(&self) -> String {
         let text = |path: &Option<PathBuf>| Some(path.as_ref()?.display().to_string());
         crate::format::shell_options([
             ("server", self.server.clone()),
             ("local", text(&self.local)),
             ("ca", text(&self.ca)),
             ("cert", text(&self.cert)),
-            ("token-file", text(&self.token_file)),
         ])
     }
 

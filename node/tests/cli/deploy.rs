@@ -3,6 +3,7 @@
 mod checks;
 mod commits;
 mod delivery;
+mod modes;
 mod plans;
 mod races;
 mod records;

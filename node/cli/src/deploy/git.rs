@@ -34,8 +34,7 @@ pub(super) enum Order {
 
 impl Git {
     pub(super) fn find(path: &Path) -> Self {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let folder = if path.is_dir() { path } else { parent.unwrap_or(Path::new(".")) };
+        let folder = folder_of(path);
         match run(folder, ["rev-parse", "--verify", "HEAD"]) {
             Some(output) if output.status.success() => {
                 Self::WorkTree { folder: folder.to_owned(), head: first_line(&output.stdout) }
@@ -77,7 +76,7 @@ impl Git {
 
     pub(super) fn order(&self, prefix: &str, deployed: &str, commit: Option<&str>) -> Order {
         let (old, new) = (without_mark(deployed), commit.map(without_mark));
-        let has = format!("{prefix} has the commit {}", short(old));
+        let has = format!("{prefix} was last applied from the commit {}", short(old));
         match (self, new) {
             _ if new == Some(old) => Order::Follows,
             (Self::WorkTree { folder, .. }, Some(new)) => order_in(folder, &has, old, new),
@@ -117,8 +116,17 @@ fn order_in(folder: &Path, has: &str, old: &str, new: &str) -> Order {
     })
 }
 
+/// The folder itself, or that of a file.
+pub(super) fn folder_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    if path.is_dir() { path } else { parent.unwrap_or(Path::new(".")) }
+}
+
 /// `None` if there is no such program.
-fn run(folder: &Path, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Option<Output> {
+pub(super) fn run(
+    folder: &Path,
+    arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
+) -> Option<Output> {
     let mut git = Command::new("git");
     git.arg("--no-optional-locks")
         .arg("-C")
@@ -135,6 +143,11 @@ fn first_line(bytes: &[u8]) -> String {
 
 fn without_mark(commit: &str) -> &str {
     commit.strip_suffix(DIRTY).unwrap_or(commit)
+}
+
+/// Whether two commits are equal, whatever has become of their files.
+pub(super) fn is_same(one: &str, other: &str) -> bool {
+    without_mark(one) == without_mark(other)
 }
 
 fn is_hash(text: &str) -> bool {

@@ -4,6 +4,7 @@ use kvs_client::{BatchItem, Deployment, DeploymentState, TreeItem, Value};
 use kvs_config::Duration;
 use kvs_types::Mode;
 use kvs_types::json::compact;
+use kvs_types::metadata::{Class, Permission};
 use serde_json::value::RawValue;
 
 use super::state::{KeyMode, State};
@@ -105,6 +106,14 @@ impl<'a> Plan<'a> {
         current.filter(|current| current.message == message && !self.stage.modes.is_empty())
     }
 
+    /// Whether a mode of the manifest, or the one that it replaces, hides the key from other users.
+    pub(super) fn is_private(&self, key: &str) -> bool {
+        self.stage.mode_of(key).is_some_and(|(above, after)| {
+            let before = self.state.modes.get(above).map_or(after, |before| before.mode);
+            !before.and(after).allows(Class::Others, Permission::Read)
+        })
+    }
+
     /// The writes, each on the condition that its key is as it was planned.
     pub(super) fn items(&self) -> Vec<BatchItem> {
         self.changes.iter().map(Change::item).collect()
@@ -128,6 +137,12 @@ impl<'a> Plan<'a> {
     }
 }
 
+/// The number of stages at the start that another stage with changes follows. `--check` tests them even if they have no
+/// changes, since their values may never have passed a check.
+pub(super) fn guarding(plans: &[Plan<'_>]) -> usize {
+    plans.iter().rposition(|plan| !plan.is_empty()).unwrap_or(0)
+}
+
 impl Change<'_> {
     fn item(&self) -> BatchItem {
         let (key, if_match) =
@@ -143,6 +158,23 @@ impl ModeChange<'_> {
     pub(super) fn narrowed(&self) -> Option<Mode> {
         let both = self.before.mode.and(self.after);
         (self.before.is_inherited || both != self.before.mode).then_some(both)
+    }
+
+    /// Whether users can read the key afterwards who cannot now.
+    pub(super) fn adds_readers(&self) -> bool {
+        let gains = |class| {
+            self.after.allows(class, Permission::Read)
+                && !self.before.mode.allows(class, Permission::Read)
+        };
+        gains(Class::Others) || gains(Class::Owner) || self.before.has_group && gains(Class::Group)
+    }
+
+    /// Whether the mode may be set already, and hide itself from a caller who does not administer the key.
+    pub(super) fn may_be_hidden(&self, state: &State) -> bool {
+        state.current.is_some()
+            && self.before.is_inherited
+            && !self.after.allows(Class::Others, Permission::Read)
+            && !state.has_values_at(self.key)
     }
 
     /// The mode that is set once no stage can be undone any more.
@@ -248,7 +280,7 @@ mod tests {
         #[test]
         fn no_permission_is_granted_before_the_end(before in 0..0x1000_u64, after in 0..0x1000_u64, is_inherited: bool) {
             let [mode, after] = [before, after].map(|bits| Mode::from_bits(bits).unwrap());
-            let change = ModeChange { key: "a", before: KeyMode { mode, is_inherited }, after };
+            let change = ModeChange { key: "a", before: KeyMode { mode, is_inherited, has_group: false }, after };
             let meanwhile = change.narrowed().unwrap_or(mode);
             prop_assert_eq!(meanwhile, mode.and(after));
             prop_assert_eq!(change.widened().unwrap_or(meanwhile), after);

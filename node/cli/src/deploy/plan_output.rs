@@ -27,6 +27,7 @@ enum Setting<'a> {
         key: &'a str,
         old: Mode,
         new: Mode,
+        adds_readers: bool,
     },
     Retention {
         prefix: &'a str,
@@ -72,11 +73,12 @@ pub(super) fn print(plans: &[Plan<'_>], reveal: Reveal, is_json: bool) -> Comman
 
 fn keys<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<KeyChange<'a>> {
     let changes = plan.changes.iter().map(|change| {
+        let is_hidden = reveal == Reveal::ExceptSecrets && plan.is_private(change.key);
         KeyChange::new(
             plan.prefix(),
             change.key,
             [change.before.map(|item| &item.value), change.after],
-            reveal,
+            if is_hidden { Reveal::Nothing } else { reveal },
         )
     });
     changes.collect()
@@ -96,6 +98,7 @@ fn settings<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<Setting<'a>> {
         key: change.key,
         old: Mode(change.before.mode),
         new: Mode(change.after),
+        adds_readers: change.adds_readers(),
     });
     let retention = plan.retention.map(|RetentionChange { before, after, .. }| {
         Setting::Retention { prefix, old: before, new: after }
@@ -113,11 +116,12 @@ impl Setting<'_> {
                 let details = difference.iter().flat_map(Difference::lines).collect();
                 entry(action, &format!("(schema of {})", name(prefix, pattern)), details)
             }
-            Self::Mode { prefix, key, old, new } => entry(
-                Change,
-                &format!("(mode of {})", name(prefix, key)),
-                vec![format!("{} -> {}", old.0, new.0)],
-            ),
+            Self::Mode { prefix, key, old, new, adds_readers } => {
+                let effect =
+                    if *adds_readers { ": more users can read it and its history" } else { "" };
+                let details = vec![format!("{} -> {}{effect}", old.0, new.0)];
+                entry(Change, &format!("(mode of {})", name(prefix, key)), details)
+            }
             Self::Record { .. } => entry(
                 Change,
                 "(record)",

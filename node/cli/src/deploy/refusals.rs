@@ -27,6 +27,17 @@ pub(super) struct Allowed {
     /// Accept that a site cannot be reached, although it may get another deployment meanwhile
     #[arg(long = "allow-unreachable-sites")]
     pub(super) unreachable_sites: bool,
+
+    #[command(flatten)]
+    pub(super) access: AllowedAccess,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+#[command(about = None, long_about = None, next_help_heading = "Safeguards")]
+pub(super) struct AllowedAccess {
+    /// Accept modes by which more users can read existing keys and their history
+    #[arg(long = "allow-wider-access")]
+    pub(super) wider: bool,
 }
 
 /// The reasons that concern the whole prefix. They also apply to a plan without changes, since that may be wrong.

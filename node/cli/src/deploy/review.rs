@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_client::{Client, DeploymentRequest, DeploymentState, ErrorCode};
+use kvs_client::{Client, Deployment, DeploymentRequest, DeploymentState, ErrorCode};
 use kvs_system::time::{Clock as _, SystemClock};
 use kvs_types::Right;
 
 use super::check::Check;
-use super::git::{Git, Order};
-use super::plan::Plan;
+use super::git::{self, Git, Order};
+use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan, guarding};
 use super::refusals::{self, Allowed};
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
+use super::{access, lookup};
 use crate::format::{self, shell_word};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
@@ -65,8 +66,11 @@ impl<'a> Review<'a> {
                      deleted keys are purged sooner. An administrator can run: kvs retention set {} {}{}",
                     shell_word(prefix),
                     Retention::DEFAULT,
-                    self.remote.to_options()
+                    self.remote.to_options_without_token()
                 ));
+            }
+            if self.is_for_others(prefix) && !self.caller.may(Right::ReadResources, prefix) {
+                omit_hidden_modes(plan);
             }
         }
         plans
@@ -85,9 +89,10 @@ impl<'a> Review<'a> {
             note_unchecked(plan, self.message.is_some() && check.is_none());
             // An earlier run of the same job has changed such a stage itself.
             if !(plan.is_empty() || resumes && plan.is_written()) {
-                reasons.extend(self.of_origin(at, plan));
+                reasons.extend(self.of_origin(at, plan).await?);
             }
             reasons.extend(self.of_stage(plan).await?);
+            reasons.extend(self.of_access(plan).await?);
         }
         if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
             output::notice(
@@ -104,32 +109,54 @@ impl<'a> Review<'a> {
         )
     }
 
-    fn of_origin(&self, at: usize, plan: &Plan<'_>) -> Option<String> {
+    async fn of_origin(&self, at: usize, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
         match self.origin {
-            Origin::PlanFile(fingerprints) => (fingerprints.get(at)
+            Origin::PlanFile(fingerprints) => Ok((fingerprints.get(at)
                 != Some(&plan.state.fingerprint()))
             .then(|| {
                 format!(
                     "{} has changed since the plan was made; make a new one with `kvs plan --out`",
                     plan.prefix()
                 )
-            }),
+            })),
+            Origin::Files(_) if self.allowed.any_commit => Ok(None),
             Origin::Files(git) => {
-                let deployed = plan
-                    .state
-                    .current
-                    .as_ref()?
-                    .commit
-                    .as_deref()
-                    .filter(|_| !self.allowed.any_commit)?;
-                match git.order(plan.prefix(), deployed, self.target.commit.as_deref()) {
+                let Some(deployed) = self.commit_to_follow(plan).await? else { return Ok(None) };
+                match git.order(plan.prefix(), &deployed, self.target.commit.as_deref()) {
                     Order::Follows => {}
                     Order::Unknown(notice) => output::notice(notice),
-                    Order::Refused(reason) => return Some(reason),
+                    Order::Refused(reason) => return Ok(Some(reason)),
                 }
-                None
+                Ok(None)
             }
         }
+    }
+
+    /// The commit that was applied last and not undone. A rollback does not make the commits before that one new again.
+    async fn commit_to_follow(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
+        let Some(current) = &plan.state.current else { return Ok(None) };
+        let is_from_files = |found: &Deployment| {
+            found.prefix == plan.prefix()
+                && found.undoes.is_none()
+                && found.restores.is_none()
+                && found.state != DeploymentState::Undone
+                && ![ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE].contains(&found.message.as_str())
+        };
+        let commits = current.commit.as_deref().zip(self.target.commit.as_deref());
+        if is_from_files(current) || commits.is_some_and(|(old, new)| git::is_same(old, new)) {
+            return Ok(current.commit.clone());
+        }
+        let newest = lookup::list(self.client, plan.prefix(), 1, is_from_files).await?.pop();
+        Ok(newest.and_then(|found| found.commit).or_else(|| current.commit.clone()))
+    }
+
+    async fn of_access(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
+        let options = self.remote.to_options_without_token();
+        let mut reasons = access::overrides(self.client, plan, &options).await?;
+        if !self.allowed.access.wider {
+            reasons.extend(access::disclosures(self.client, plan).await?);
+        }
+        Ok(reasons)
     }
 
     async fn of_stage(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
@@ -180,7 +207,9 @@ impl<'a> Review<'a> {
                 "undoing a failed check deletes the new keys, which requires the scope delete:{prefix}"
             ));
         }
-        let checked = plans.iter().filter(|plan| !plan.is_empty() || plan.unchecked().is_some());
+        let checked = plans.iter().enumerate().filter(|(at, plan)| {
+            *at < guarding(plans) || !plan.is_empty() || plan.unchecked().is_some()
+        });
         let needed: Duration = checked.map(|_| check.longest()).sum();
         let left = Duration::from_millis(self.caller.expires?.saturating_sub(SystemClock.now().0));
         (left < needed).then(|| {
@@ -191,6 +220,17 @@ impl<'a> Review<'a> {
                 format::duration(needed.as_secs())
             )
         })
+    }
+}
+
+/// A caller who cannot see a mode would otherwise find it in every plan.
+fn omit_hidden_modes(plan: &mut Plan<'_>) {
+    let state = plan.state;
+    for change in plan.modes.extract_if(.., |change| change.may_be_hidden(state)) {
+        output::notice(format_args!(
+            "you cannot see whether {} has the mode {} already, and keys that it hides look new to you",
+            change.key, change.after
+        ));
     }
 }
 

@@ -7,7 +7,7 @@ use super::check::Check;
 use super::delivery::Share;
 use super::exit;
 use super::interruption::Interruption;
-use super::plan::Plan;
+use super::plan::{Plan, guarding};
 use super::progress::Event;
 use super::writer::{Writer, new_id};
 use crate::{CommandResult, Failure};
@@ -36,14 +36,15 @@ type Written<'a> = Vec<(&'a Plan<'a>, Deployment)>;
 impl<'a> Rollout<'a> {
     pub(super) async fn run(self) -> CommandResult {
         let (id, mut written) = (self.id(), Written::new());
-        let mut remaining = self.plans.iter();
-        while let Some(plan) = remaining.next() {
-            let failure = match self.apply(plan, &id, &mut written).await {
+        let mut remaining = self.plans.iter().enumerate();
+        while let Some((at, plan)) = remaining.next() {
+            let guards = self.check.is_some() && at < guarding(self.plans);
+            let failure = match self.apply(plan, &id, guards, &mut written).await {
                 Ok(()) => continue,
                 Err(Stop::Undo(reason)) => self.undo(&written, &reason).await,
                 Err(Stop::Leave(failure)) => failure,
             };
-            for plan in remaining.filter(|plan| !plan.is_empty()) {
+            for (_, plan) in remaining.filter(|(_, plan)| !plan.is_empty()) {
                 self.writer.report(plan.prefix(), &Event::NotStarted);
             }
             return Err(failure);
@@ -65,10 +66,12 @@ impl<'a> Rollout<'a> {
         resumed.find_map(|deployment| deployment.rollout.clone()).unwrap_or_else(|| new_id('r'))
     }
 
+    /// A stage that `guards` later ones is checked even if it has no changes.
     async fn apply(
         &self,
         plan: &'a Plan<'a>,
         rollout: &str,
+        guards: bool,
         written: &mut Written<'a>,
     ) -> Result<(), Stop> {
         let deployment = match (plan.unchecked(), &plan.state.current) {
@@ -84,6 +87,9 @@ impl<'a> Rollout<'a> {
                 return self.wait(current, written).await;
             }
             _ if !plan.is_empty() => self.write(plan, rollout, written).await?,
+            // A check needs a deployment, whose delivery it follows.
+            (_, None) if guards => self.write(plan, rollout, written).await?,
+            (_, Some(current)) if guards => return self.check_unchanged(current, written).await,
             (_, None) => return Ok(()),
             // An earlier run may have ended before the delivery.
             (_, Some(current)) => return self.wait(current, written).await,
@@ -94,6 +100,26 @@ impl<'a> Rollout<'a> {
             Some(check) => self.run_check(check, &deployment).await,
             None => Ok(()),
         }
+    }
+
+    /// A failure undoes the stages before this one, which has nothing to undo itself.
+    async fn check_unchanged(
+        &self,
+        current: &Deployment,
+        written: &Written<'_>,
+    ) -> Result<(), Stop> {
+        let Some(check) = self.check else { return Ok(()) };
+        self.wait(current, written).await?;
+        self.run_check(check, current).await.map_err(|stop| {
+            let Stop::Undo(reason) = stop else { return stop };
+            let reason =
+                format!("{reason}\n{} had these values already, and keeps them.", current.prefix);
+            if written.is_empty() {
+                Stop::Leave(Failure::new(format!("{reason}\nNothing was changed.")))
+            } else {
+                Stop::Undo(reason)
+            }
+        })
     }
 
     async fn write(
@@ -165,11 +191,17 @@ impl<'a> Rollout<'a> {
     }
 
     /// If a person has repaired the stage during its check, the next stage must not get the values that needed it.
-    async fn record_pass(&self, Deployment { prefix, id, .. }: &Deployment) -> CommandResult {
+    async fn record_pass(
+        &self,
+        Deployment { prefix, id, state, .. }: &Deployment,
+    ) -> CommandResult {
         let (writer, client) = (self.writer, self.writer.client);
         let now = writer.repeat(async || client.delivery(prefix, Some(id), true).await).await?;
         if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
             return Err(Failure::new("the prefix was changed meanwhile, so that proves nothing"));
+        }
+        if *state == DeploymentState::Applied {
+            return Ok(());
         }
         writer
             .repeat(async || {

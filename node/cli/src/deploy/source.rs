@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use super::git::{self, Git};
 use super::manifest::{self, Manifest, StageEntry};
 use super::target::{FileValue, Stage, Target, below, parse_prefix};
+use super::{checkout, unmatched};
 use crate::import::folder::{self, Limits, ReadOptions, Request};
 use crate::{Failure, output};
 
@@ -45,12 +46,16 @@ impl SourceOptions {
     pub(super) fn read(&self, path: &Path, git: &Git) -> Result<Target, Failure> {
         let manifest = read_manifest(path)?;
         let entries = self.stages(path, &manifest)?;
+        let layers = entries.iter().flat_map(|entry| &entry.from);
+        checkout::require_complete(layers.map(|layer| path_of(path, layer)).collect())?;
         let mut reader = Reader::new(path, &manifest, self.options(&manifest.options))?;
         let stages: Result<Vec<_>, _> = entries.iter().map(|entry| reader.stage(entry)).collect();
         reader.notes.iter().for_each(output::notice);
+        let stages = stages?;
+        unmatched::check(&manifest, &stages)?;
         let commit = self.commit.clone().or_else(|| git.commit(path));
         let subject = commit.as_deref().and_then(|commit| git.subject(commit));
-        Ok(Target { commit, subject, retention: manifest.retention, stages: stages? })
+        Ok(Target { commit, subject, retention: manifest.retention, stages })
     }
 
     fn stages(&self, path: &Path, manifest: &Manifest) -> Result<Vec<StageEntry>, Failure> {
@@ -158,8 +163,7 @@ impl<'a> Reader<'a> {
     }
 
     fn layer(&mut self, prefix: &str, layer: &Path) -> Result<Vec<(String, FileValue)>, Failure> {
-        let path =
-            if layer.as_os_str().is_empty() { self.root.to_owned() } else { self.root.join(layer) };
+        let path = path_of(self.root, layer);
         let request = Request {
             path: &path,
             prefix,
@@ -167,10 +171,11 @@ impl<'a> Reader<'a> {
             limits: LIMITS,
             excluded: &self.excluded,
         };
-        let files = folder::read(request)?;
+        let is_folder = self.root.is_dir();
+        let is_member = is_folder && path.is_file();
+        let files = if is_member { folder::read_member(request) } else { folder::read(request) }?;
         self.notes.extend(files.notes);
         // In a single file, such as an export, a text has the line endings that were meant.
-        let is_folder = path.is_dir();
         let converts = |value: &Value| {
             !self.manifest.keeps_crlf && (is_folder || value.content_type() == JSON_CONTENT_TYPE)
         };
@@ -180,6 +185,10 @@ impl<'a> Reader<'a> {
         };
         Ok(files.values.into_iter().map(entry).collect())
     }
+}
+
+fn path_of(root: &Path, layer: &Path) -> PathBuf {
+    if layer.as_os_str().is_empty() { root.to_owned() } else { root.join(layer) }
 }
 
 /// Git for Windows checks text out with CRLF. One commit must give the same values wherever it is applied.

@@ -37,10 +37,22 @@ pub(super) struct State {
 pub(super) struct KeyMode {
     pub(super) mode: Mode,
     pub(super) is_inherited: bool,
+    /// Whether the key has a group of its own. An inherited one is dropped when the key gets a mode.
+    pub(super) has_group: bool,
+}
+
+/// The metadata that applies to a key.
+#[derive(Debug)]
+pub(super) struct Governing {
+    /// The key that has it.
+    pub(super) key: String,
+    pub(super) mode: Mode,
+    has_group: bool,
 }
 
 impl KeyMode {
-    pub(super) const DEFAULT: Self = Self { mode: Mode::DEFAULT, is_inherited: true };
+    pub(super) const DEFAULT: Self =
+        Self { mode: Mode::DEFAULT, is_inherited: true, has_group: false };
 }
 
 impl State {
@@ -65,6 +77,11 @@ impl State {
             retentions: retentions(client, prefix).await?,
             modes,
         })
+    }
+
+    /// Whether the caller sees a value at or below the key.
+    pub(super) fn has_values_at(&self, key: &str) -> bool {
+        self.values.keys().any(|other| name_below(key, other).is_some())
     }
 
     /// A hash of all that a plan is made from. It has the ids of versions, and so reveals no values.
@@ -128,12 +145,24 @@ async fn retentions(
 }
 
 async fn mode(client: &Client, key: &str) -> Result<KeyMode, ClientError> {
+    Ok(governing(client, key).await?.map_or(KeyMode::DEFAULT, |found| {
+        let is_inherited = found.key != key;
+        KeyMode { mode: found.mode, is_inherited, has_group: found.has_group && !is_inherited }
+    }))
+}
+
+/// `None` if the defaults apply, or if the caller may not see the metadata.
+pub(super) async fn governing(
+    client: &Client,
+    key: &str,
+) -> Result<Option<Governing>, ClientError> {
     match client.metadata(key).await {
-        Ok(metadata) => Ok(KeyMode {
-            mode: Mode::from_bits(metadata.mode.bits.into()).unwrap_or(Mode::DEFAULT),
-            is_inherited: metadata.governed_by.as_deref() != Some(key),
-        }),
-        Err(error) if error.absence().is_some() => Ok(KeyMode::DEFAULT),
+        Ok(metadata) => {
+            let mode = Mode::from_bits(metadata.mode.bits.into()).unwrap_or(Mode::DEFAULT);
+            let has_group = metadata.group.is_some();
+            Ok(metadata.governed_by.map(|key| Governing { key, mode, has_group }))
+        }
+        Err(error) if error.absence().is_some() => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -29,6 +29,14 @@ pub(super) struct Stage {
     pub(super) modes: BTreeMap<String, Mode>,
 }
 
+impl Stage {
+    /// The nearest mode at or above a key, with the key that it is for.
+    pub(super) fn mode_of(&self, key: &str) -> Option<(&str, kvs_types::Mode)> {
+        let nearest = self.modes.iter().rfind(|(above, _)| name_below(above, key).is_some());
+        nearest.map(|(above, mode)| (above.as_str(), mode.0))
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(try_from = "EncodedValue", into = "EncodedValue")]
 pub(super) struct FileValue {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvs_formats::import::{members, quoted};
 use serde_json::value::RawValue;
 
+use super::secrets::is_secret_option;
 use super::{Change, Comparison, HIDDEN, Reveal, excerpts};
 
 /// What is nested deeper is compared as text. Each level is parsed again, so this also bounds the time.
@@ -53,6 +54,7 @@ impl<'a> Node<'a> {
                 format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
             }
             Self::Array(items) => {
+                let reveal = self.reveal(reveal);
                 let items: Vec<_> = items.iter().map(|item| item.show(reveal)).collect();
                 format!("[{}]", items.join(","))
             }
@@ -68,9 +70,18 @@ impl<'a> Node<'a> {
                 Some(Self::Leaf(name)) => reveal.within(name),
                 _ => reveal,
             },
+            Self::Array(items)
+                if reveal == Reveal::ExceptSecrets && items.iter().any(Self::is_secret_option) =>
+            {
+                Reveal::Nothing
+            }
             Self::Leaf(json) => reveal.in_line(json),
             _ => reveal,
         }
+    }
+
+    fn is_secret_option(&self) -> bool {
+        matches!(self, Self::Leaf(json) if json.strip_prefix('"').is_some_and(is_secret_option))
     }
 }
 
@@ -93,7 +104,8 @@ impl Comparison {
                     }
                 }
             }
-            (Some(Node::Array(old)), Some(Node::Array(new))) => {
+            (Some(before @ Node::Array(old)), Some(after @ Node::Array(new))) => {
+                let reveal = after.reveal(before.reveal(reveal));
                 for [old, new] in self.unequal_pairs(old, new) {
                     let index = new.or(old).map_or(0, |(at, _)| at);
                     let path = format!("{}[{index}]", if path.is_empty() { "." } else { path });

@@ -34,9 +34,25 @@ impl Reveal {
         let has_secret = names.any(looks_secret)
             || line.split_once("name: ").is_some_and(|(_, name)| looks_secret(name))
             || hosts.any(|host| host.split_once('@').is_some_and(|(user, _)| user.contains(':')))
-            || line.contains("PRIVATE KEY-----");
+            || line.contains("PRIVATE KEY-----")
+            || has_secret_without_sign(line);
         if has_secret { Self::Nothing } else { self }
     }
+}
+
+/// Whether a line has `<password>…`, `--password …`, or a directive such as `password …` or that of Redis.
+fn has_secret_without_sign(line: &str) -> bool {
+    let mut elements = line.split('<').skip(1).filter_map(|rest| rest.split_once('>'));
+    // A quotation mark begins a JSON string, which is more likely a sentence.
+    let directive = line.trim().split_once([' ', '\t']).filter(|(name, _)| !name.starts_with('"'));
+    elements.any(|(tag, _)| looks_secret(tag))
+        || line.split([' ', '\t', '"', '\'']).any(is_secret_option)
+        || directive.is_some_and(|(name, _)| name == "requirepass" || looks_secret(name))
+}
+
+/// Whether an argument of a program is an option such as `--password`, whose value is the next argument.
+pub(super) fn is_secret_option(argument: &str) -> bool {
+    argument.starts_with('-') && !argument.contains('=') && looks_secret(argument)
 }
 
 /// Whether a key, field or variable is named like a secret, such as `db/password`, `apiKey` or `GITHUB_TOKEN`.

@@ -1,6 +1,7 @@
 //! Reads a single file, or each file of a folder, into steps.
 
 use std::collections::{HashMap, HashSet};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::iter;
@@ -64,10 +65,11 @@ pub(super) fn parse(
 /// file yet: see [`in_file`].
 pub(super) fn of_folder(
     root: &Path,
+    only: Option<&OsStr>,
     reading: Reading,
     excluded: &[PathBuf],
 ) -> io::Result<impl Iterator<Item = (Rc<str>, Step)> + use<>> {
-    let listed = walk::list(root, &reading, excluded)?;
+    let listed = walk::list(root, only, &reading, excluded)?;
     let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
     let steps = listed.into_iter().flat_map(move |Listed { name, step }| {
         let file: Rc<str> = folder.root.join(&name).to_string_lossy().into();

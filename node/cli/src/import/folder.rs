@@ -3,10 +3,12 @@
 //! The rules and options are those of `kvs import`, but strict: a file that is skipped would become a delete, so each one
 //! is either read, named in a note, or an error.
 
+mod discreet;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +16,7 @@ use kvs_client::Value;
 use kvs_formats::import::{Effect, Expiry, Record, Repeats, Step, place};
 use kvs_system::text::{TextReader, escaped};
 
+use self::discreet::without_values;
 use super::files::{self, in_file, until_interrupted};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
@@ -51,21 +54,34 @@ pub struct FileValue {
     pub file: String,
 }
 
-/// Reads all values. The failure has a line for each invalid file, with its name and line number.
+/// Reads all values. The failure has a line for each invalid file, with its name and line number but no value.
 ///
 /// A folder without values is no error here, since one of several layers may be empty. See [`Files::require_values`].
 pub fn read(request: Request<'_>) -> Result<Files, Failure> {
+    read_in(request, request.path.is_dir().then_some((request.path, None)))
+}
+
+/// Reads a file as if its folder had no others, so that its name is a part of its keys.
+pub fn read_member(request: Request<'_>) -> Result<Files, Failure> {
+    read_in(request, request.path.parent().map(|folder| (folder, request.path.file_name())))
+}
+
+/// Reads a folder, or only the entry with a name in it. Without a folder, the path of the request is a single file.
+fn read_in(
+    request: Request<'_>,
+    folder: Option<(&Path, Option<&OsStr>)>,
+) -> Result<Files, Failure> {
     let Request { path, prefix, options, limits, excluded } = request;
     let reading = Reading::new(options.clone(), prefix.to_owned(), Some(limits))?;
     let name = path.display().to_string();
     let prefix = reading.keys.key_above();
     let mut collector = Collector::new(prefix, limits);
-    if path.is_dir() {
+    if let Some((folder, only)) = folder {
         let excluded: Vec<_> =
             excluded.iter().filter_map(|path| path.canonicalize().ok()).collect();
-        let mounted = || fs::read_link(path.join(MOUNTED_DATA)).ok();
+        let mounted = || fs::read_link(folder.join(MOUNTED_DATA)).ok();
         let before = mounted();
-        let steps = files::of_folder(path, reading, &excluded);
+        let steps = files::of_folder(folder, only, reading, &excluded);
         for (file, step) in steps.map_err(|error| unreadable(&name, &error))? {
             collector.add(&file, step)?;
         }
@@ -129,8 +145,8 @@ impl Collector {
             other => other,
         };
         match in_file(file, step) {
-            Step::Note(message) => self.files.notes.push(message),
-            Step::Invalid(message) => self.refuse(file, message),
+            Step::Note(message) => self.files.notes.push(without_values(message)),
+            Step::Invalid(message) => self.refuse(file, without_values(message)),
             Step::Write { .. } | Step::LeftOut { .. } => {}
         }
         Ok(())

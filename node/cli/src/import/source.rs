@@ -34,8 +34,8 @@ impl Source {
         };
         let name = path.display().to_string();
         if path.is_dir() {
-            let steps =
-                files::of_folder(path, reading, &[]).map_err(|error| unreadable(&name, &error))?;
+            let steps = files::of_folder(path, None, reading, &[])
+                .map_err(|error| unreadable(&name, &error))?;
             let progress = Progress::new(terminal::key_counter(), false, all_errors);
             let steps = Box::new(steps.map(|(file, step)| Ok(files::in_file(&file, step))));
             return Ok(Self { steps, name, progress });

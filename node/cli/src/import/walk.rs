@@ -1,5 +1,6 @@
 //! Lists the files of a folder, and says why others are not read.
 
+use std::ffi::OsStr;
 use std::fs::{self, DirEntry};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,9 +24,10 @@ pub(super) struct Listed {
     pub(super) step: Option<Step>,
 }
 
-/// Lists a folder in the order of its names. The paths in `excluded` have no symbolic links.
+/// Lists a folder, or `only` one of its entries, in the order of its names. The paths in `excluded` have no symbolic links.
 pub(super) fn list(
     root: &Path,
+    only: Option<&OsStr>,
     reading: &Reading,
     excluded: &[PathBuf],
 ) -> io::Result<Vec<Listed>> {
@@ -40,7 +42,11 @@ pub(super) fn list(
         entries: 0,
         folder_links: 0,
     };
-    let entries = walk.entries_of(&root)?;
+    let mut entries = walk.entries_of(&root)?;
+    entries.retain(|entry| only.is_none_or(|name| entry.file_name() == name));
+    if only.is_some() && entries.is_empty() {
+        return Err(io::Error::other("its name is spelled differently in its folder"));
+    }
     walk.folder(root, entries, "")?;
     Ok(walk.listed)
 }

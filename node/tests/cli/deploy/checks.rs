@@ -198,3 +198,28 @@ fn modes_become_narrower_before_the_values_and_wider_after_all_checks() {
     prints(&shop.kvs("stat shop/canary/cart"), ["cdwrcdwr----"]);
     shop.run("plan config --exit-code");
 }
+
+#[test]
+fn a_stage_without_changes_is_checked_before_a_later_one_gets_its_values() {
+    let shop = Shop::staged();
+    shop.write([("canary/cart", "2")]);
+    shop.run("apply config --yes");
+    shop.write([("base/cart", "2")]);
+    let ids = shop.listed("shop", "id");
+    prints(
+        &shop.check(r#"test "$KVS_PREFIX" = shop/main"#, "").code(1),
+        ["shop/canary  check failed", "shop/main  not started", "keeps them"],
+    );
+    assert_eq!((shop.carts(), shop.listed("shop", "id")), (["2".into(), "1".into()], ids));
+    prints(&shop.check("true", "").success(), ["shop/canary  check passed"]);
+    assert_eq!(shop.carts(), ["2", "2"]);
+}
+
+#[test]
+fn a_stage_that_was_filled_by_hand_is_checked_too() {
+    let shop = Shop::new();
+    shop.write([("kvs-apply.yaml", STAGES), ("base/cart", "1"), ("canary/cart", "2")]);
+    shop.run("put shop/canary/cart 2");
+    shop.check(r#"test "$KVS_PREFIX" = shop/main"#, "").code(6);
+    assert_eq!(shop.carts(), ["2", ""]);
+}

@@ -94,3 +94,50 @@ fn files_from_elsewhere_are_refused_but_git_need_not_be_installed() {
     prints(&without_git.success(), ["unknown whether these files are newer"]);
     assert_eq!(shop.listed("shop", "commit")[0], "abcdef0");
 }
+
+#[test]
+fn a_rollback_does_not_admit_a_stale_job() {
+    let shop = repository();
+    let oldest = shop.commit("1");
+    shop.apply("").success();
+    let id = shop.current();
+    let [stale, newest] = ["2", "3"].map(|tax| shop.commit(tax));
+    shop.apply("").success();
+    shop.run(&format!("rollback shop --to {id} --yes"));
+    shop.git(&format!("checkout {stale}"));
+    prints(&shop.apply("").code(1), [&newest[..7], "which is newer"]);
+    shop.git(&format!("checkout {oldest}"));
+    shop.write([("new", "1")]);
+    shop.plan("").success();
+    shop.git(&format!("checkout {newest}"));
+    shop.apply("").success();
+    shop.run("deployment undo shop --yes");
+    shop.git(&format!("checkout {stale}"));
+    shop.apply("").code(1);
+}
+
+#[test]
+fn an_incomplete_checkout_is_refused() {
+    let shop = repository();
+    shop.machine.file("library/rate", "1");
+    for line in ["init", "add rate", "commit -m Rate"] {
+        shop.git(&format!("-C ../library {line}"));
+    }
+    let library = shop.machine.path("library");
+    shop.git(&format!("-c protocol.file.allow=always submodule add {} shared", library.display()));
+    shop.write([("sub/a", "1")]);
+    std::os::unix::fs::symlink("tax", shop.machine.path("config/vat")).unwrap();
+    shop.git("add sub vat");
+    shop.commit("1");
+    shop.apply("").success();
+
+    shop.git("clone -c core.symlinks=false . ../clone");
+    shop.git("-C ../clone sparse-checkout set --no-cone /* !/sub/");
+    prints(
+        &shop.kvs("apply clone --under shop --yes").code(1),
+        ["clone/shared is a submodule", "clone/sub/a is left out", "clone/vat is a link"],
+    );
+    prints(&shop.kvs("plan clone/shared --under other").code(1), ["is a submodule"]);
+    shop.git("-c protocol.file.allow=always clone --recurse-submodules ../config ../whole");
+    shop.run("plan whole --under shop --exit-code");
+}

@@ -269,3 +269,60 @@ fn a_plan_file_applies_what_was_reviewed_unless_the_prefix_has_changed() {
     shop.machine.file("reviewed", r#"{"kvs_plan":1,"fingerpr"#);
     prints(&shop.kvs("apply reviewed --yes").code(1), ["cannot use the plan"]);
 }
+
+#[test]
+fn errors_name_the_file_and_line_but_no_value() {
+    let shop = Shop::new();
+    shop.write([
+        ("a.yaml", "password: !s3cr3t"),
+        ("b.yaml", "password: *s3cr3t"),
+        ("c.properties", r"password=\us3cr3t"),
+        ("d.ndjson", r#"{"key":"a","data":1,"timestamp":"s3cr3t"}"#),
+        ("e.csv", "key;pin\na;7.319\n"),
+    ]);
+    std::fs::write(shop.machine.path("config/f.properties"), b"password=s3cr\xfcnkohl\n").unwrap();
+    let refused = shop.plan("--parse").code(1);
+    prints(&refused, ["a.yaml: line 1", "c.properties: line 1", "f.properties: line 1", "iconv"]);
+    let refused = stderr(&refused);
+    assert!(!refused.contains("s3cr") && !refused.contains("319"), "{refused}");
+}
+
+#[test]
+fn secrets_in_markup_directives_and_arguments_are_hidden() {
+    let shop = Shop::applied();
+    for secret in ["s3cr3t", "s3cr3t2"] {
+        shop.write([
+            ("a.xml", &format!("<db><password>{secret}</password></db>")),
+            ("b.conf", &format!("user ann\npassword {secret}\n")),
+            ("c.conf", &format!("requirepass {secret}\n")),
+            ("d.json", &format!(r#"{{"args": ["--password", "{secret}"]}}"#)),
+            ("e.sh", &format!("run --password {secret}\n")),
+        ]);
+        let shown = stdout(&shop.apply("").success());
+        assert!(shown.contains("e.sh") && !shown.contains("s3cr3t"), "{shown}");
+    }
+}
+
+#[test]
+fn a_file_of_a_stage_has_the_key_that_it_has_in_its_folder() {
+    let shop = Shop::new();
+    let stages = "stages: [{prefix: shop, from: [base, canary/log.yaml]}]\n";
+    shop.write([
+        ("base/log.yaml", "level: warn"),
+        ("canary/log.yaml", "level: debug"),
+        ("canary/other", "1"),
+    ]);
+    for (read, key) in [("", "shop/log.yaml"), ("read: {parse: true}", "shop/log")] {
+        shop.write([("kvs-apply.yaml", &format!("{stages}{read}"))]);
+        prints(&shop.kvs("apply config --yes --allow-mass-delete").success(), ["\n1 to create"]);
+        prints(&shop.kvs(&format!("get {key}")).success(), ["debug"]);
+    }
+}
+
+#[test]
+fn a_comparison_names_the_side_that_is_missing() {
+    let shop = Shop::staged();
+    for sides in ["shop/mian shop/canary", "shop/canary shop/mian", "shop/canary/cart shop/mian"] {
+        prints(&shop.kvs(&format!("diff {sides}")).code(1), ["shop/mian"]);
+    }
+}

@@ -109,7 +109,7 @@ fn a_secret_also_waits_for_a_mode_that_an_interrupted_run_has_set() {
     });
     shop.write([("vault/pin", "1234"), ("kvs-apply.yaml", "modes: {vault: cdwr--------}")]);
     prints(
-        &shop.apply(&format!("--server {server} --timeout 1s")).code(1),
+        &shop.apply(&format!("--server {server} --timeout 1s")).code(3),
         ["cannot set the mode"],
     );
     prints(&shop.apply("--timeout 1s").code(1), ["narrower modes", "node2"]);

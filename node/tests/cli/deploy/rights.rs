@@ -2,7 +2,7 @@
 
 use super::{Shop, prints};
 use crate::cli::growth::start;
-use crate::support::{Machine, stderr};
+use crate::support::{Machine, stderr, stdout};
 
 const OWN_PREFIX: &str = "read:shop write:shop delete:shop";
 const ADMINISTERS: &str = "admin:resources:read:shop admin:resources:update:shop";
@@ -111,4 +111,23 @@ fn a_check_whose_failure_could_not_be_undone_is_refused() {
     let ci = shop.user("ci", OWN_PREFIX);
     prints(&shop.apply(&format!("{ci} --check true --for 1h")).code(1), ["the token expires in"]);
     assert_eq!(shop.admin("deployment list --json"), "");
+}
+
+#[test]
+fn a_reader_is_not_shown_a_change_of_a_mode_that_is_hidden() {
+    let shop = Shop::with_accounts();
+    let reader = shop.user("reader", "read:shop");
+    shop.write([("kvs-apply.yaml", "modes: {vault: cdwr--------}"), ("vault/pin", "1")]);
+    shop.admin("apply config --under shop --yes");
+    let plan = shop.plan(&reader).success();
+    prints(&plan, ["cannot see whether shop/vault has the mode"]);
+    assert!(!stdout(&plan).contains("(mode of"), "{}", stdout(&plan));
+}
+
+#[test]
+fn advice_for_an_administrator_omits_the_token_of_the_pipeline() {
+    let shop = Shop::with_accounts();
+    shop.machine.file("ci.tok", shop.user("ci", OWN_PREFIX).trim_start_matches("--token "));
+    let advice = stderr(&shop.apply("--token-file ci.tok").success());
+    assert!(advice.contains("kvs retention set") && !advice.contains("ci.tok"), "{advice}");
 }

@@ -1,0 +1,87 @@
+//! Finds keys that more users could read or change than the author of a manifest expects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use kvs_client::{ChangeOp, ChangesOptions, Client, ClientError, MAX_ATOMIC_KEYS};
+use kvs_types::Mode;
+
+use super::plan::Plan;
+use super::state::governing;
+use super::target::name_below;
+use crate::format::shell_word;
+use crate::output;
+
+/// The requests for metadata that are under way at a time.
+const CONCURRENCY: usize = 8;
+
+/// A reason for each key whose own mode grants more than the mode of the manifest above it, which then has no effect there.
+/// `options` are those of a suggested command.
+pub(super) async fn overrides(
+    client: &Client,
+    plan: &Plan<'_>,
+    options: &str,
+) -> Result<Vec<String>, ClientError> {
+    let reading = stream::iter(inheriting(plan)).map(|key| governing(client, key));
+    let found: Vec<_> = reading.buffered(CONCURRENCY).try_collect().await?;
+    let modes: BTreeMap<String, Mode> =
+        found.into_iter().flatten().map(|found| (found.key, found.mode)).collect();
+    let reason = |(key, own): (&String, &Mode)| {
+        let (above, wanted) = plan.stage.mode_of(key)?;
+        (above != key.as_str() && own.and(wanted) != *own).then(|| {
+            format!(
+                "{key} has its own mode {own}, so the mode {wanted} of {above} does not protect it; list it in `modes`, \
+                 or run: kvs chmod {wanted} {}{options}",
+                shell_word(key)
+            )
+        })
+    };
+    Ok(modes.iter().filter_map(reason).collect())
+}
+
+/// The keys below the modes of the manifest. Each takes a request, so their number is limited, and changed ones come first.
+fn inheriting<'a>(plan: &Plan<'a>) -> Vec<&'a str> {
+    let stage = plan.stage;
+    let changed: BTreeSet<&str> = plan.changes.iter().map(|change| change.key).collect();
+    let unchanged = stage.values.keys().map(String::as_str).filter(|key| !changed.contains(key));
+    let mut keys: Vec<&'a str> = changed.iter().copied().chain(unchanged).collect();
+    keys.retain(|key| stage.mode_of(key).is_some_and(|(above, _)| above != *key));
+    if keys.len() > MAX_ATOMIC_KEYS {
+        keys.truncate(MAX_ATOMIC_KEYS);
+        output::notice(format_args!(
+            "only {MAX_ATOMIC_KEYS} keys of {}, beginning with the changed ones, were checked for wider modes of their own",
+            plan.prefix()
+        ));
+    }
+    keys
+}
+
+/// A reason for each mode that lets more users read what was written while they could not.
+pub(super) async fn disclosures(
+    client: &Client,
+    plan: &Plan<'_>,
+) -> Result<Vec<String>, ClientError> {
+    let mut reasons = Vec::new();
+    for change in plan.modes.iter().filter(|change| change.adds_readers()) {
+        let key = change.key;
+        if plan.state.has_values_at(key) || had_values(client, plan.prefix(), key).await? {
+            reasons.push(format!(
+                "the mode {} lets more users read {key}, also its earlier and deleted values; remove old secrets with \
+                 `kvs erase`, and add --allow-wider-access",
+                change.after
+            ));
+        }
+    }
+    Ok(reasons)
+}
+
+/// Whether the node still knows of a deleted value at or below a key of the prefix.
+async fn had_values(client: &Client, prefix: &str, key: &str) -> Result<bool, ClientError> {
+    let mut changes = client.changes_all(prefix, ChangesOptions::default());
+    while let Some(change) = changes.try_next().await? {
+        if change.op != ChangeOp::Metadata && name_below(key, &change.key).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
