@@ -45,9 +45,9 @@ impl DeployedPrefix {
         self.current.as_ref().map(|current| current.id.as_str())
     }
 
-    /// The last deployment that an edge has confirmed to each node.
-    pub fn confirmed_by(&self, edge: EdgeTag) -> impl Iterator<Item = &str> {
-        let saved = self.receipts.values().map(|receipt| &receipt.edges);
+    /// The last deployment that an edge has confirmed to each of the [present members](crate::node::Node::present_members).
+    pub fn confirmed_by(&self, edge: EdgeTag, members: &[NodeId]) -> impl Iterator<Item = &str> {
+        let saved = members.iter().filter_map(|node| Some(&self.receipts.get(node)?.edges));
         saved.chain([&self.unsaved]).filter_map(move |confirmed| confirmed.get(edge))
     }
 }
@@ -93,9 +93,9 @@ impl Deployments {
     }
 
     /// Notes that an edge has stored a deployment, for this node's next receipt.
-    pub fn confirm(&self, prefix: &str, edge: EdgeTag, id: &str) {
+    pub fn confirm(&self, prefix: &str, edge: EdgeTag, id: &str, members: &[NodeId]) {
         if let Some(deployed) = self.write().get_mut(prefix)
-            && !deployed.confirmed_by(edge).any(|known| known == id)
+            && !deployed.confirmed_by(edge, members).any(|known| known == id)
         {
             deployed.unsaved.insert(edge, id);
             self.confirmations.notify_one();

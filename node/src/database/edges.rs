@@ -27,6 +27,8 @@ pub struct Edges {
     is_used: AtomicBool,
     known: RwLock<KnownEdges>,
     assignments: watch::Sender<()>,
+    /// [`State::is_partial`] of the saved state.
+    is_partial: watch::Sender<bool>,
     administration: Mutex<()>,
 }
 
@@ -68,6 +70,13 @@ impl Edges {
         self.assignments.subscribe()
     }
 
+    /// Waits until this store is no edge that may have half of a deployment.
+    pub async fn until_whole(&self) {
+        let mut is_partial = self.is_partial.subscribe();
+        // Boxed: each idle watcher would otherwise keep the memory for it.
+        let _sender_is_here = Box::pin(is_partial.wait_for(|is_partial| !is_partial)).await.is_ok();
+    }
+
     /// Hold it from reading terms or routes until their change is saved.
     pub async fn turn_of_administrators(&self) -> MutexGuard<'_, ()> {
         self.administration.lock().await
@@ -98,7 +107,11 @@ impl Edges {
         }
         let Some(record) = rules::parse(version) else { return };
         let is_assignment = matches!(record, EdgeRecord::Grant(..) | EdgeRecord::Authority(_));
-        self.write().apply(record, version);
+        let mut known = self.write();
+        known.apply(record, version);
+        let is_partial = known.own.as_ref().is_some_and(|own| own.state.is_partial);
+        self.is_partial.send_if_modified(|was| std::mem::replace(was, is_partial) != is_partial);
+        drop(known);
         if is_assignment {
             self.assignments.send_replace(());
         }

@@ -37,11 +37,22 @@ impl Node {
         !self.is_empty() && (coverage.is_only_member || deployment.writes.iter().all(has))
     }
 
+    /// The nodes whose receipts count. A backup has those of other nodes, and edges may have moved on since it was made.
+    pub fn present_members(&self) -> Vec<NodeId> {
+        let others = self.cluster().map(|it| it.engine.latest().coverage.others_with_data.to_vec());
+        let mut members = others.unwrap_or_default();
+        members.push(self.database.identity().node);
+        members
+    }
+
     /// What this node can confirm now, which its stored receipt may not have yet.
     pub fn receipt(&self, prefix: &str, deployed: &DeployedPrefix) -> DeploymentReceipt {
         let stored = deployed.receipts.get(&self.database.identity().node);
         let current = deployed.current.as_ref().filter(|current| self.has_deployment(current));
-        let id = current.map(|current| current.id.clone()).or_else(|| stored?.id.clone());
+        // A node that went back to a snapshot gets its later receipt from the others, perhaps before the keys.
+        let stands = |id: &String| self.cluster().is_none() || deployed.current_id() != Some(id);
+        let earlier = || stored?.id.clone().filter(stands);
+        let id = current.map(|current| current.id.clone()).or_else(earlier);
         let mut edges = stored.map(|stored| stored.edges.clone()).unwrap_or_default();
         edges.extend(&deployed.unsaved);
         DeploymentReceipt { prefix: prefix.to_owned(), id, edges }
@@ -92,7 +103,7 @@ fn due(node: &Node) -> Due {
         is_waiting |= receipt.id.as_deref() != deployed.current_id();
         // A lone node has nobody to tell, but must remember its edges.
         let is_needed = node.is_clustered || !deployed.unsaved.is_empty();
-        if is_needed && receipt.id.is_some() && stored != Some(&receipt) {
+        if is_needed && (receipt.id.is_some() || stored.is_some()) && stored != Some(&receipt) {
             receipts.push((receipt, stored.cloned()));
         }
     }

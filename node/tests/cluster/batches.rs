@@ -23,7 +23,7 @@ async fn put_atomically(node: &Process, values: &[(&str, Value)]) {
 }
 
 /// Copies one key between two stopped nodes, as a repair that breaks off does.
-fn copy_version(key: &str, from: &Home, to: &Home) {
+pub(super) fn copy_version(key: &str, from: &Home, to: &Home) {
     let key = Key::client(key).unwrap();
     let version = planted_conflict::read(&key, &from.data()).unwrap().unwrap();
     let (store, now) =

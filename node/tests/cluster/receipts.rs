@@ -2,7 +2,10 @@
 
 use kvs_client::{BatchItem, Delivery, DeploymentRequest};
 
-use crate::support::{Process, TwoSites, all_linked, json, wait};
+use super::batches::copy_version;
+use crate::support::{
+    Home, Process, Site, TwoSites, all_connected, all_converged, all_linked, json, wait,
+};
 
 async fn deploy(node: &Process, id: &str, values: &[(&str, &str)]) {
     let client = node.client();
@@ -71,5 +74,37 @@ async fn deployments_of_separated_sites_merge_by_key_and_the_status_reports_that
         let delivery = until_lacking(node, "of-iad", &[]).await;
         assert_eq!((delivery.current.as_deref(), delivery.drifted), (Some("of-iad"), Some(true)));
         until_lacking(node, "of-fra", &["fra1", "iad1"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_on_a_node_with_half_of_a_deployment_outlasts_the_other_half() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    deploy(&first, "d-1", &[("a", "1"), ("b", "1"), ("c", "1")]).await;
+    until_lacking(&first, "d-1", &[]).await;
+    let restore = |previous: &str| DeploymentRequest {
+        id: "back".to_owned(),
+        previous: Some(previous.to_owned()),
+        restore: Some("d-1".to_owned()),
+        ..Default::default()
+    };
+    let whole = second.client().preview_deployment("shop", &restore("d-1")).await.unwrap();
+    assert!(whole.changes.is_empty(), "a node with whole batches writes only the differences");
+    second.stop().await;
+    deploy(&first, "d-2", &[("a", "2"), ("b", "2")]).await;
+    first.client().delete("shop/c").await.unwrap();
+    first.stop().await;
+    copy_version("shop/a", &homes[0], &homes[1]);
+
+    let second = homes[1].start_ready().await;
+    second.client().deploy("shop", &restore("d-1")).await.unwrap();
+    let first = homes[0].start_ready().await;
+    all_converged(&[&first, &second]).await;
+    for node in [&first, &second] {
+        assert_eq!(until_lacking(node, "back", &[]).await.drifted, Some(false));
+        assert_eq!(node.text("shop/b").await.unwrap(), "1");
     }
 }

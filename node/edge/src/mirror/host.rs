@@ -74,6 +74,11 @@ pub trait Host {
     /// Saves the state and writes the pulled entries that differ, all in one commit or not at all.
     async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault>;
 
+    /// Whether the disk has no room for new values.
+    fn is_full(&self) -> bool {
+        false
+    }
+
     /// Whether this node has the writes of all nodes of the edge.
     fn is_in_sync(&self) -> bool;
 

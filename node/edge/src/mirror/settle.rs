@@ -6,7 +6,7 @@
 //!
 //! A prefix that clients cannot read yet needs no buffer. Its first copy ends with the next whole answer instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::buffer::Buffer;
@@ -114,8 +114,13 @@ impl<H: Host> Mirror<H> {
         } else {
             self.host.write_atomic(&self.state, entries).await
         };
-        if let Err(Fault::Refused(_)) = written {
-            self.give_up(REFUSED).await?;
+        if let Err(refusal @ Fault::Refused(_)) = &written {
+            // A full disk takes only deletes, which may be what frees it.
+            if self.host.is_full() && self.held.buffer.entries().all(|it| it.content.is_some()) {
+                self.pause_waiting(refusal)?;
+            } else {
+                self.give_up(REFUSED).await?;
+            }
             return self.end_comparisons().await.map(|()| false);
         }
         written?;
@@ -128,15 +133,39 @@ impl<H: Host> Mirror<H> {
 
     /// Writes the buffer, and all later changes at once, until an answer is whole. The warning is saved first.
     async fn give_up(&mut self, reason: &str) -> Result<(), Fault> {
-        if !std::mem::replace(&mut self.state.is_partial, true) {
-            let text = format!(
-                "pulled changes were written although they may be only a part of a deployment: {reason}"
-            );
-            self.state.status.note(self.host.now(), text);
-            self.state.status.error = Some(PARTIAL.to_owned());
+        if let Err(fault) = self.warn(reason).await {
+            return self.pause_waiting(&fault);
         }
         self.write_separately(self.held.buffer.entries().cloned().collect()).await?;
         self.held = Held { awaits_proof: self.held.awaits_proof, ..Held::default() };
+        Ok(())
+    }
+
+    /// Drops the buffer if the store refuses all of it. The store stays whole, and comparisons fetch the changes again.
+    fn pause_waiting(&mut self, fault: &Fault) -> Result<(), Fault> {
+        let entries = self.held.buffer.entries();
+        let waiting: BTreeSet<_> = entries.filter_map(|it| self.pulling(&it.key)).collect();
+        if waiting.is_empty() {
+            return Err(fault.clone());
+        }
+        waiting.into_iter().try_for_each(|at| self.confine(at, Err(fault.clone())))?;
+        self.held = Held::default();
+        Ok(())
+    }
+
+    /// The state has the warning only once that is saved.
+    async fn warn(&mut self, reason: &str) -> Result<(), Fault> {
+        if self.state.is_partial {
+            return Ok(());
+        }
+        let mut warned = Box::new(self.state.clone());
+        let text = format!(
+            "the edge stopped holding back pulled changes, which may be only a part of a deployment: {reason}"
+        );
+        warned.status.note(self.host.now(), text);
+        (warned.is_partial, warned.status.error) = (true, Some(PARTIAL.to_owned()));
+        self.host.write(&warned, Vec::new()).await?;
+        self.state = *warned;
         Ok(())
     }
 

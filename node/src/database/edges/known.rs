@@ -8,9 +8,10 @@ use kvs_core::{UnixMillis, UserId, Version};
 use kvs_edge::delivery::EdgeTag;
 use kvs_edge::fleet::Route;
 use kvs_edge::invitation::{Grant, Invitation};
-use kvs_edge::message::{Profile, Report};
+use kvs_edge::message::{Known, Profile, Report};
 use kvs_edge::mirror::{Journals, State};
 use kvs_edge::receipt::Receipt;
+use kvs_edge::stamp;
 use kvs_edge::status::Direction;
 use tokio::sync::Mutex;
 
@@ -51,6 +52,8 @@ pub struct Received {
     pub report: Report,
     pub current_at: Option<UnixMillis>,
     pub at: UnixMillis,
+    /// Whether it is known to have gone to a node whose release takes no confirmations of deployments.
+    pub is_of_old_node: bool,
     expires: Option<UnixMillis>,
 }
 
@@ -159,10 +162,12 @@ impl KnownEdges {
         stored: StoredReport,
         version: &Version,
     ) {
-        let (StoredReport { report, current_at }, at) = (stored, version.timestamp.millis());
+        let (StoredReport { mut report, current_at }, at) = (stored, version.timestamp.millis());
         // Release 0.2 has not stored it.
-        let current_at = current_at.or(report.error.is_none().then_some(at));
-        let received = Received { report, current_at, at, expires: version.expires_at };
+        let implied = (current_at.is_none() && report.error.is_none()).then_some(at);
+        let is_of_old_node = recover_confirms(&mut report) || implied.is_some();
+        let (current_at, expires) = (current_at.or(implied), version.expires_at);
+        let received = Received { report, current_at, at, is_of_old_node, expires };
         let reports = self.reports.entry(user).or_default();
         if reports.insert(machine, received).is_none() {
             reports.retain(|machine, other| {
@@ -170,4 +175,16 @@ impl KnownEdges {
             });
         }
     }
+}
+
+/// A node of an earlier release saves a profile without [`Profile::confirms`], and the edge does not send it again. The stamp
+/// of the profile still shows what the edge has sent. Returns whether the field was lost.
+fn recover_confirms(report: &mut Report) -> bool {
+    let (Some(Known(_, sent, _)), Some(profile)) = (report.known, &mut report.profile) else {
+        return false;
+    };
+    let is_lost =
+        !profile.confirms && stamp(&Profile { confirms: true, ..profile.clone() }) == sent;
+    profile.confirms |= is_lost;
+    is_lost
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::audit::Subject;
+use kvs_core::engine::DiskFault;
 use kvs_core::{Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::invitation::{Invitation, hash_secret};
@@ -305,6 +306,10 @@ impl Host for MirrorHost {
         };
         database.edges().write().running = Some(state.clone());
         Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.node.database.disk().fault == Some(DiskFault::Full)
     }
 
     fn is_in_sync(&self) -> bool {

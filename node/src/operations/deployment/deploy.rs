@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs_client::{ChangeAction, Deployment, DeploymentChange, DeploymentRequest, DeploymentState};
 use kvs_core::{Command, Condition, Format, Key, Prefix, Right, Timestamp, UnixMillis};
 
-use super::plan::{Plan, Source, Step};
+use super::plan::{Plan, Restore, Source, Step};
 use super::{Room, check_id, check_may_manage, checked_prefix, describe, find, read, write_record};
 use crate::database::deployments::DeployedPrefix;
 use crate::operations::acks::{AckParameters, Acks};
@@ -145,9 +145,9 @@ impl Request {
         let deployed = context.database().deployments().of(&self.prefix);
         self.check_turn(&deployed)?;
         check_not_nested(context, &whole)?;
-        let source = self.source(context, items).await?;
+        let source = self.source(context, &deployed, items).await?;
         let restored = match &source {
-            Source::Restore(target, _) => Some(target.entry.clone()),
+            Source::Restore(restore) => Some(restore.target.entry.clone()),
             Source::Items(_) | Source::Undo(..) => None,
         };
         let prefix = self.prefix.clone();
@@ -177,7 +177,12 @@ impl Request {
         Err(Error::Overtaken(current.map(str::to_owned)))
     }
 
-    async fn source(&self, context: &Context, items: Atomic) -> Result<Source, Error> {
+    async fn source(
+        &self,
+        context: &Context,
+        deployed: &DeployedPrefix,
+        items: Atomic,
+    ) -> Result<Source, Error> {
         if let Some(id) = self.fields.undo.clone() {
             return Ok(Source::Undo(id, context.database().oldest_revision()));
         }
@@ -187,7 +192,9 @@ impl Request {
         let prefix = self.prefix.clone();
         let target = read(context, move |view| find(view, &prefix, &id)).await?;
         let moment = history::moment(context, target.at, true)?;
-        Ok(Source::Restore(Box::new(target), moment))
+        let current = deployed.current.as_ref().map(|it| it.writes.clone()).unwrap_or_default();
+        let present = context.node.present();
+        Ok(Source::Restore(Box::new(Restore { target, moment, present, current })))
     }
 
     /// The commit of the content that the prefix has afterwards.

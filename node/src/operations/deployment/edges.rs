@@ -20,40 +20,47 @@ pub(super) fn deliveries(
     sufficient: &BTreeSet<String>,
 ) -> Vec<EdgeDelivery> {
     let ages: BTreeMap<&str, usize> = list.iter().map(|it| it.entry.id.as_str()).zip(0..).collect();
-    let mut edges = Vec::new();
+    let (members, mut edges) = (node.present_members(), Vec::new());
     node.visit_edges(|edge| {
         if !edge.terms.grant.pull.iter().any(|pulled| overlap(pulled, prefix.as_str())) {
             return;
         }
         // An edge that has changed nodes is in the receipts of both.
         let tag = edge.tag();
-        let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag));
+        let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag, &members));
         let delivered = ids().any(|id| sufficient.contains(id));
         let newest = ids().min_by_key(|id| ages.get(id).copied().unwrap_or(usize::MAX));
+        let reason = reason(&edge, prefix.as_str(), newest.is_some());
         edges.push(EdgeDelivery {
             name: edge.user.name.to_string(),
             machine: edge.machine(),
             delivered,
             confirmed: newest.map(str::to_owned),
-            reason: reason(&edge, prefix.as_str()).filter(|_| !delivered).map(str::to_owned),
+            reason: reason.filter(|_| !delivered).map(str::to_owned),
         });
     });
     edges
 }
 
 /// It never quotes the edge's error, which can name keys, and needs `admin:cluster:read`.
-fn reason(edge: &ListedEdge<'_>, prefix: &str) -> Option<&'static str> {
+fn reason(edge: &ListedEdge<'_>, prefix: &str, has_confirmed: bool) -> Option<&'static str> {
     if edge.user.disabled {
         return Some("its user is disabled");
     }
     let Some(report) = edge.last.map(|last| &last.report) else {
         return Some("it has never connected");
     };
-    if report.known.is_none() || report.profile.as_ref().is_some_and(|it| !it.confirms) {
+    let is_at_old_node = edge.last.is_some_and(|last| last.is_of_old_node);
+    let seems_old =
+        report.known.is_none() || report.profile.as_ref().is_some_and(|it| !it.confirms);
+    if seems_old && !is_at_old_node && !has_confirmed {
         return Some("its release is too old to confirm deployments");
     }
     if edge.is_silent() {
         return Some("it has not reported for more than eleven minutes");
+    }
+    if is_at_old_node {
+        return Some("it last reported to a node of the hub that was too old for deployments");
     }
     let profile = report.profile.as_ref()?;
     let pulled = || edge.terms.grant.pull.iter().filter(|pulled| overlap(pulled, prefix));

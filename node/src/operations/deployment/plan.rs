@@ -1,21 +1,32 @@
 //! Finds what a deployment changes, on one snapshot.
 
+use std::collections::BTreeMap;
+
 use kvs_client::ChangeAction;
-use kvs_core::{Body, Condition, Key, Prefix, UnixMillis, Version};
+use kvs_core::{Body, Condition, Key, NodeId, Prefix, Timestamp, UnixMillis, Version};
 
 use super::{find, revert};
 use crate::operations::write::{Change, Intent};
 use crate::operations::{Denial, Error};
 use crate::storage::records::deployments::{ChangedKey, StoredEntry};
-use crate::storage::records::{Content, ContentHash, Moment, View};
+use crate::storage::records::{Content, ContentHash, Moment, Present, View};
 
 /// Where the changes of a deployment come from.
 pub(super) enum Source {
     Items(Vec<Intent>),
     /// The inverse of the deployment with this id. Older revisions than this time are hidden.
     Undo(String, UnixMillis),
-    /// The content after this deployment, at its time.
-    Restore(Box<StoredEntry>, Moment),
+    Restore(Box<Restore>),
+}
+
+/// The content after a deployment.
+pub(super) struct Restore {
+    pub(super) target: StoredEntry,
+    /// Its time.
+    pub(super) moment: Moment,
+    pub(super) present: Present,
+    /// The last writes that the current deployment consists of. None of its keys may have arrived yet.
+    pub(super) current: BTreeMap<NodeId, Timestamp>,
 }
 
 /// A change that is wanted.
@@ -63,15 +74,24 @@ impl Plan {
                 let wanted = revert::inverse(view, prefix, &undone, oldest)?;
                 Ok(Self { undone: Some(undone), ..plan(wanted, like)? })
             }
-            Source::Restore(target, moment) => {
-                let (wanted, unknown) = revert::differences(view, prefix, moment)?;
-                let plan = plan(wanted, target.entry.content)?;
-                if plan.content.hash != target.entry.content {
-                    return Err(revert::unknown_content(&target.entry.id, &unknown));
-                }
-                Ok(plan)
-            }
+            Source::Restore(restore) => Self::restoring(view, prefix, *restore),
         }
+    }
+
+    /// A node with half of a batch does not refuse this, since the one with the other half may be down.
+    fn restoring(view: &View<'_>, prefix: &Key, restore: Restore) -> Result<Self, Error> {
+        let Restore { target, moment, present, current } = restore;
+        let (mut wanted, unknown) = revert::differences(view, prefix, moment)?;
+        let content = view.content(prefix, target.entry.content)?;
+        let writes = content.last_writes.clone().into_iter().chain(current);
+        if !view.has_batches_of(&present, writes)? {
+            revert::add_unchanged(view, prefix, &mut wanted)?;
+        }
+        let plan = Self::of(view, content, wanted)?;
+        if plan.content.hash != target.entry.content {
+            return Err(revert::unknown_content(&target.entry.id, &unknown));
+        }
+        Ok(plan)
     }
 
     fn of(view: &View<'_>, content: Content, wanted: Vec<Wanted>) -> Result<Self, Error> {

@@ -1,5 +1,7 @@
 //! The changes that undo a deployment, or restore its content. Both take their values from the history of the keys.
 
+use std::collections::HashSet;
+
 use kvs_client::{ChangeAction, DeploymentState, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS};
 use kvs_core::{
     Body, Condition, Expiry, Key, Kind, Prefix, RecordId, UnixMillis, Version, VersionId, consul,
@@ -110,6 +112,30 @@ pub(super) fn differences(
         }
     }
     Ok((wanted, unknown))
+}
+
+/// Adds a write of each key that needs no change. The missing half of a batch would otherwise replace it later.
+pub(super) fn add_unchanged(
+    view: &View<'_>,
+    prefix: &Key,
+    wanted: &mut Vec<Wanted>,
+) -> Result<(), Error> {
+    let too_large = |_| {
+        Error::PastUnknown(format!(
+            "this node may have only a part of the latest changes of {prefix}, which is too large to be written \
+             again as a whole; use another node, or try again once this one has caught up"
+        ))
+    };
+    let mut size = Size::default();
+    wanted.iter().try_for_each(|change| size.add(change.restored.as_ref()))?;
+    let changed: HashSet<Key> = wanted.iter().map(|change| change.intent.key.clone()).collect();
+    let keys = view.keys_of_content(prefix, MAX_ATOMIC_KEYS + 1)?;
+    for key in keys.into_iter().filter(|key| !changed.contains(key)) {
+        let current = view.current(&key)?.ok();
+        size.add(current.as_ref()).map_err(too_large)?;
+        wanted.push(return_to(key, current, Condition::Always));
+    }
+    Ok(())
 }
 
 /// Why the history does not lead to the hash of a deployment.

@@ -94,11 +94,12 @@ pub(crate) fn confirm(edge: &InvitedCaller<'_>, followed: &[String], confirmatio
     let last = edge.last_report(edge.terms.grant.shared.then_some(&machine));
     let last = last.filter(|last| last.report.contact.is_some_and(|it| it.joined == joined));
     let Some(tag) = last.and_then(|last| last.tag(edge.user, &edge.terms)) else { return };
+    let members = edge.context.node.present_members();
     for Deployed { prefix, id } in deployments {
         let pulled = || edge.terms.grant.pull.iter().filter(|pulled| overlap(pulled, &prefix));
         let is_followed = pulled().count() > 0 && pulled().all(|at| followed.contains(at));
         if is_followed && id.len() <= MAX_ID_BYTES {
-            edge.context.database().deployments().confirm(&prefix, tag, &id);
+            edge.context.database().deployments().confirm(&prefix, tag, &id, &members);
         }
     }
 }
@@ -108,8 +109,11 @@ pub(super) fn is_unconfirmed(edge: &InvitedCaller<'_>, machine: Option<&String>)
     let last = edge.last_report(machine);
     let Some(tag) = last.and_then(|last| last.tag(edge.user, &edge.terms)) else { return false };
     let deployments = edge.context.database().deployments();
+    let members = edge.context.node.present_members();
     deployments.overlapping(&edge.terms.grant.pull).iter().any(|(prefix, current)| {
         let prefixes = deployments.read();
-        !prefixes.get(prefix).is_some_and(|it| it.confirmed_by(tag).any(|id| id == current.id))
+        !prefixes
+            .get(prefix)
+            .is_some_and(|it| it.confirmed_by(tag, &members).any(|id| id == current.id))
     })
 }

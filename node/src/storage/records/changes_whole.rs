@@ -11,8 +11,8 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kvs_core::Timestamp;
 use kvs_core::id::NodeTag;
+use kvs_core::{NodeId, Timestamp};
 
 use super::{Change, Present, View};
 use crate::storage::local::{self, cluster};
@@ -44,6 +44,19 @@ impl Present {
 }
 
 impl View<'_> {
+    /// Whether the batches of these writes are proven to be whole here. Those of a backup are as whole as they can get.
+    pub fn has_batches_of(
+        &self,
+        present: &Present,
+        writes: impl Iterator<Item = (NodeId, Timestamp)>,
+    ) -> Result<bool, StoreError> {
+        let Some(coverage) = &present.coverage else { return Ok(true) };
+        let of_members = writes.filter(|(node, _)| coverage.known.contains(node));
+        let writes: Vec<_> = of_members.map(|(node, at)| (NodeTag::of(node), at)).collect();
+        let present = self.with_intervals(present, writes.iter().copied())?;
+        Ok(writes.into_iter().all(|(node, timestamp)| present.has_batch_of(node, timestamp)))
+    }
+
     /// Adds the intervals of these writes that were committed after `present` was taken.
     ///
     /// A commit saves its interval together with its versions, but the engine announces it a moment later. Without this, a

@@ -93,4 +93,19 @@ impl View<'_> {
         }
         Ok(content)
     }
+
+    /// The first keys with a value at and below a prefix, without a check of permissions.
+    pub fn keys_of_content(&self, prefix: &Key, limit: usize) -> Result<Vec<Key>, StoreError> {
+        let (start, end) = Prefix::Under(prefix.clone()).range_with_own(Kind::Value);
+        let (mut data, mut keys) = (self.read.scan(Column::Data, &start, &end), Vec::new());
+        while keys.len() < limit
+            && let Some((row_key, value)) = data.next()?
+        {
+            let (_, version) = decode(row_key, value.to_vec())?;
+            if version.absence(self.now).is_none() {
+                keys.push(rows::record_of(row_key)?.key);
+            }
+        }
+        Ok(keys)
+    }
 }

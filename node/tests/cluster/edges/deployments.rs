@@ -1,14 +1,17 @@
 //! Deployments arrive at edges whole, and the hub lists the edges that have confirmed them.
 
 use std::fs;
+use std::time::Duration;
 
 use kvs_client::{BatchItem, Client, DeploymentRequest, EdgeDelivery};
 use kvs_load::proxy::{Line, Proxy};
+use tokio::time::timeout;
 
+use super::losses::{back_up, restore};
 use super::{
     AUTH, Hub, SHOP, administrator, invite, start_edge, until_error, until_mirrored, until_value,
 };
-use crate::support::{Home, Site, all_ready, http, json, last_release, wait};
+use crate::support::{Disk, DiskFault, Home, Site, all_ready, http, json, last_release, wait};
 
 const PREFIX: &str = "catalog";
 
@@ -82,9 +85,65 @@ async fn an_edge_that_is_far_behind_warns_and_marks_nothing_as_whole_until_it_ha
             text += str::from_utf8(&stream.chunk().await.unwrap().unwrap()).unwrap();
         }
         assert!(text.contains(&format!("\"whole\":{whole}")), "{text}");
+        for wait in ["", "&wait=1s"] {
+            let url = format!("{}/kv/{prefix}/_changes?after=start{wait}", edge.url());
+            let page = http().get(url).header("prefer", "settle=1").send().await.unwrap();
+            let page = page.text().await.unwrap();
+            assert!(page.contains(&format!("\"whole\":{whole}")), "{wait}: {page}");
+        }
     }
+    // No key of this stream changes, and neither its patience nor its next keep-alive may be what ends its wait.
+    let request = http().get(format!("{}/kv/catalog/a/_changes?after=start", edge.url()));
+    let request = request.header("accept", "text/event-stream").header("prefer", "settle=9999");
+    let (mut stream, mut text) = (request.send().await.unwrap(), String::new());
     hub.proxy.repair();
     until_mirrored(&edge.client()).await;
+    let settled = async {
+        while !text.contains("\"whole\":true") {
+            text += str::from_utf8(&stream.chunk().await.unwrap().unwrap()).unwrap();
+        }
+    };
+    timeout(Duration::from_secs(3), settled).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_with_a_full_disk_stays_whole_and_claims_no_write() {
+    let hub = Hub::start("").await;
+    deploy(&hub.root, "d-1", vec![put("a", "1"), put("b", "1")]).await;
+    let home = hub.site.home(2, &hub.invite(SHOP));
+    let disk = Disk::of(&home);
+    let edge = start_edge(&disk.connect(&home)).await;
+    disk.inject(DiskFault::Full);
+    edge.wait_for_problem("disk-full").await;
+    deploy(&hub.root, "d-2", vec![put("a", "2"), put("b", "2")]).await;
+    until_error(&edge, "at the edge").await;
+    assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
+    disk.heal();
+    until_confirmed(&hub.root, &[("shop", Some("d-2"))]).await;
+    let events = until_mirrored(&edge.client()).await.events;
+    assert!(events.iter().all(|event| !event.text.contains("only a part")), "{events:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn confirmations_in_a_backup_do_not_count_at_the_restored_hub() {
+    for settings in ["", "clustering_enabled: false\n"] {
+        let mut hub = Hub::start(settings).await;
+        let (_, edge) = hub.shop("").await;
+        deploy(&hub.root, "d-1", vec![put("a", "2")]).await;
+        until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+        // A node without a cluster saves its first receipt at once, so at least that backup has it.
+        let backup = back_up(&hub.home);
+        deploy(&hub.root, "d-2", vec![put("a", "3")]).await;
+        edge.wait_for_value("catalog/a", "3").await;
+        hub.proxy.cut();
+        hub.process.kill();
+        restore(&backup, &hub.home);
+        (hub.process, hub.root) = (hub.home.start_ready().await, administrator(&hub.home));
+        until_confirmed(&hub.root, &[("shop", None)]).await;
+        hub.proxy.repair();
+        until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+        assert_eq!(edge.text("catalog/a").await.unwrap(), "2");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,4 +240,19 @@ async fn an_old_edge_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
     edge.stop().await;
     let _edge = start_edge(&home).await;
     until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn an_edge_that_has_reported_to_an_old_hub_confirms_after_its_upgrade() {
+    let mut hub = Hub::start("").await;
+    hub.process.stop().await;
+    hub.process = hub.home.with_program(&last_release()).start_ready().await;
+    let invitation = invite(&hub.home.with_program(&last_release()), SHOP);
+    let _edge = start_edge(&hub.site.home(2, &invitation)).await;
+    hub.process.stop().await;
+    hub.process = hub.home.start_ready().await;
+    deploy(&hub.root, "d-1", Vec::new()).await;
+    let edges = until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+    assert_eq!(edges[0].reason, None);
 }

@@ -16,7 +16,8 @@ pub(super) fn back_up(home: &Home) -> PathBuf {
     home.run(["backup", "create"]);
     let folder = home.folder().join("backups");
     fs::rename(home.data().join("backups"), &folder).unwrap();
-    fs::copy(home.data().join("cluster.kvs"), folder.join("cluster.kvs")).unwrap();
+    let names = ["cluster.kvs", "accounts.kvs"].map(|name| home.data().join(name));
+    fs::copy(names.iter().find(|path| path.exists()).unwrap(), folder.join("cluster.kvs")).unwrap();
     let mut files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     files.find(|path| path.extension().is_some_and(|end| end == "zst")).unwrap()
 }

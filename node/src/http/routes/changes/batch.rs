@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{Encoded, Selection};
+use crate::node::Node;
 use crate::storage::records::{Change, ChangesCursor, Operation, Present, View};
 use crate::storage::store::StoreError;
 
@@ -69,6 +70,25 @@ impl Batch {
             step *= 4;
         }
         Ok(Some(batch))
+    }
+}
+
+/// Surrounds each read of a batch. An edge may have written half of a batch of its hub, which no proof of its own can show.
+#[derive(Clone, Copy)]
+pub(super) struct MirrorCheck {
+    pub(super) has_half: bool,
+}
+
+impl MirrorCheck {
+    pub(super) fn before_read(node: &Node, selection: &Selection) -> Self {
+        Self { has_half: node.may_have_half(&selection.prefixes) }
+    }
+
+    /// Returns whether the edge may have had half of a batch during the read, which is then not whole.
+    pub(super) fn after_read(self, node: &Node, selection: &Selection, batch: &mut Batch) -> bool {
+        let has_half = self.has_half || node.may_have_half(&selection.prefixes);
+        batch.is_whole &= !has_half;
+        has_half
     }
 }
 

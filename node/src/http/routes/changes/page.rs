@@ -6,7 +6,7 @@ use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::session::Session;
 use tokio::time::Instant;
 
-use super::batch::encode;
+use super::batch::{MirrorCheck, encode};
 use super::{After, Batch, Bounds, Encoded, Item, Selection, ValueFormat, Watcher};
 use crate::http::handler::response::{ListBody, with_type};
 use crate::http::request::session::preference;
@@ -54,10 +54,14 @@ pub(super) async fn by_commit(
     if !wait.is_zero() {
         return Box::pin(long_poll(call, selection, from, bounds, wait)).await;
     }
-    let (present, format) = (call.node.present(), Format::of(&call, &selection, bounds));
+    let (node, format) = (call.node.clone(), Format::of(&call, &selection, bounds));
+    let (mirror, present) = (MirrorCheck::before_read(&node, &selection), node.present());
     let body = call.view(move |view| {
-        let batch = Batch::read(view, &selection, from, &present, bounds)?;
-        batch.map(|batch| format.write(batch)).transpose()
+        let Some(mut batch) = Batch::read(view, &selection, from, &present, bounds)? else {
+            return Ok(None);
+        };
+        mirror.after_read(&node, &selection, &mut batch);
+        format.write(batch).map(Some)
     });
     Ok(with_type(JSON_CONTENT_TYPE, body.await?.ok_or(Problem::CursorUnknown)?))
 }

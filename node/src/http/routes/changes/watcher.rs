@@ -11,6 +11,7 @@ use kvs_core::{Prefix, Right, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::batch::MirrorCheck;
 use super::streams::StreamPermit;
 use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
@@ -31,6 +32,8 @@ pub(crate) struct Watcher {
     source: Source,
     /// Whether the last batch was whole, if the watcher [waits for that](Self::settling).
     is_whole: Option<bool>,
+    /// Whether this is an edge that may have had half of a batch at the last read.
+    had_half: bool,
     /// Changes of accounts, which may change what the caller can read.
     accounts: watch::Receiver<u64>,
     _permit: StreamPermit,
@@ -86,6 +89,7 @@ impl Watcher {
             subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
             source: Source::Log,
             is_whole: None,
+            had_half: false,
             accounts: call.database().authenticator().changes(),
             _permit: permit,
         })
@@ -137,7 +141,11 @@ impl Watcher {
     /// The caller may no longer read, or the store cannot be read.
     pub(crate) async fn read(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         self.reader.update_rights(&self.node)?;
-        let was_partial = self.is_partial();
+        let mirror = MirrorCheck::before_read(&self.node, self.selection());
+        if self.had_half && !mirror.has_half {
+            // The shared reader may not have reached the commit with the other half yet.
+            self.leave_shared();
+        }
         let mut batch = match self.take_shared(bounds.items) {
             // Boxed: an idle watcher would otherwise keep the memory for it.
             None => Box::pin(self.read_log(bounds)).await?,
@@ -146,7 +154,7 @@ impl Watcher {
         if let Some(batch) = &mut batch {
             self.cursor.clone_from(&batch.next);
             self.is_whole = self.is_whole.and(Some(batch.is_whole));
-            batch.is_whole &= !was_partial && !self.is_partial();
+            self.had_half = mirror.after_read(&self.node, self.selection(), batch);
         }
         Ok(batch)
     }
@@ -160,19 +168,16 @@ impl Watcher {
         let check = self.cursor.is_ahead().then_some(AHEAD_CHECK_INTERVAL);
         let left = deadline.saturating_duration_since(now);
         let left = token_expiry.into_iter().chain(check).fold(left, Duration::min);
+        let awaits_mirror = self.had_half && self.is_whole.is_some();
         tokio::select! {
             biased;
             () = self.subscription.delivered() => {}
             () = self.subscription.proven(&self.cursor), if self.is_whole == Some(false) => {}
+            () = self.node.database().edges().until_whole(), if awaits_mirror => {}
             Ok(()) = self.accounts.changed(), if token_expiry.is_some() => {}
             () = self.node.database().lifecycle().ending_streams().cancelled() => {}
             () = sleep_until(now + left) => {}
         }
-    }
-
-    /// Whether this is an edge that may have written half of a batch of its hub, which no proof of its own can show.
-    fn is_partial(&self) -> bool {
-        self.is_whole.is_some() && self.node.may_have_half(&self.selection().prefixes)
     }
 
     /// The next of the changes that were read for all; `None` if the watcher has to read by itself.
