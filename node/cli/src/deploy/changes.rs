@@ -84,7 +84,7 @@ impl<'a> KeyChange<'a> {
     pub(super) fn lines(&self) -> Vec<String> {
         let details = match (&self.difference, self.action) {
             (Some(difference), _) if difference.changes.is_empty() => {
-                vec!["the same value, without its expiry".to_owned()]
+                vec!["the same value, written again".to_owned()]
             }
             (Some(difference), _) => difference.lines(),
             (None, ChangeAction::Change) => {

@@ -116,7 +116,7 @@ fn a_checkout_on_windows_has_the_same_values() {
 fn a_key_that_would_expire_is_written_again() {
     let shop = Shop::applied();
     shop.run("put shop/tax 19 --ttl 1h");
-    prints(&shop.apply("").success(), ["~ tax  the same value, without its expiry"]);
+    prints(&shop.apply("").success(), ["~ tax  the same value, written again"]);
     shop.plan("--exit-code").success();
 }
 
