@@ -74,7 +74,7 @@ impl Stream {
             if self.has_caught_up && self.queue.is_empty() {
                 cursor.pass(self.progress.position);
             }
-            let read = view.shared_changes(&Prefix::Root, &self.progress, 5, &present).unwrap();
+            let read = view.shared_changes(&Prefix::Root, &self.progress, 5, present).unwrap();
             let Some((changes, progress)) = read else {
                 *self = Self::open(present);
                 return None;
