@@ -7,7 +7,7 @@ pub mod audit_log;
 pub mod caller;
 pub mod clock;
 pub mod digest;
-mod erased;
+pub mod erased;
 pub mod local;
 pub mod note;
 pub mod records;

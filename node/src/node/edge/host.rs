@@ -26,7 +26,7 @@ use crate::storage::records::{
     Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
 };
 use crate::storage::store::StoreError;
-use crate::storage::writer::{SubmitError, Write, WriteError};
+use crate::storage::writer::{Aborted, SubmitError, Write, WriteError};
 
 /// Small, since a push that is interrupted begins anew.
 const PUSH_BYTES: usize = 60 << 10;
@@ -42,6 +42,8 @@ pub(super) struct MirrorHost {
     run: Run,
     committed: watch::Receiver<u64>,
     recheck: Recheck,
+    /// Whether the last atomic write was refused for lack of space. The monitor of the disk may see that later, or no more.
+    has_lacked_space: bool,
 }
 
 impl MirrorHost {
@@ -56,6 +58,7 @@ impl MirrorHost {
             run,
             committed: node.database.writer().committed(),
             recheck: Recheck::default(),
+            has_lacked_space: false,
             node,
         })
     }
@@ -299,7 +302,13 @@ impl Host for MirrorHost {
             writes.extend(self.prepare(Incoming::Pulled(entry)).await?);
         }
         let database = &self.node.database;
-        match database.write_atomic(Subject::Node, writes).await {
+        let written = database.write_atomic(Subject::Node, writes).await;
+        self.has_lacked_space = matches!(
+            written,
+            Ok(Err(Aborted::Refused(_, WriteError::Full)))
+                | Err(SubmitError::Store(StoreError::Full { .. }))
+        );
+        match written {
             // A refusal would make the mirror write the keys one by one.
             Err(busy @ SubmitError::QueueFull) => return Err(Fault::Unavailable(busy.to_string())),
             written => written.map_err(failed)?.map_err(failed)?,
@@ -309,7 +318,7 @@ impl Host for MirrorHost {
     }
 
     fn is_full(&self) -> bool {
-        self.node.database.disk().fault == Some(DiskFault::Full)
+        self.has_lacked_space || self.node.database.disk().fault == Some(DiskFault::Full)
     }
 
     fn is_in_sync(&self) -> bool {

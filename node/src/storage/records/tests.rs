@@ -384,7 +384,7 @@ fn the_history_begins_with_the_newest_version() {
     let uuid = history[2].version.uuid;
     let found = fixture.view().revision(&key, uuid, UnixMillis(0)).unwrap().unwrap();
     assert_eq!(found.version, history[2].version);
-    assert!(fixture.view().revision(&key, uuid, UnixMillis(1_001)).unwrap().is_none());
+    assert!(fixture.view().revision(&key, uuid, UnixMillis(1_011)).unwrap().is_none());
 }
 
 #[test]
