@@ -63,7 +63,11 @@ impl View<'_> {
             more = has_more;
         }
         let writes = items.iter().flat_map(Change::writes).chain(start.received.writes());
-        let present = self.with_intervals(present, writes)?;
+        // A scan relies on all that this snapshot has, also on writes that the node has yet to announce.
+        let members = present.coverage.iter().flat_map(|coverage| coverage.known.iter());
+        let relied_on = members.filter(|_| next.scan.is_some());
+        let relied_on = relied_on.map(|node| (NodeTag::of(*node), Timestamp::MAX));
+        let present = self.with_intervals(present, writes.chain(relied_on))?;
         let mut changes = Changes { items, next, more, is_whole: false };
         changes.separate_positions(start);
         changes.limit_validity();
