@@ -43,6 +43,8 @@ struct Trial {
     whole: u32,
     /// How often a watcher had half of a batch at the end of a log. Without the proof, it would have shown that.
     halves: u32,
+    /// The latest purge horizon of any node so far. A watcher may have read from one that is down now.
+    horizon: Timestamp,
 }
 
 impl Trial {
@@ -50,7 +52,14 @@ impl Trial {
     fn new(world: World) -> Self {
         let watcher = |number| (Watcher::with_late_reads(number % 2 == 0), 0);
         let watchers = (0..4).map(watcher).collect();
-        Self { world, batches: HashMap::new(), watchers, whole: 0, halves: 0 }
+        Self {
+            world,
+            batches: HashMap::new(),
+            watchers,
+            whole: 0,
+            halves: 0,
+            horizon: Timestamp::MIN,
+        }
     }
 
     fn of_cluster(seed: u64, count: usize, retention: Duration) -> Result<Self, String> {
@@ -95,9 +104,7 @@ impl Trial {
 
     /// A write that the watcher lacks, although it has another one of the same batch.
     fn missing_write(&self, watcher: &Watcher) -> Option<(Key, Head)> {
-        let world = &self.world;
-        let horizons = world.members().map(|(_, node)| node.peer_check().watermarks.purge_horizon);
-        let horizon = horizons.max().unwrap_or(Timestamp::MIN);
+        let (world, horizon) = (&self.world, self.horizon);
         let is_missing = |(key, head): &&(Key, Head)| {
             if watcher.last_write(key).is_some_and(|known| known.rank() >= head.rank()) {
                 return false;
@@ -114,6 +121,9 @@ impl Trial {
 
     /// Lets each watcher read up to so many pages, and checks the law. Returns whether all are whole.
     fn watch(&mut self, pages: u32) -> Result<bool, String> {
+        for (_, node) in self.world.members() {
+            self.horizon = self.horizon.max(node.peer_check().watermarks.purge_horizon);
+        }
         let mut watchers = std::mem::take(&mut self.watchers);
         for (number, (watcher, at)) in watchers.iter_mut().enumerate() {
             for _ in 0..pages {
