@@ -8,7 +8,7 @@ const WORDS = /^(pass|pwd|pw|dsn|bearer|authorization|tokens|.*token)$/;
 const OPEN_KEYS = /^(public|pub|primary|foreign|sort|partition|cache|routing)$/;
 
 /** Whether the name of a key's segment, a field or a variable suggests a secret. */
-export function isSecretName(name: string): boolean {
+function isSecretName(name: string): boolean {
   const words =
     name
       .replace(/([a-z\d])([A-Z])/g, "$1 $2")
@@ -25,7 +25,7 @@ export const isSecretKey = (key: string) => key.split("/").some(isSecretName);
 const NAMES = /([\w.-]+)([\\"']*\s*[:=\]>])?/g;
 const URL_WITH_PASSWORD = /:\/\/[^\s/:@]*:[^\s/@]+@/;
 
-/** Whether a text of any format has a field with such a name, a private key, or a URL with a password. */
+/** Whether a text of any format has a field, directive or option with such a name, a private key, or a URL with a password. */
 export function containsSecret(text: string): boolean {
   let previous = "";
   for (const [, word = "", sign] of text.matchAll(NAMES)) {
@@ -33,7 +33,27 @@ export function containsSecret(text: string): boolean {
     if ((sign !== undefined || previous === "name") && isSecretName(word)) return true;
     previous = word;
   }
-  return text.includes("PRIVATE KEY-----") || URL_WITH_PASSWORD.test(text);
+  return text.includes("PRIVATE KEY-----") || URL_WITH_PASSWORD.test(text) || linesOf(text).some(isSecretLine);
 }
+
+/** JSON gets a line for each member, so that a sentence is not taken for a part of the next name. */
+const linesOf = (text: string) => text.split(/^[{[]/.test(text) ? /\n|[{[,] ?(?=")/ : "\n");
+
+/** The rules of `in_line` in `secrets.rs`: `API key: …`, `<password>…`, `--password …`, or a directive such as `password …`. */
+function isSecretLine(line: string): boolean {
+  // A quotation mark begins a JSON string, which is more likely a sentence.
+  const directive = /^(?!")([^ \t]+)[ \t]/.exec(line.trim())?.[1] ?? "";
+  const names = [
+    directive,
+    ...line.split(/[=:]/).slice(0, -1),
+    /name: (.*)/.exec(line)?.[1] ?? "",
+    ...(line.match(/<[^<>]*>/g) ?? []),
+  ];
+  return directive === "requirepass" || names.some(isSecretKey) || line.split(/[ \t"']/).some(isSecretOption);
+}
+
+/** Whether an argument of a program is an option such as `--password`, whose value is the next argument. */
+export const isSecretOption = (argument: string) =>
+  argument.startsWith("-") && !argument.includes("=") && isSecretKey(argument);
 
 export const isSecret = (key: string, text: string) => isSecretKey(key) || containsSecret(text);

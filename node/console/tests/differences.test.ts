@@ -27,12 +27,23 @@ test("YAML differs by field, and not by its comments or style", () => {
   expect(lines(json('{"a":"x","b":null}'), yaml("a: x\nb:"))).toEqual([]);
 });
 
+test("an alias differs if its anchor has moved", () => {
+  const [blue, green] = ["blue: &live [1]\ngreen: [2]\nuse: *live", "blue: [1]\ngreen: &live [2]\nuse: *live"];
+  expect(lines(yaml(blue), yaml(green))).toEqual([".use *live (.blue) *live (.green)"]);
+});
+
 test("a field is secret by its name, a name above it or the name beside it", () => {
   const text = "port: 1\nsecrets: {db: [2]}\nenv: [{name: API_TOKEN, value: 3}]";
   expect(lines(null, yaml(text)).filter((line) => line.endsWith("!"))).toEqual([
     ".secrets.db[0] undefined 2!",
     ".env[0].value undefined 3!",
   ]);
+});
+
+test("an option such as --password masks its list of arguments", () => {
+  const run = (option: string, value: number) => json(`{"args":["${option}",${value}],"port":${value}}`);
+  expect(lines(run("--password", 1), run("--password", 2))).toEqual([".args[1] 1 2!", ".port 1 2"]);
+  expect(lines(run("--size", 1), run("--size", 2))).toEqual([".args[1] 1 2", ".port 1 2"]);
 });
 
 test("other text differs by line, and one secret masks all of its lines", () => {

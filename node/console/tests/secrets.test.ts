@@ -24,3 +24,28 @@ test("secrets are found within text of any format", () => {
   const open = ['"Forgot your password?"', "https://example.org:8080/a@b", '{"host":"db"}', "x".repeat(1_000_000)];
   expect(open.filter(containsSecret)).toEqual([]);
 });
+
+test("secrets in markup, directives and arguments are found, as by the command line", () => {
+  const secret = [
+    '<db><password encoding="none">x</password></db>',
+    "user ann\r\n  password x\r\n",
+    "port 6379\nrequirepass\tx",
+    "run --password x",
+    "run '--api-key' x",
+    '{"args":["--password","x"]}',
+    "API key: x",
+    'passwords["db"] = x',
+    "- name: Stripe key\n  value: x",
+  ];
+  expect(secret.filter((text) => !containsSecret(text))).toEqual([]);
+  const open = [
+    '"Password forgotten?"',
+    '{"title":"Password forgotten?","size":1}',
+    "<p>Your password</p>",
+    "run --mode=password",
+    "run --bypass x",
+    "password\n",
+    ...["<", " ", "-", "a:"].map((part) => part.repeat(200_000)),
+  ];
+  expect(open.filter(containsSecret)).toEqual([]);
+});

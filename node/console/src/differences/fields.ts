@@ -1,6 +1,6 @@
 // The fields of a document, each with its path.
 import { type Node, type ParseError, parseTree } from "jsonc-parser";
-import { containsSecret, isSecretName } from "../secrets";
+import { containsSecret, isSecretKey, isSecretOption } from "../secrets";
 
 /** A parsed document. A scalar is its text, so that numbers such as `1.10` and long ids stay exact. */
 export type Tree = string | Tree[] | Map<string, Tree>;
@@ -30,10 +30,11 @@ export function fieldsOf(root: Tree): Map<string, Field> {
       fields.set(path, { text: tree, isSecret: isSecret || containsSecret(tree) });
     } else if (Array.isArray(tree)) {
       if (tree.length === 0) visit("[]", path, false);
-      for (const [at, item] of tree.entries()) visit(item, `${path}[${at}]`, isSecret);
+      const hasOption = tree.some((item) => typeof item === "string" && isSecretOption(item.replace(/^"/, "")));
+      for (const [at, item] of tree.entries()) visit(item, `${path}[${at}]`, isSecret || hasOption);
     } else {
       if (tree.size === 0) visit("{}", path, false);
-      for (const [name, item] of tree) visit(item, path + step(name), isSecret || isSecretName(nameIn(tree, name)));
+      for (const [name, item] of tree) visit(item, path + step(name), isSecret || isSecretKey(nameIn(tree, name)));
     }
   };
   visit(root, "", false);

@@ -1,5 +1,5 @@
 // Reads YAML. Nothing here writes it: the editor stores the text as it was typed, with its comments.
-import { type Document, isAlias, isMap, isScalar, isSeq, parseAllDocuments, visit } from "yaml";
+import { type Document, isAlias, isMap, isNode, isScalar, isSeq, parseAllDocuments, visit } from "yaml";
 import type { Tree } from "../differences/fields";
 
 export interface Fault {
@@ -45,14 +45,17 @@ function faultsOf(document: Document): Fault[] {
 export function yamlTree(text: string): Tree | undefined {
   const documents = parse(text);
   if (documents.some((document) => faultsOf(document).length > 0)) return undefined;
-  const trees = documents.map(({ contents }) => treeOf(contents));
+  const trees = documents.map(({ contents }) => treeOf(contents, "", new Map()));
   return trees.length > 1 ? trees : trees[0];
 }
 
-function treeOf(node: unknown): Tree {
-  if (isSeq(node)) return node.items.map(treeOf);
-  if (isMap(node)) return new Map(node.items.map(({ key, value }) => [String(key), treeOf(value)]));
-  if (isAlias(node)) return `*${node.source}`;
+/** `anchors` collects the path of each anchor. An alias shows it, since moving the anchor changes its value. */
+function treeOf(node: unknown, path: string, anchors: Map<string, string>): Tree {
+  if (isAlias(node)) return `*${node.source} (${anchors.get(node.source) ?? "a key"})`;
+  if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, path);
+  const below = (child: unknown, step: string) => treeOf(child, path + step, anchors);
+  if (isSeq(node)) return node.items.map((item, at) => below(item, `[${at}]`));
+  if (isMap(node)) return new Map(node.items.map(({ key, value }) => [String(key), below(value, `.${key}`)]));
   if (!isScalar(node)) return "null";
   // Quotation marks tell the string "1" from the number.
   const text = typeof node.value === "string" ? JSON.stringify(node.value) : node.source || "null";
