@@ -50,6 +50,11 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
   const [file, setFile] = useState<File>();
   const [from, setFrom] = useState("");
   const [column, setColumn] = useState("");
+  const [decimal, setDecimal] = useState("");
+  /** The last file that the node has read as CSV. Its fields stay while it is read again. */
+  const [table, setTable] = useState<File>();
+  const isTable =
+    from === "csv" || (from === "" && file !== undefined && (file === table || /\.[ct]sv$/i.test(file.name)));
   const [under, setUnder] = useState(folder);
   const [split, setSplit] = useState(false);
   const [replace, setReplace] = useState(false);
@@ -60,6 +65,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
     under: under || undefined,
     from: from || undefined,
     key: column || undefined,
+    decimal: decimal || undefined,
     split: split || undefined,
     rename: renames || undefined,
   };
@@ -71,7 +77,15 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
       const query = { name: file.name, ...options };
       const headers = { "content-type": "application/octet-stream" };
       try {
-        return await identity.api.json("api/import", { method: "POST", body: file, query, headers, signal });
+        const read: Parsed = await identity.api.json("api/import", {
+          method: "POST",
+          body: file,
+          query,
+          headers,
+          signal,
+        });
+        if (read.format === "csv") setTable(file);
+        return read;
       } catch (error) {
         const reason = error instanceof ApiError ? NOT_RECOGNISED.exec(error.message)?.[1] : undefined;
         if (reason) throw ApiError.own("The format is not recognised", `The reason: ${reason}. Choose it above.`);
@@ -80,6 +94,8 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
     },
   );
   const found = parsed.data ?? null;
+  // The reasons can be out of view, unlike the button.
+  const skips = found?.items.length && found.invalid.length ? ", skip invalid entries" : "";
   const write = useAction(async () => {
     if (found === null) return;
     let existing = 0;
@@ -136,7 +152,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
     <Dialog
       title="Import"
       onClose={onClose}
-      submit={found === null ? "Import" : `Import ${count(found.items.length, "key")}`}
+      submit={found === null ? "Import" : `Import ${count(found.items.length, "key")}${skips}`}
       action={write}
       disabled={found === null || found.items.length === 0}
     >
@@ -156,10 +172,19 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
           ))}
         </select>
       </Field>
-      {(from === "csv" || (from === "" && file?.name.endsWith(".csv"))) && (
-        <Field label="Column with the keys" help="Empty: key, id or name">
-          <input value={column} onInput={(event) => setColumn(event.currentTarget.value.trim())} autocomplete="off" />
-        </Field>
+      {isTable && (
+        <>
+          <Field label="Column with the keys" help="Empty: key, id or name">
+            <input value={column} onInput={(event) => setColumn(event.currentTarget.value.trim())} autocomplete="off" />
+          </Field>
+          <Field label="Decimal mark" help="Without one, numbers such as 0,5 and 1,200.5 stay text">
+            <select value={decimal} onChange={(event) => setDecimal(event.currentTarget.value)}>
+              <option value="">Not given</option>
+              <option value="point">Point: 1,200.5</option>
+              <option value="comma">Comma: 1.200,5</option>
+            </select>
+          </Field>
+        </>
       )}
       <Field label="Below this key">
         <input
@@ -209,6 +234,8 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
 
 /** How the node ends its reason if another name would do. */
 const ADVICE = /; use --rename (.+)$/s;
+/** The same if a number has two meanings. */
+const DECIMAL_ADVICE = /; pass --decimal .+$/;
 
 function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) => void }) {
   const { items, invalid, left_out, format } = parsed;
@@ -229,7 +256,7 @@ function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) =>
       </ul>
       {invalid.slice(0, SHOWN).map((reason) => (
         <p class="failure" key={reason}>
-          <Name>{reason.replace(ADVICE, "")}</Name>
+          <Name>{reason.replace(ADVICE, "").replace(DECIMAL_ADVICE, "; choose the decimal mark above")}</Name>
         </p>
       ))}
       <div class="row">

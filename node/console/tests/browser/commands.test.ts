@@ -252,6 +252,7 @@ test("importing names that are refused here", async () => {
   const dialog = page.getByRole("dialog");
   await dialog.locator("input[type=file]").setInputFiles(file);
   await dialog.getByText("_HOST: ").waitFor();
+  expect(await dialog.locator("[type=submit]").textContent()).toBe("Import 1 key, skip invalid entries");
   for (const line of await lines(dialog)) expect(fail(node, line)).toContain("_HOST");
   await dialog.getByRole("button", { name: "Rename _HOST to HOST" }).click();
   const submit = dialog.getByRole("button", { name: "Import 2 keys" });
@@ -263,6 +264,32 @@ test("importing names that are refused here", async () => {
   }
   await submit.click();
   await expect.poll(() => node.kvs("ls", "imported")).toBe("HOST\nPORT");
+  await close(page);
+});
+
+test.each(["stock.csv", "stock.txt"])("importing %s, whose numbers need a decimal mark", async (name) => {
+  const file = join(node.folder, name);
+  writeFileSync(file, "article;kg\ntea;1.200\n");
+  const page = await open(node, "#/keys/stock");
+  await page.getByRole("button", { name: "Import…" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.locator("input[type=file]").setInputFiles(file);
+  await dialog.getByLabel("Column with the keys").pressSequentially("article");
+  await dialog.getByText("1.200 is ambiguous; choose the decimal mark above").waitFor();
+  await dialog.getByLabel("Decimal mark").selectOption("Comma: 1.200,5");
+  const submit = dialog.getByRole("button", { name: "Import 1 key" });
+  await submit.waitFor();
+  const check = () => {
+    expect(node.kvs("get", "stock/tea")).toBe('{"kg":1200}');
+    node.kvs("delete", "stock/tea");
+  };
+  for (const line of await lines(dialog)) {
+    run(line);
+    check();
+  }
+  await submit.click();
+  await page.getByText("1 key written").waitFor();
+  check();
   await close(page);
 });
 
