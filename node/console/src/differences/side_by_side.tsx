@@ -10,14 +10,16 @@ export function SideBySide({ path, old, now }: Sides & { path: string }) {
   const [isRevealed, setRevealed] = useState(false);
   const [left, right] = useMemo(() => [side(old, "Old value"), side(now, "New value")], [old, now]);
   const hasSecret = useMemo(() => isSecret(path, `${left.text}\n${right.text}`), [path, left, right]);
-  if (!hasSecret) return <DifferenceView old={left} now={right} />;
+  // The editor keeps the texts that it began with.
+  const sides = <DifferenceView key={`${old?.uuid} ${now?.uuid}`} old={left} now={right} />;
+  if (!hasSecret) return sides;
   return (
     <>
       <label class="choice">
         <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> Show both values in
         full, with their secrets
       </label>
-      {isRevealed ? <DifferenceView old={left} now={right} /> : <FieldList path={path} old={old} now={now} />}
+      {isRevealed ? sides : <FieldList path={path} old={old} now={now} />}
     </>
   );
 }

@@ -24,8 +24,10 @@ export const reasonOf = ({ type, title, detail }: Problem) =>
   type.endsWith("condition-failed") ? "it has changed since this deployment" : (detail ?? title);
 
 /** Only a refusal proves that nothing was written. The response to a successful request can get lost. */
-export const outcomeOf = (error: ApiError) =>
-  error.status === 0 || error.status >= 500
+export const leavesDoubt = (error: ApiError) => error.status === 0 || error.status >= 500;
+
+export const outcomeOf = (error: ApiError, isInDoubt: boolean) =>
+  isInDoubt
     ? "It is not known whether the rollback was written. Repeating it here is safe: it is written only once."
     : error.status === 202
       ? "The rollback is written on this node."

@@ -1,6 +1,6 @@
 // Rolling a deployment back, or returning to one: the preview and the confirmation.
-import { useRef } from "preact/hooks";
-import { ApiError, keyRoute } from "../api/client";
+import { useState } from "preact/hooks";
+import { type Api, ApiError, keyRoute } from "../api/client";
 import type { Deployment } from "../api/types";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
@@ -10,7 +10,7 @@ import { type Plan, preview, type Reversal, reversalLines, reversalRequest } fro
 import { ChangeList } from "./deployment_entry";
 import { idOf } from "./entries";
 import { ShortList } from "./parts";
-import { adviceOn, outcomeOf, reasonOf } from "./refusals";
+import { adviceOn, leavesDoubt, outcomeOf, reasonOf } from "./refusals";
 
 interface Props {
   reversal: Reversal;
@@ -28,7 +28,7 @@ const WORDS: Record<Reversal, { title: string; effect: string }> = {
 export function ReversalDialog(props: Props) {
   const { reversal, deployment, onClose } = props;
   const { identity } = usePage();
-  const { plan, error, perform } = useReversal(props);
+  const { plan, error, perform, isInDoubt } = useReversal(props);
   const isPossible = plan !== undefined && plan.refusals.length === 0;
   const keys = plan?.changes.length ?? 0;
   return (
@@ -61,7 +61,7 @@ export function ReversalDialog(props: Props) {
       {plan !== undefined && <Command lines={() => reversalLines(identity, deployment, plan.request)} />}
       {perform.error !== undefined && (
         <p class="advice">
-          {outcomeOf(perform.error)} {adviceOn(perform.error)}
+          {outcomeOf(perform.error, isInDoubt)} {adviceOn(perform.error)}
         </p>
       )}
     </Dialog>
@@ -76,18 +76,19 @@ function useReversal({ reversal, deployment, onClose, onChange }: Props) {
     preview(api, prefix, await reversalRequest(api, reversal, deployment, signal), signal),
   );
   const plan = loading || error !== undefined ? undefined : data;
-  const sent = useRef<Plan>(undefined);
+  const [isInDoubt, setInDoubt] = useState(false);
   const perform = useAction(async () => {
     if (plan === undefined) return;
     try {
       // A restore overwrites whatever is there, so it must still be what the user has seen.
-      if (reversal === "restore" && sent.current !== plan)
-        checkUnchanged(plan, await preview(api, prefix, plan.request));
-      sent.current = plan;
+      if (reversal === "restore") await checkUnchanged(api, prefix, plan);
       await api.send(keyRoute(prefix, "_deployments"), { method: "POST", json: plan.request });
     } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      // A rate limit says nothing about an earlier attempt.
+      if (error.status !== 429) setInDoubt(leavesDoubt(error));
       // After an outage the request keeps its id, since the node may have written it.
-      if (error instanceof ApiError && !error.isTemporary && error.status !== 202) reload();
+      if (!error.isTemporary && error.status !== 202) reload();
       throw error;
     } finally {
       onChange();
@@ -95,10 +96,15 @@ function useReversal({ reversal, deployment, onClose, onChange }: Props) {
     notify(`Rolled back by ${plan.request.id}`);
     onClose();
   });
-  return { plan, error, perform };
+  return { plan, error, perform, isInDoubt };
 }
 
-function checkUnchanged(seen: Plan, now: Plan) {
+async function checkUnchanged(api: Api, prefix: string, seen: Plan) {
+  const now = await preview(api, prefix, seen.request).catch((error) => {
+    // The newer deployment may be an earlier attempt of this one. The request itself tells, and writes nothing either way.
+    if (error instanceof ApiError && error.type === "deployment-overtaken") return seen;
+    throw error;
+  });
   const versions = ({ changes }: Plan) => JSON.stringify(changes.map(({ key, before }) => [key, before?.uuid]));
   if (versions(seen) !== versions(now)) {
     throw ApiError.own("Keys have changed since the preview", "Look at the new preview, and then decide again.");

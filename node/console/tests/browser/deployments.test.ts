@@ -134,6 +134,40 @@ test("a rollback whose response is lost is repeated, and written once", async ()
   await close(page);
 });
 
+test("a return that is repeated after an outage overwrites nothing unseen, and is written once", async () => {
+  const page = await twoDeployments("team/outage");
+  await entry(page, "Open the shop").getByRole("button", { name: "Return to this…" }).click();
+  await page.route(/_deployments$/, (route) => route.abort(), { times: 1 });
+  await confirm(page, "Roll back 3 keys");
+  await page.getByText("It is not known whether the rollback was written").waitFor();
+  node.kvs("put", "team/outage/fix", "1", "--server", node.url, "--token", ci);
+  await confirm(page, "Roll back 3 keys");
+  await page.getByText(/Keys have changed since the preview|^Rolled back by/).waitFor();
+  expect(contentOf("team/outage")).toEqual({ ...BAD, fix: "1" });
+  await page.getByText("Nothing was written").waitFor();
+  await page.route(/_deployments$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await confirm(page, "Roll back 4 keys");
+  await page.getByText("It is not known whether the rollback was written").waitFor();
+  await confirm(page, "Roll back 4 keys");
+  await page.getByText(/^Rolled back by/).waitFor();
+  await settled(page);
+  expect([contentOf("team/outage"), await entry(page, "Roll back to d-good").count()]).toEqual([GOOD, 1]);
+  await close(page);
+});
+
+test("a rate limit after a lost response does not claim that nothing was written", async () => {
+  const page = await twoDeployments("team/limit");
+  await bad(page).getByRole("button", { name: "Roll back…" }).click();
+  await page.route(/_deployments$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await confirm(page, "Roll back 3 keys");
+  await page.getByText("It is not known whether the rollback was written").waitFor();
+  await page.route(/_deployments$/, (route) => route.fulfill({ status: 429, json: { detail: "Slow down" } }));
+  await confirm(page, "Roll back 3 keys");
+  await page.getByText("Slow down").waitFor();
+  expect(await page.getByRole("dialog").textContent()).not.toContain("Nothing was written");
+  await close(page);
+});
+
 test("a schema that forbids the old value is named in the preview", async () => {
   const page = await twoDeployments("team/schema");
   writeFileSync(join(node.folder, "schema.json"), '{"properties":{"limit":{"minimum":30}}}');
@@ -166,6 +200,18 @@ test("the timeline of a key has only the deployments that changed it, and can re
   await entry(page, "Open the shop").getByRole("button", { name: "Restore…" }).click();
   await confirm(page, "Restore");
   await expect.poll(() => node.kvs("get", "team/key/cart")).toBe(GOOD.cart);
+  await close(page);
+});
+
+test("the preview of a restore shows a value that is written while it is open", async () => {
+  node.kvs("put", "team/live", '"first"');
+  node.kvs("put", "team/live", '"second"');
+  const page = await open(node, "#/keys/team/live?tab=timeline");
+  await page.getByRole("button", { name: "Restore…" }).click();
+  const replaced = () => page.getByRole("dialog").locator(".cm-content").last().textContent();
+  await expect.poll(replaced).toBe('"second"');
+  node.kvs("put", "team/live", '"third"');
+  await expect.poll(replaced).toBe('"third"');
   await close(page);
 });
 
