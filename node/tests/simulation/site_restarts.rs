@@ -52,6 +52,26 @@ fn no_node_serves_before_a_slow_link_has_brought_what_its_site_missed() {
     });
 }
 
+/// A sync that the other node begins leaves out what was written in the last moments.
+#[test]
+fn no_node_serves_without_a_write_that_just_precedes_its_start() {
+    each_seed("restarts-recent", 30, |seed| {
+        for (sizes, restarted, writer) in
+            [([1, 1], 0..1, 1), ([1, 1], 1..2, 0), ([1, 2], 1..3, 0), ([2, 1], 0..1, 2)]
+        {
+            let mut world = World::with_sites(seed, &sizes, Shape::Star, TOMBSTONE_RETENTION)?;
+            world.run(10 * SECOND);
+            restarted.clone().for_each(|at| world.crash(at));
+            world.run(10 * SECOND);
+            let row = world.write_new_value(writer);
+            world.run(SECOND / 4);
+            restarted.for_each(|at| world.start_within(at, SECOND / 10));
+            none_serves_without(&mut world, &row)?;
+        }
+        Ok(String::new())
+    });
+}
+
 #[test]
 fn a_revocation_arrives_first_although_either_site_has_no_space_for_values() {
     each_seed("restarts-full", 10, |seed| {

@@ -220,6 +220,17 @@ impl Peer {
         self.failures.clear(Exchange::Transfer);
     }
 
+    /// A sync that the peer began has left out the writes of the last moments. So a starting node goes on waiting for its
+    /// own first sync, unless that has failed.
+    pub(super) fn note_its_sync(&mut self) {
+        let awaits_own = self.sync_state == PeerSyncState::NotSynced
+            && self.is_seen_due()
+            && !self.failures.has(Exchange::Transfer);
+        if !awaits_own {
+            self.mark_synced();
+        }
+    }
+
     /// Forgets what is only valid until the next handshake.
     pub(super) fn reset_handshake(&mut self) {
         self.hello = None;

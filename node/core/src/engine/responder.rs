@@ -159,7 +159,7 @@ impl Engine {
         self.last_contact_at = Some(now.uptime);
         let streamed = self.receives_every_log();
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.mark_synced();
+            peer.note_its_sync();
             if !streamed || peer.is_full_sync_due() || peer.link.is_some() {
                 // This node needs a sync that it starts itself, and the peer may start the next one before that.
                 peer.next_sync_at = now.uptime;
