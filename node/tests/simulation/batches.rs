@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use kvs_core::engine::Phase;
 use kvs_core::{
-    Body, Command, Condition, ContentType, Head, Key, RecordId, Timestamp, Value, VersionId,
+    Body, Command, Condition, ContentType, Head, Key, RecordId, Timestamp, Value, VersionId, codec,
 };
+use kvs_node::storage::store::{Column, Read as _};
 use kvs_node::storage::writer::Write;
 use rand::RngExt as _;
 use uuid::Uuid;
@@ -217,6 +218,14 @@ impl World {
         }
         written
     }
+
+    /// Gives a node one version of another, as a repair does that breaks off.
+    fn repair_one(&mut self, record: RecordId, from: usize, to: usize) {
+        let row = self.machines[from].disk.get(Column::Data, &record.encode()).unwrap().unwrap();
+        let version = codec::decode_row_version(&row.into()).unwrap();
+        let (write, now) = (Write { record, command: Command::Merge(version) }, self.clock(to));
+        self.machines[to].node.as_mut().unwrap().write(write, now).unwrap();
+    }
 }
 
 /// With a short one, tombstones and intervals are purged. With a long one, only intervals can prove anything.
@@ -290,6 +299,26 @@ fn the_end_of_a_log_has_half_of_a_batch_during_a_repair() {
             trial.watch(20)?;
         }
         trial.world.expect(trial.halves > 0, "a watcher gets half of the batch")?;
+        trial.finish()
+    });
+}
+
+#[test]
+fn a_scan_that_has_passed_a_repaired_key_is_not_whole_on_a_node_without_that_repair() {
+    each_seed("batches-scan", 10, |seed| {
+        let mut trial = Trial::of_cluster(seed, 3, LONG_RETENTION)?;
+        trial.write_batch(0, 0..KEYS, SMALL + 1);
+        trial.world.run(5 * SECOND);
+        trial.world.network.cuts = [(0, 1), (0, 2), (1, 2)].into();
+        trial.write_batch(2, 0..1, SMALL + 1);
+        let [repaired, next] = ["k/0", "k/1"].map(|key| Key::client(key).unwrap());
+        trial.world.repair_one(RecordId::value(repaired), 2, 0);
+        while trial.watchers.iter().any(|(watcher, _)| watcher.last_write(&next).is_none()) {
+            trial.watch(1)?;
+        }
+        trial.use_node(1);
+        trial.watch(1_000)?;
+        trial.world.expect(trial.halves > 0, "a watcher lacks the repaired key")?;
         trial.finish()
     });
 }

@@ -135,6 +135,19 @@ pub fn log_interval_row(node: NodeId, interval: &LogInterval) -> OwnedRow {
     json_row([local::INTERVAL, node.as_bytes()].concat(), interval)
 }
 
+/// The latest write of each node that was received from a peer, also by a repair.
+pub fn latest_writes(store: &dyn Read) -> Result<BTreeMap<NodeId, Timestamp>, StoreError> {
+    rows_of_peers(store, local::LATEST)
+}
+
+/// Adds a write to [`latest_writes`]. A row that cannot be read is replaced, since replication must go on.
+pub fn raise_latest_write(store: &dyn Read, batch: &mut Batch, node: NodeId, timestamp: Timestamp) {
+    let (name, value) = json_row([local::LATEST, node.as_bytes()].concat(), &timestamp);
+    if read_json::<Timestamp>(store, &name).ok().flatten() < Some(timestamp) {
+        batch.put(Column::Local, &name, &value);
+    }
+}
+
 pub fn watermarks_row(saved: &SavedWatermarks) -> OwnedRow {
     json_row(local::WATERMARKS.to_vec(), saved)
 }

@@ -68,6 +68,9 @@ impl View<'_> {
         let relied_on = members.filter(|_| next.scan.is_some());
         let relied_on = relied_on.map(|node| (NodeTag::of(*node), Timestamp::MAX));
         let present = self.with_intervals(present, writes.chain(relied_on))?;
+        if next.scan.as_ref().is_some_and(|scan| scan.next < Timestamp::MAX) {
+            next.add_writes(self.latest_writes(&present)?.into_iter(), &present);
+        }
         let mut changes = Changes { items, next, more, is_whole: false };
         changes.separate_positions(start);
         changes.limit_validity();

@@ -14,7 +14,7 @@ use std::time::Duration;
 use kvs_core::id::NodeTag;
 use kvs_core::{NodeId, Timestamp};
 
-use super::{Change, Present, View};
+use super::{Change, ChangesCursor, Present, View};
 use crate::storage::local::{self, cluster};
 use crate::storage::store::StoreError;
 
@@ -57,6 +57,20 @@ impl View<'_> {
         Ok(writes.into_iter().all(|(node, timestamp)| present.has_batch_of(node, timestamp)))
     }
 
+    /// The latest write of each member that has arrived here, with or without an interval.
+    ///
+    /// A scan that is under way may have passed a write of a batch because one of these has replaced it. Another node would
+    /// send neither, so the reader is whole only on a node that has them.
+    pub(super) fn latest_writes(
+        &self,
+        present: &Present,
+    ) -> Result<Vec<(NodeTag, Timestamp)>, StoreError> {
+        let Some(coverage) = &present.coverage else { return Ok(Vec::new()) };
+        let all = cluster::latest_writes(self.read)?.into_iter();
+        let of_members = all.filter(|(node, _)| coverage.known.contains(node));
+        Ok(of_members.map(|(node, timestamp)| (NodeTag::of(node), timestamp)).collect())
+    }
+
     /// Adds the intervals of these writes that were committed after `present` was taken.
     ///
     /// A commit saves its interval together with its versions, but the engine announces it a moment later. Without this, a
@@ -85,6 +99,15 @@ impl View<'_> {
             }
         }
         Ok(Cow::Owned(Present { coverage: Some(coverage), accepted, ..*present }))
+    }
+}
+
+impl ChangesCursor {
+    /// The oldest write of the reader whose batch may be incomplete here.
+    pub fn unproven_write(&self, present: &Present) -> Option<(NodeTag, Timestamp)> {
+        let unproven =
+            self.received.writes().filter(|(node, at)| !present.has_batch_of(*node, *at));
+        unproven.min_by_key(|(_, at)| *at)
     }
 }
 

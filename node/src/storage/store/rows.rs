@@ -323,4 +323,6 @@ pub mod local {
     pub const CURSOR: &[u8] = b"cursor/";
     /// Followed by a node's id: the last writes in that node's log that arrived without a gap.
     pub const INTERVAL: &[u8] = b"interval/";
+    /// Followed by a node's id: the timestamp of its latest write that was received, whatever is missing before it.
+    pub const LATEST: &[u8] = b"latest/";
 }

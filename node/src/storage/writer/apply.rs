@@ -29,8 +29,8 @@ use kvs_core::seen::Interval;
 use kvs_core::timekeeper::Now;
 use kvs_core::version_vector::VersionVector;
 use kvs_core::{
-    Absence, Body, BodyKind, Command, Decision, Format, Head, HybridClock, Kind, Origin, RecordId,
-    Rejection, Timestamp, UnixMillis, Version, decide, format,
+    Absence, Body, BodyKind, Command, Decision, Format, Head, HybridClock, Kind, NodeId, Origin,
+    RecordId, Rejection, Timestamp, UnixMillis, Version, decide, format,
 };
 
 pub use atomic::{Aborted, MAX_REPLACED_BYTES};
@@ -100,6 +100,8 @@ struct Group<'a> {
     loaded_bytes: usize,
     /// Conflicts that have no records yet, by the record that they concern.
     conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
+    /// The latest timestamp of each origin among the committed versions from peers.
+    latest_writes: BTreeMap<NodeId, Timestamp>,
     outcome: Outcome,
     retentions: Arc<Retentions>,
     audit: Option<Appender>,
@@ -284,6 +286,7 @@ impl Applier {
             overlay: HashMap::default(),
             loaded_bytes: 0,
             conflicts: BTreeMap::new(),
+            latest_writes: BTreeMap::new(),
             outcome: Outcome { accepted_interval: self.accepted, ..Outcome::default() },
             retentions: self.retentions.clone(),
             audit: self.audit.clone(),
@@ -316,6 +319,9 @@ impl Applier {
         let accepted = group.outcome.accepted_interval;
         if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
             group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
+        }
+        for (node, timestamp) in group.latest_writes {
+            local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
         store.write(&group.batch, flush)?;
         self.clock_floor = clock_floor;
@@ -427,6 +433,11 @@ impl Applier {
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {
                     self.list_accepted(group, &key, &current, arrival);
+                }
+                if arrival == Arrival::FromPeer {
+                    let latest =
+                        group.latest_writes.entry(version.origin.node).or_insert(timestamp);
+                    *latest = timestamp.max(*latest);
                 }
                 self.log_commit(group, (&write.record, &key), arrival, &current.head);
                 self.log_erasure(group, &write.record, &version);
